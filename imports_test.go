@@ -17,6 +17,10 @@ const module = "github.com/raftsentinel/raftsentinel/"
 // allowed defines the layers: for each package, the packages of this module that it may import in
 // addition to internal/text. DESIGN.md has a diagram.
 var allowed = map[string][]string{
+	"cmd/sentineld/kubernetes": {
+		"api", "cmd/sentineld/daemon", "internal/conf", "internal/podsecret", "proto/sentinel/v1", "raftfsm",
+		"raftfsm/node",
+	},
 	"cmd/sentineld/logging": {"internal/conf"},
 	"cmd/sentineld/ports": {
 		"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "proxy", "raftfsm",
@@ -43,6 +47,7 @@ var allowed = map[string][]string{
 	"proto/raftlog/v1":    {},
 	"proto/peer/v1":       {"proto/raftlog/v1"},
 	"internal/atomicfile": {},
+	"internal/podsecret":  {"internal/atomicfile"},
 	"internal/text":       {},
 	"internal/frozen":     {},
 	"internal/lostwrites": {},
@@ -121,7 +126,7 @@ var allowed = map[string][]string{
 	"cmd/sentineld": {
 		"api/client", "cmd/sentineld/daemon", "cmd/sentineld/setup", "cmd/sentineld/standalone", "doctor",
 		"cmd/sentineld/systemd", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text",
-		"internal/version",
+		"internal/version", "cmd/sentineld/kubernetes",
 	},
 
 	"internal/ctl/exit": {"api/client"},
@@ -173,6 +178,7 @@ var allowed = map[string][]string{
 		"internal/terminal", "proto/sentinel/v1", "raftfsm",
 	},
 	"internal/ctl/pod": {
+		"internal/atomicfile", "internal/ctl/poll", "internal/dnscache", "internal/podsecret", "internal/redisargs",
 		"api/client", "internal/ctl/console", "internal/ctl/drain", "internal/ctl/exit", "internal/ctl/operation",
 		"internal/ctl/redislogin", "internal/ctl/render", "internal/ctl/session", "proto/sentinel/v1",
 	},
@@ -183,6 +189,7 @@ var allowed = map[string][]string{
 	},
 	"internal/ctl": {
 		"api/client", "doctor", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files",
+		"internal/podsecret",
 		"internal/ctl/apply", "internal/ctl/backup", "internal/ctl/bundle", "internal/ctl/console",
 		"internal/ctl/demo", "internal/ctl/drain", "internal/ctl/drill", "internal/ctl/exit", "internal/ctl/hook",
 		"internal/ctl/lost", "internal/ctl/operation", "internal/ctl/pod", "internal/ctl/poll",

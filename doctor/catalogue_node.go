@@ -18,6 +18,12 @@ var nodeEntries = map[string]Entry{
 		Advice:    "give every node the same cluster-secret-file, then reload or restart the nodes that you changed",
 		Commands:  run("sentinelctl --local nodes"),
 	},
+	"secret_overwritten": {
+		Severity: Warning, Effect: effectNone,
+		Condition: "A password in the Helm chart's Secret was replaced, and the previous password was not kept as the secondary password.",
+		Why:       "each pod rejects clients with the previous password after its next restart",
+		Advice:    "give the applications the new password, or restore the Secret. Then restart the pods",
+	},
 	"node_unheard": {
 		Severity: Problem, Effect: effectNone,
 		Condition: "The leader has had no recent Raft contact with a member.",

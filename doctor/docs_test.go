@@ -65,6 +65,9 @@ var guides = map[string][]string{
 	"[Client errors](../guides/health-checks.md#client-errors)": {
 		"writes_blocked", "max_clients", "master_loading", "readonly_errors", "master_full",
 	},
+	"[Overwritten Secret](../guides/kubernetes-passwords.md#recover-from-an-overwritten-secret)": {
+		"secret_overwritten",
+	},
 	"[DNS outages](../guides/proxy.md#dns-outages)": {"dns_unavailable"},
 	"[Proxy](../guides/proxy.md)":                   {"proxy_closed", "proxy_unknown"},
 	"[Lost writes](../guides/lost-writes.md)":       {"lost_writes", "replica_written"},

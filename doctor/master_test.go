@@ -318,6 +318,10 @@ func memberCases() []findingCase {
 			"node_certificate_expired/", "expired on 2026-11-28 12:00 UTC",
 		},
 		{
+			"its Secret", CheckFiles("b", Files{Disk: roomy, OverwrittenSecrets: []string{"password"}}, now),
+			"secret_overwritten/", "without a rotation: password",
+		},
+		{
 			"its certificate files",
 			CheckFiles("b", Files{Disk: roomy, CertificateExpiry: now, Certificates: []string{"/b.crt"}}, now),
 			"node_certificate_expired/", "Node b reads /b.crt",

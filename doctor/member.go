@@ -159,10 +159,12 @@ type Files struct {
 	Certificates []string
 	// LostWrites lists the paths of the lost-writes files that no operator has handled yet.
 	LostWrites []string
+	// OverwrittenSecrets lists the keys of the Kubernetes Secret that changed without a rotation.
+	OverwrittenSecrets []string
 }
 
-// CheckFiles returns the findings about a node's data directory, its expired certificate and its
-// lost-writes files. It evaluates only f, and reads no files.
+// CheckFiles returns the findings about a node's data directory, its expired certificate, its
+// Secret and its lost-writes files. It evaluates only f, and reads no files.
 func CheckFiles(node string, f Files, now time.Time) []Finding {
 	rep := &reporter{report: &report{}, subject: Subject{Node: node}}
 	checkDisk(rep, f.Disk)
@@ -171,6 +173,10 @@ func CheckFiles(node string, f Files, now time.Time) []Finding {
 		if len(f.Certificates) > 0 {
 			x.Advice += ". Node " + node + " reads " + text.JoinFirstFew(f.Certificates, ", ")
 		}
+	}
+	if len(f.OverwrittenSecrets) > 0 {
+		rep.add("secret_overwritten", "the Kubernetes Secret was overwritten without a rotation: %s",
+			text.JoinFirstFew(f.OverwrittenSecrets, ", "))
 	}
 	for _, path := range f.LostWrites {
 		rep.withValue(path).add("lost_writes", "writes lost in a failover are saved in %s", path)

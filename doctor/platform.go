@@ -152,8 +152,8 @@ var containerAdvice = map[string]string{
 var kubernetesAdvice = map[string]string{
 	"node_silent": "check why the pod of node {node} is not running. If it is running, check the network " +
 		"policies for its gRPC port. The node remains a member while it is down",
-	"node_removed": "scale down the StatefulSet. To add node {node} again instead, delete its " +
-		"PersistentVolumeClaim and its pod",
+	"node_removed": "scale down the StatefulSet. To add node {node} again instead, delete its pod. Outside the " +
+		"Helm chart, also delete its PersistentVolumeClaim",
 	"dns_unavailable":          "check the cluster's DNS pods, and that the network policies allow DNS traffic",
 	"reload_pending":           "restart the pod of node {node}, or revert the change",
 	"restart_pending":          "restart the pod of node {node} at a convenient time, or revert the change",
@@ -163,6 +163,5 @@ var kubernetesAdvice = map[string]string{
 // secretCodes are the findings that a changed Secret causes. secretAdvice precedes their advice.
 var secretCodes = []string{"login_rejected", "former_login", "masterauth_wrong", "cluster_secret_differs"}
 
-const secretAdvice = "the Kubernetes Secret may have changed. Pods read it only when they start, so restart the " +
-	"remaining pods, or restore the Secret and restart the pods that have started since the change. " +
-	"If the Secret has not changed, "
+const secretAdvice = "the Kubernetes Secret may have changed. Pods of the Helm chart apply a change within about " +
+	"90 s, and other pods when they restart. If the Secret has not changed, "

@@ -26,6 +26,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/kubernetes"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
 	"github.com/raftsentinel/raftsentinel/doctor"
@@ -176,7 +177,7 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 		fmt.Fprintln(o.Stderr, "sentineld: service manager watchdog:", err)
 		return exitFailed
 	}
-	d, err := daemon.New(o)
+	d, err := newNode(o)
 	if err != nil {
 		fmt.Fprintln(o.Stderr, "sentineld:", err)
 		if errors.Is(err, setup.ErrConfig) {
@@ -192,6 +193,14 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 		return exitFailed
 	}
 	return exitDone
+}
+
+// newNode builds a node. In a pod of the Helm chart, the node also tracks changes of its release.
+func newNode(o daemon.Options) (interface{ Run(context.Context) error }, error) {
+	if kubernetes.ReleaseFile() != "" {
+		return kubernetes.New(o)
+	}
+	return daemon.New(o)
 }
 
 // devInstructions returns the hint that --dev prints. It assumes that sentinelctl is in the same

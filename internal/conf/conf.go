@@ -67,6 +67,9 @@ type Config struct {
 	RaftTiming string
 	// ClusterSecretFile holds the secret with which nodes authenticate each other. It may be empty.
 	ClusterSecretFile string
+	// SecondarySecretFile holds a second cluster secret that is accepted during a rotation. It may
+	// be empty.
+	SecondarySecretFile string
 	// ScriptsReconfig allows script paths to be changed at runtime (deny-scripts-reconfig no).
 	ScriptsReconfig bool
 	// ScriptsDir is the absolute path of the directory that scripts must be in. If it is empty,

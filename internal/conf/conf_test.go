@@ -122,6 +122,7 @@ func TestValues(t *testing.T) {
 		{"raft-timing lan", func(c *Config) any { return c.RaftTiming }, "lan"},
 		{"raft-timing wan", func(c *Config) any { return c.RaftTiming }, "wan"},
 		{"cluster-secret-file /etc/s", func(c *Config) any { return c.ClusterSecretFile }, "/etc/s"},
+		{"secondary-cluster-secret-file /etc/t", func(c *Config) any { return c.SecondarySecretFile }, "/etc/t"},
 		{"sentinel deny-scripts-reconfig no\nscripts-dir x/../scripts/", func(c *Config) any {
 			return fmt.Sprint(c.ScriptsReconfig, c.ScriptsDir)
 		}, "true/srv/n1/scripts"},

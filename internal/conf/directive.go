@@ -75,6 +75,8 @@ var directiveTable = slices.Concat([]directive{
 	boolDirective("protected-mode", func(c *Config) *bool { return &c.ProtectedMode }),
 	enumDirective("raft-timing", func(c *Config) *string { return &c.RaftTiming }, TimingDefault, TimingLAN, TimingWAN),
 	singleValue("cluster-secret-file", wantFile, func(c *Config) *string { return &c.ClusterSecretFile }, setText),
+	singleValue("secondary-cluster-secret-file", wantFile,
+		func(c *Config) *string { return &c.SecondarySecretFile }, setText),
 	{
 		name: "deny-scripts-reconfig", minArgs: 1, maxArgs: 1, expected: wantYesNo, set: setDenyScripts,
 		show: func(c *Config) []string { return []string{yesNo(!c.ScriptsReconfig)} },

@@ -92,6 +92,9 @@ var manual = []Chapter{
 				"File with the shared secret that nodes use to authenticate each other. "+
 					"The secret must be the same on every node. Required if nodes communicate over any address other than loopback. "+
 					"Make the file readable only by the user that runs sentineld."),
+			entryWithExample("secondary-cluster-secret-file", "/etc/sentineld/secret.secondary",
+				"File with a second cluster secret that this node also accepts from other nodes. "+
+					"Set it only while you rotate the cluster secret."),
 			entryWithExample(
 				"node-id",
 				"redis-1",

@@ -7,23 +7,18 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/internal/ctl/pod"
+	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 )
 
-// podCmd returns "pod", the hidden parent of the hooks init, start, ready and stop, which the Redis
-// pods of deploy/chart run.
+// podCmd returns "pod", the hidden parent of the commands that run in the pods of deploy/chart.
 func podCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pod", Short: "Lifecycle hooks for the Redis pods of the Helm chart", Hidden: true,
 		Args: argsBetween(0, -1), RunE: requireSubcommand,
 		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
-	}
-	hooks := func() *pod.Hooks {
-		return &pod.Hooks{
-			API: a.session.API, Console: a.console, TLSConfig: a.session.TLSConfig,
-			PasswordFile: a.session.Settings.PasswordFile,
-		}
 	}
 	var limit time.Duration
 	stop := &cobra.Command{
@@ -33,7 +28,9 @@ func podCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 			defer cancel()
-			return hooks().Stop(ctx, args[0], podAddress(args[1]))
+			hooks, settings := podHooks(a), &a.session.Settings
+			settings.DialOptions = append(settings.DialOptions, grpc.WithContextDialer(hooks.DialNode))
+			return hooks.Stop(ctx, args[0], podAddress(args[1]))
 		},
 	}
 	stop.Flags().DurationVar(&limit, "max-wait", 30*time.Second, "time limit for the drain")
@@ -45,17 +42,78 @@ func podCmd(a *app) *cobra.Command {
 		Use: "start FILE", Short: "Write $REDIS_CONF to FILE, and start Redis as a replica that has no master yet",
 		Hidden: true, Args: argsBetween(1, 1),
 		Example: "  REDIS_CONF='port 6379' sentinelctl pod start /run/redis/redis.conf",
-		RunE:    func(_ *cobra.Command, args []string) error { return pod.Start(args[0]) },
+		RunE:    func(_ *cobra.Command, args []string) error { return podHooks(a).Start(args[0]) },
 	}, &cobra.Command{
 		Use:   "ready NAME PORT",
 		Short: "Check that the pod is the master, in sync or quarantined; make a new pod a replica", Hidden: true,
 		Args:    argsBetween(2, 2),
 		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return hooks().Ready(cmd.Context(), args[0], podAddress(args[1]))
+			return podHooks(a).Ready(cmd.Context(), args[0], podAddress(args[1]))
 		},
-	})
+	}, &cobra.Command{
+		Use: "sync PORT", Short: "Apply the Secret's passwords to Redis, and check that Redis responds",
+		Hidden: true, Args: argsBetween(1, 1),
+		Example: "  POD_HOST=redis-0.redis sentinelctl pod sync 6379",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return podHooks(a).Sync(cmd.Context(), podAddress(args[0]))
+		},
+	}, &cobra.Command{
+		Use: "alive PORT", Short: "Check that Redis responds or is busy", Hidden: true, Args: argsBetween(1, 1),
+		Example: "  POD_HOST=redis-0.redis sentinelctl pod alive 6379",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return podHooks(a).Alive(cmd.Context(), podAddress(args[0]))
+		},
+	}, &cobra.Command{
+		Use: "check-password VARIABLE", Short: "Check that an environment variable has the current password",
+		Hidden: true, Args: argsBetween(1, 1),
+		Example: "  sentinelctl pod check-password REDIS_PASSWORD",
+		RunE:    func(_ *cobra.Command, args []string) error { return podHooks(a).CheckPassword(args[0]) },
+	}, podWaitSecretCmd(a), podRestoreCmd(a))
 	return cmd
+}
+
+// podWaitSecretCmd returns "pod wait-secret", which separates the steps of a password rotation.
+func podWaitSecretCmd(a *app) *cobra.Command {
+	var limit time.Duration
+	cmd := &cobra.Command{
+		Use: "wait-secret", Short: "Wait until the pod has applied the Secret that is on standard input",
+		Hidden: true, Args: argsBetween(0, 0),
+		Example: "  sentinelctl pod wait-secret < secret.json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
+			defer cancel()
+			return podHooks(a).WaitForSecret(ctx)
+		},
+	}
+	cmd.Flags().DurationVar(&limit, "max-wait", 3*time.Minute, "time limit for the wait")
+	return cmd
+}
+
+// podRestoreCmd returns "pod restore", which stages an RDB file for the pod's next start.
+func podRestoreCmd(a *app) *cobra.Command {
+	var cancel bool
+	cmd := &cobra.Command{
+		Use: "restore", Short: "Replace the pod's data at its next start with the RDB file on standard input",
+		Hidden: true, Args: argsBetween(0, 0),
+		Example: "  sentinelctl pod restore < dump.rdb",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cancel {
+				return pod.CancelRestore()
+			}
+			return podHooks(a).StageRestore(cmd.Context())
+		},
+	}
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "delete the uploaded file, and keep the current data")
+	return cmd
+}
+
+func podHooks(a *app) *pod.Hooks {
+	return &pod.Hooks{
+		API: a.session.API, Console: a.console, TLSConfig: a.session.TLSConfig,
+		PasswordFile: a.session.Settings.PasswordFile, Dirs: podsecret.DirsFromEnvironment(),
+		Endpoints: a.session.Settings.EndpointList(),
+	}
 }
 
 // podAddress returns the address that the pod announces. The host comes from the environment,

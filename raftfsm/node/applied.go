@@ -49,7 +49,7 @@ var crcTable = crc32.MakeTable(crc32.Castagnoli)
 // openApplied opens or creates the file of the applied index in dir, and starts the goroutine that
 // fsyncs it. If the file is empty or corrupt, the index is unknown.
 func openApplied(dir string) (*appliedFile, error) {
-	f, err := os.OpenFile(filepath.Join(dir, "applied"), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, appliedName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("applied index: %w", err)
 	}

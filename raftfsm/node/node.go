@@ -84,7 +84,9 @@ func newNode(o Options, h hooks) (*Node, error) {
 	var creds *link.Credentials
 	refusal := func(string) string { return "" }
 	if h.transport == nil {
-		auth := link.Auth{ClusterName: o.ClusterName, Secret: o.Secret, RaftID: id.Get().RaftID}
+		auth := link.Auth{
+			ClusterName: o.ClusterName, Secret: o.Secret, SecondarySecret: o.SecondarySecret, RaftID: id.Get().RaftID,
+		}
 		n.link = link.New(o.RaftListener, auth, o.Raft, o.DialContext, n.log)
 		creds = link.NewCredentials(auth, n.log)
 		refusal = creds.Refusal
@@ -151,11 +153,11 @@ func (n *Node) Close() error {
 	return errors.Join(err, n.client.conns.Close(), n.server.id.Close())
 }
 
-// Rekey sets the cluster secret for new connections, and reports whether it differs from the
-// previous one. Open connections are not affected.
-func (n *Node) Rekey(secret raftfsm.Secret) (changed bool) {
-	n.client.creds.Rekey(secret)
-	return n.link.Rekey(secret)
+// Rekey sets the cluster secret and the secondary secret for new connections, and reports whether
+// either has changed. Open connections are not affected.
+func (n *Node) Rekey(secret, secondary raftfsm.Secret) (changed bool) {
+	n.client.creds.Rekey(secret, secondary)
+	return n.link.Rekey(secret, secondary)
 }
 
 // Credentials returns the client and server credentials for gRPC connections between nodes. A

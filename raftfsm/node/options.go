@@ -47,6 +47,8 @@ type Options struct {
 	// Secret authenticates nodes to each other. Without a secret, only loopback connections are
 	// accepted.
 	Secret raftfsm.Secret
+	// SecondarySecret, if set, is also accepted from other nodes, so that Secret can be rotated.
+	SecondarySecret raftfsm.Secret
 	// Timing holds the election timeouts. The zero value means TimingDefault.
 	Timing Timing
 	// StallLimit is how long a log write may block before a leader stops sending. Zero means one

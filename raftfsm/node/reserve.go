@@ -28,7 +28,7 @@ func (sto *storage) reserveLogSpace(ctx context.Context) {
 	log := sparselog.New(sto.log)
 	lastSize := int64(0)
 	check := func() {
-		size, err := preallocate(filepath.Join(sto.o.Dir, "raft.db"), lastSize, logReserve)
+		size, err := preallocate(filepath.Join(sto.o.Dir, logName), lastSize, logReserve)
 		if err != nil {
 			log.Warn("", "cannot reserve disk space for the Raft log", "dir", sto.o.Dir, "error", err)
 		}

@@ -38,13 +38,20 @@ type stores struct {
 	closers []io.Closer
 }
 
+// These are the names of the stores in a data directory.
+const (
+	logName       = "raft.db"
+	snapshotsName = "snapshots"
+	appliedName   = "applied"
+)
+
 // WrapStores returns replacements for a node's log store and for its store of the term and vote.
 type WrapStores func(raft.LogStore, raft.StableStore) (raft.LogStore, raft.StableStore)
 
 // openStoresIn opens or creates the stores in a data directory. It deletes unfinished snapshots,
 // and a log file that is too short to be valid.
 func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
-	path := filepath.Join(dir, "raft.db")
+	path := filepath.Join(dir, logName)
 	if info, err := os.Stat(path); err == nil && info.Size() < minLogFileSize {
 		// A full disk or a machine crash interrupted the creation of the file. If removing it
 		// fails, opening it fails too.
@@ -97,7 +104,7 @@ func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error)
 	if err != nil {
 		return nil, err
 	}
-	s := fileSnapshotStore{inner, filepath.Join(dir, "snapshots"), log}
+	s := fileSnapshotStore{inner, filepath.Join(dir, snapshotsName), log}
 	s.removeUnfinished("")
 	return s, nil
 }

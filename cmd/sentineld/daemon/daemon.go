@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/access"
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
@@ -68,6 +70,9 @@ type Options struct {
 	Platform doctor.Platform
 	// Supervisor is the service manager. The zero value means that there is none.
 	Supervisor systemd.Supervisor
+	// OverwrittenSecrets returns the keys of the Kubernetes Secret that were changed without a
+	// rotation. It is nil outside the Helm chart.
+	OverwrittenSecrets func() []string
 }
 
 // Daemon is one sentineld node: the Raft member, its servers and its background tasks.
@@ -77,6 +82,7 @@ type Daemon struct {
 	config        *conf.Config
 	live          atomic.Pointer[conf.Config]
 	options       Options
+	reloadMu      sync.Mutex    // serializes reloads
 	configMu      sync.Mutex    // serializes changes to live
 	announcedHost string        // guarded by configMu
 	configReads   atomic.Uint64 // numbers the file reads by SIGHUP and ACL LOAD
@@ -149,7 +155,7 @@ func New(o Options) (_ *Daemon, err error) {
 
 	// Binding is immediate and the route lookup has its own timeout, so New needs no context.
 	ctx := context.Background()
-	secret, err := setup.ClusterSecret(o.Config)
+	secret, secondarySecret, err := setup.ClusterSecrets(o.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -196,6 +202,7 @@ func New(o Options) (_ *Daemon, err error) {
 		return nil, setup.ConfigError(o.Config, "dir", err)
 	}
 	options := nodeOptions(o.Config, d.log, host, secret, raftListener)
+	options.SecondarySecret = secondarySecret
 	options.DialContext = d.nodeDialer(o.DialContext)
 	options.WrapStores = o.WrapStores
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
@@ -392,6 +399,12 @@ func (d *Daemon) HTTPAddr() net.Addr {
 	}
 	return d.httpListener.Addr()
 }
+
+// API returns an in-process connection to the node's gRPC services, with all permissions.
+func (d *Daemon) API() grpc.ClientConnInterface { return d.api.Direct() }
+
+// Log returns the node's logger.
+func (d *Daemon) Log() *slog.Logger { return d.log }
 
 // State returns the latest state that this node has applied.
 func (d *Daemon) State() *raftfsm.State { return d.node.State() }

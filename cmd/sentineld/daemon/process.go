@@ -103,6 +103,9 @@ func (h processInfo) Files() doctor.Files {
 	if dir := h.d.config.Dir; dir != "" {
 		out.Disk, out.LostWrites = diskusage.Of(dir), store.New(dir).Pending()
 	}
+	if overwritten := h.d.options.OverwrittenSecrets; overwritten != nil {
+		out.OverwrittenSecrets = overwritten()
+	}
 	return out
 }
 

@@ -24,15 +24,17 @@ func (d *Daemon) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) error
 		case <-ctx.Done():
 			return nil
 		case <-hup:
-			d.notifier.Reload(func() bool { return d.reload(ctx) })
+			d.notifier.Reload(func() bool { return d.Reload(ctx) })
 		}
 	}
 }
 
-// reload reopens the log file for rotation, reads the configuration, and applies the directives
-// that can change at runtime. If the configuration is invalid or cannot be applied, reload logs the
+// Reload reopens the log file for rotation, reads the configuration, and applies the directives
+// that can change at runtime. If the configuration is invalid or cannot be applied, Reload logs the
 // reason, changes nothing else and returns false.
-func (d *Daemon) reload(ctx context.Context) (ok bool) {
+func (d *Daemon) Reload(ctx context.Context) (ok bool) {
+	d.reloadMu.Lock()
+	defer d.reloadMu.Unlock()
 	d.reopenLogFile()
 	if d.options.Reload == nil {
 		return true
@@ -140,9 +142,9 @@ func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uin
 		}
 		opened = append(opened, file)
 	}
-	secret, err := setup.ReadSecret(after.ClusterSecretFile)
+	secret, secondarySecret, err := setup.ClusterSecrets(next)
 	if err != nil {
-		return setup.DirectiveError(next, "cluster-secret-file", err)
+		return err
 	}
 	setWebhooks, err := d.prepareWebhooks(next)
 	if err != nil {
@@ -171,7 +173,7 @@ func (d *Daemon) applyConfig(ctx context.Context, next *conf.Config, reading uin
 	d.node.AnnounceRESP(sentinelAddr(&after, host))
 	d.announcedHost = host
 	d.configMu.Unlock()
-	if d.node.Rekey(secret) {
+	if d.node.Rekey(secret, secondarySecret) {
 		d.log.Info("cluster secret changed; new connections between nodes use it, and existing connections stay open")
 	}
 	d.logReloadResult(before, next)
@@ -195,7 +197,7 @@ func mergeReloadable(before, next *conf.Config) conf.Config {
 	after := *before
 	after.LogFile, after.LogLevel = next.LogFile, next.LogLevel
 	after.Port, after.AnnounceIP, after.AnnouncePort = next.Port, next.AnnounceIP, next.AnnouncePort
-	after.ClusterSecretFile = next.ClusterSecretFile
+	after.ClusterSecretFile, after.SecondarySecretFile = next.ClusterSecretFile, next.SecondarySecretFile
 	after.Users, after.ACLFile = next.Users, next.ACLFile
 	after.TLS = next.TLS
 	after.TLS.Cluster, after.TLS.HTTP, after.TLS.Replication = before.TLS.Cluster, before.TLS.HTTP,
@@ -254,6 +256,7 @@ func reloadableChanges(a, b *conf.Config) []string {
 		{"announce-ip", a.AnnounceIP, b.AnnounceIP},
 		{"announce-port", a.AnnouncePort, b.AnnouncePort},
 		{"cluster-secret-file", a.ClusterSecretFile, b.ClusterSecretFile},
+		{"secondary-cluster-secret-file", a.SecondarySecretFile, b.SecondarySecretFile},
 		{"users", a.Users.Lines(), b.Users.Lines()},
 		{"aclfile", a.ACLFile, b.ACLFile},
 		{"proxy", a.Proxy, b.Proxy},

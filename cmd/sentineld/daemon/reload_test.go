@@ -28,7 +28,8 @@ import (
 var liveFields = []string{
 	"AnnounceIP", "AnnouncePort", "Port", "LogLevel", "LogFile", "ScriptsDir", "Webhooks", "WebhookSecretFile",
 	"WebhookTemplates",
-	"ClusterSecretFile", "Users", "ACLFile", "TLS.Port", "TLS.Cert", "TLS.Key", "TLS.KeyPass", "TLS.ClientCert",
+	"ClusterSecretFile", "SecondarySecretFile",
+	"Users", "ACLFile", "TLS.Port", "TLS.Cert", "TLS.Key", "TLS.KeyPass", "TLS.ClientCert",
 	"TLS.ClientKey", "TLS.ClientKeyPass",
 	"TLS.CAFile", "TLS.CADir", "TLS.AuthClients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers",
 	"TLS.VerifyHostnames", "TLS.Proxy", "Proxy",
@@ -165,7 +166,7 @@ func (w *harness) reloadable(lines ...string) *reloaded {
 // with reloads a configuration and returns what was logged.
 func (r *reloaded) with(lines ...string) string {
 	r.file.set(r.w.config(1, 1, lines...), nil)
-	r.reload(context.Background())
+	r.Reload(context.Background())
 	return r.log.take()
 }
 
@@ -265,14 +266,14 @@ func TestReloadRefuses(t *testing.T) {
 		dir := t.TempDir()
 		r := w.reloadable("port 26379")
 		r.file.set(nil, conf.Faults{{Text: "one"}, {Text: "two"}}, conf.Warning{Text: "odd"})
-		r.reload(context.Background())
+		r.Reload(context.Background())
 		if log := r.log.take(); strings.Count(log, "level=ERROR") != 2 || !strings.Contains(log, "one") ||
 			!strings.Contains(log, "two") ||
 			!strings.Contains(log, "odd") {
 			t.Errorf("faults: got %s; want %q in it, %q in it, %q in it", log, "one", "two", "odd")
 		}
 		r.file.set(nil, errors.New("no directory"))
-		r.reload(context.Background())
+		r.Reload(context.Background())
 		if log := r.log.take(); !strings.Contains(log, "no directory") {
 			t.Errorf("not read: got %s; want %q in it", log, "no directory")
 		}
@@ -336,7 +337,7 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 // The earlier read does not bring the user back.
 func TestSlowReadingOfUsers(t *testing.T) {
 	for name, slow := range map[string]func(*reloaded) bool{
-		"SIGHUP":   func(r *reloaded) bool { return r.reload(context.Background()) },
+		"SIGHUP":   func(r *reloaded) bool { return r.Reload(context.Background()) },
 		"ACL LOAD": func(r *reloaded) bool { return r.reloadUsers() == nil },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -382,7 +383,7 @@ func TestReloadOfTheRest(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.file.set(nil, errors.New("no directory"))
-		r.reload(context.Background())
+		r.Reload(context.Background())
 		if text, err = os.ReadFile(file); err != nil || !strings.Contains(string(text), "no directory") {
 			t.Errorf("rotated: got %s, %v; want no error, %q in it", text, err, "no directory")
 		}
@@ -422,14 +423,14 @@ func TestReloadRotatesTheClusterSecret(t *testing.T) {
 		term := nodes[0].Status().Term
 		for i, n := range nodes {
 			write(fmt.Sprint("secret", i), "short")
-			if n.reload(t.Context()) || !strings.Contains(logs[i].take(), "at least 16 characters") {
+			if n.Reload(t.Context()) || !strings.Contains(logs[i].take(), "at least 16 characters") {
 				t.Error("a secret that is too short was taken")
 			}
 			write(fmt.Sprint("secret", i), next)
-			if !n.reload(t.Context()) || !strings.Contains(logs[i].take(), "cluster secret changed") {
+			if !n.Reload(t.Context()) || !strings.Contains(logs[i].take(), "cluster secret changed") {
 				t.Error("the new secret was not taken, or the change not logged")
 			}
-			if !n.reload(t.Context()) || strings.Contains(logs[i].take(), "cluster secret changed") {
+			if !n.Reload(t.Context()) || strings.Contains(logs[i].take(), "cluster secret changed") {
 				t.Error("the same secret was logged as a new one")
 			}
 			time.Sleep(time.Minute)

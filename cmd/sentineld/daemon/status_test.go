@@ -189,7 +189,7 @@ func TestReloadIsReported(t *testing.T) {
 		good := w.config(1, 1)
 		file := fakeConfigFile{config: good}
 		r := w.run(good, m.supervises(0), func(o *Options) { o.Reload = file.read })
-		reload := func() { r.notifier.Reload(func() bool { return r.reload(context.Background()) }) }
+		reload := func() { r.notifier.Reload(func() bool { return r.Reload(context.Background()) }) }
 		reload() // not reported, because the node is not up yet
 		w.waitUntil("it is at work", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
 		if got := m.all(); slices.ContainsFunc(got, func(a string) bool { return strings.HasPrefix(a, "RELOADING") }) {

@@ -13,21 +13,23 @@ import (
 // CheckFiles returns an error if the cluster secret, the webhook secret or a webhook template
 // cannot be loaded.
 func CheckFiles(c *conf.Config) error {
-	if _, err := ClusterSecret(c); err != nil {
+	if _, _, err := ClusterSecrets(c); err != nil {
 		return err
 	}
 	_, _, err := WebhookFiles(c)
 	return err
 }
 
-// ClusterSecret reads the secret with which nodes authenticate each other from cluster-secret-file.
-// It returns the zero secret if the directive is not set. Errors wrap [ErrConfig].
-func ClusterSecret(c *conf.Config) (raftfsm.Secret, error) {
-	secret, err := ReadSecret(c.ClusterSecretFile)
-	if err != nil {
-		return secret, ConfigError(c, "cluster-secret-file", err)
+// ClusterSecrets reads the secrets with which nodes authenticate each other. A secret is zero if its
+// directive is not set. Errors wrap [ErrConfig].
+func ClusterSecrets(c *conf.Config) (primary, secondary raftfsm.Secret, err error) {
+	if primary, err = ReadSecret(c.ClusterSecretFile); err != nil {
+		return primary, secondary, ConfigError(c, "cluster-secret-file", err)
 	}
-	return secret, nil
+	if secondary, err = ReadSecret(c.SecondarySecretFile); err != nil {
+		return primary, secondary, ConfigError(c, "secondary-cluster-secret-file", err)
+	}
+	return primary, secondary, nil
 }
 
 // ReadSecret reads a secret of at least 16 characters from a file. An empty path gives the zero

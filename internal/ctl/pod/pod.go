@@ -5,14 +5,9 @@ package pod
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -26,6 +21,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
+	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -39,6 +35,8 @@ const (
 	blockedTimeout = time.Second
 	// retryInterval is the pause between two attempts to drain the pod.
 	retryInterval = 200 * time.Millisecond
+	// redisTimeout is how long a probe waits for the pod's Redis.
+	redisTimeout = 3 * time.Second
 )
 
 // API is the part of the gRPC API that the hooks use.
@@ -49,7 +47,7 @@ type API interface {
 		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
 }
 
-// Hooks are the hooks that contact the cluster.
+// Hooks are the probes and lifecycle hooks of a pod.
 type Hooks struct {
 	API     API
 	Console *console.Console
@@ -57,45 +55,13 @@ type Hooks struct {
 	// TLSConfig returns nil if TLS is disabled.
 	TLSConfig    func(host string) (*tls.Config, error)
 	PasswordFile string
+	// Endpoints lists the gRPC addresses of the nodes.
+	Endpoints []string
+	// Dirs is empty in the pods of charts before 0.14.0.
+	Dirs podsecret.Dirs
 }
 
-// Init copies the running sentinelctl binary into dir, from which the Redis container runs it.
-func Init(dir string) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	program, err := os.ReadFile(self)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, "sentinelctl"), program, 0o755) //nolint:gosec // it is a program
-}
-
-// Start writes $REDIS_CONF to file and replaces the process with Redis, as a replica of an
-// unreachable master. It returns only on error.
-//
-// The file is written at every start, because CONFIG REWRITE stores a role in it and init
-// containers do not run again after a crash.
-func Start(file string) error {
-	if err := os.WriteFile(file, []byte(os.Getenv("REDIS_CONF")+"\nreplicaof 127.0.0.1 1\n"), 0o600); err != nil {
-		return err
-	}
-	for _, name := range []string{"valkey-server", "redis-server"} {
-		if server, err := exec.LookPath(name); err == nil {
-			return fmt.Errorf(
-				"%s: %w",
-				server,
-				syscall.Exec(server, []string{name, file}, os.Environ()),
-			) //nolint:gosec // the image's own server
-		}
-	}
-	return errors.New(
-		"the image has neither redis-server nor valkey-server in its PATH; set redis.image to a Redis or Valkey image",
-	)
-}
-
-// Ready is the readiness probe of the pod at addr. It succeeds if the pod's Redis is a master, has
+// Ready is the startup probe of the pod at addr. It succeeds if the pod's Redis is a master, has
 // a replication link, or is quarantined.
 //
 // If the cluster does not know the pod, the master is up and [checkResyncSafe] passes, Ready sends
@@ -106,11 +72,14 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	own, err := h.dialRedis(self)
+	own, err := h.dialRedis(addr)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = own.Close() }()
+	if err := h.applySecret(ctx, own); err != nil {
+		return err
+	}
 	info := own.InfoMap(ctx)
 	if err := info.Err(); err != nil {
 		return fmt.Errorf("%s: %w", addr, err)
@@ -169,25 +138,39 @@ func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinel
 	)
 }
 
-// dialRedis returns a client for the pod's own Redis, with the password and TLS settings of the
-// nodes. It uses the loopback address, because DNS may still return the address of the previous
-// pod.
-func (h *Hooks) dialRedis(self *sentinelv1.Address) (*redis.Client, error) {
+// dialRedis returns a client for the pod's own Redis, with the TLS settings of the nodes. It uses
+// the loopback address, because DNS may still return the address of the previous pod.
+func (h *Hooks) dialRedis(addr string) (*redis.Client, error) {
+	self, err := session.ParseAddress(addr)
+	if err != nil {
+		return nil, err
+	}
 	o := &redis.Options{
 		Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true,
-		MaxRetries: -1,
+		MaxRetries: -1, DialerRetries: 1, DialTimeout: redisTimeout, ReadTimeout: redisTimeout,
+		ContextTimeoutEnabled: true,
 	}
-	var err error
 	if o.TLSConfig, err = h.TLSConfig(self.GetHost()); err != nil {
 		return nil, err
 	}
-	if h.PasswordFile != "" {
-		if o.Password, err = h.Console.ReadValue("@" + h.PasswordFile); err != nil {
-			return nil, exit.Usagef("--password-file: %w", err)
-		}
+	if o.Password, err = h.redisPassword(); err != nil {
+		return nil, fmt.Errorf("read the password: %w", err)
 	}
 	redislogin.SilenceClientLog()
 	return redis.NewClient(o), nil
+}
+
+// redisPassword returns the password that the pod's Redis has now. The mounted Secret may already
+// have a newer one.
+func (h *Hooks) redisPassword() (string, error) {
+	switch {
+	case h.Dirs.Run != "":
+		applied, err := podsecret.Load(h.Dirs.Run)
+		return applied.Data[podsecret.PasswordKey], err
+	case h.PasswordFile != "":
+		return h.Console.ReadValue("@" + h.PasswordFile)
+	}
+	return "", nil
 }
 
 // committedMaster returns a master as confirmed by the leader.

@@ -50,8 +50,11 @@ func NewCredentials(auth Auth, log *slog.Logger) *Credentials {
 	return c
 }
 
-// Rekey is like [Link.Rekey], but for gRPC connections.
-func (c *Credentials) Rekey(secret raftfsm.Secret) (changed bool) { return c.auth.rekey(secret) }
+// Rekey sets the cluster secret and the secondary secret for new connections, and reports whether
+// either has changed. Open connections are not affected.
+func (c *Credentials) Rekey(secret, secondary raftfsm.Secret) (changed bool) {
+	return c.auth.rekey(secret, secondary)
+}
 
 // Refusal returns the reason why the node at a resolved HOST:PORT refused this node's last
 // connection, or "" if it did not. It is needed because gRPC passes only the text of a handshake

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
@@ -42,17 +43,19 @@ const (
 type Auth struct {
 	ClusterName string
 	Secret      raftfsm.Secret
-	RaftID      raft.ServerID
+	// SecondarySecret, if set, is also accepted from other nodes. This node never dials with it.
+	SecondarySecret raftfsm.Secret
+	RaftID          raft.ServerID
 }
 
 // currentAuth holds the Auth for new handshakes. Open connections are not authenticated again.
 type currentAuth struct{ atomic.Pointer[Auth] }
 
-// rekey sets the secret for new handshakes, and reports whether it differs from the previous one.
-func (a *currentAuth) rekey(secret raftfsm.Secret) (changed bool) {
+// rekey sets the secrets for new handshakes, and reports whether either has changed.
+func (a *currentAuth) rekey(secret, secondary raftfsm.Secret) (changed bool) {
 	next := *a.Load()
-	changed = next.Secret != secret
-	next.Secret = secret
+	changed = next.Secret != secret || next.SecondarySecret != secondary
+	next.Secret, next.SecondarySecret = secret, secondary
 	a.Store(&next)
 	return changed
 }
@@ -93,7 +96,7 @@ type refusal struct{ reason string }
 
 func (r refusal) Error() string { return r.reason }
 
-var errSecretsDiffer = refusal{"the cluster secrets differ: give every node the same cluster-secret-file"}
+var errSecretsDiffer = refusal{frozen.SecretsDiffer + ": give every node the same cluster-secret-file"}
 
 // dial performs the dialer's side of the handshake: it proves that this node knows the secret, and
 // verifies the other side's proof. The caller must set conn's deadline.
@@ -117,7 +120,7 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	if c.Refusal != "" {
 		return remoteRefusal(c.Refusal)
 	}
-	if _, err := writeFrame(conn, proofMsg{MAC: a.mac("dialler", hello, challenge)}); err != nil {
+	if _, err := writeFrame(conn, proofMsg{MAC: mac(a.Secret, "dialler", hello, challenge)}); err != nil {
 		return err
 	}
 	var v resultMsg
@@ -127,7 +130,7 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	if v.Refusal != "" {
 		return remoteRefusal(v.Refusal)
 	}
-	if !hmac.Equal(v.MAC, a.mac("acceptor", hello, challenge)) {
+	if !hmac.Equal(v.MAC, mac(a.Secret, "acceptor", hello, challenge)) {
 		return errSecretsDiffer
 	}
 	return nil
@@ -161,16 +164,26 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 	if _, err := readFrame(conn, &p); err != nil {
 		return h, err
 	}
+	secret, valid := a.verify(p, hello, challenge)
 	err = errSecretsDiffer
-	if hmac.Equal(p.MAC, a.mac("dialler", hello, challenge)) {
+	if valid {
 		err = admit(h)
 	}
 	if err != nil {
 		_, werr := writeFrame(conn, resultMsg{Refusal: err.Error()})
 		return h, errors.Join(err, werr)
 	}
-	_, err = writeFrame(conn, resultMsg{MAC: a.mac("acceptor", hello, challenge)})
+	_, err = writeFrame(conn, resultMsg{MAC: mac(secret, "acceptor", hello, challenge)})
 	return h, err
+}
+
+// verify checks the dialer's proof, and returns the secret with which it was made.
+func (a Auth) verify(p proofMsg, hello, challenge []byte) (secret raftfsm.Secret, valid bool) {
+	proves := func(s raftfsm.Secret) bool { return hmac.Equal(p.MAC, mac(s, "dialler", hello, challenge)) }
+	if !a.SecondarySecret.IsZero() && proves(a.SecondarySecret) {
+		return a.SecondarySecret, true
+	}
+	return a.Secret, proves(a.Secret)
 }
 
 // checkHello refuses a hello that is unacceptable regardless of the proof that would follow.
@@ -208,8 +221,8 @@ func newNonce() []byte {
 }
 
 // mac computes the proof of one role for a handshake. Each part is prefixed with its length.
-func (a Auth) mac(role string, hello, challenge []byte) []byte {
-	m := hmac.New(sha256.New, []byte(a.Secret.Reveal()))
+func mac(secret raftfsm.Secret, role string, hello, challenge []byte) []byte {
+	m := hmac.New(sha256.New, []byte(secret.Reveal()))
 	for _, part := range [][]byte{[]byte("sentineld link 1"), []byte(role), hello, challenge} {
 		_ = binary.Write(m, binary.BigEndian, uint32(len(part)))
 		m.Write(part)

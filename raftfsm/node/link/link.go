@@ -233,9 +233,11 @@ func (l *Link) Accept() (net.Conn, error) {
 // Addr implements net.Listener. It returns the address that other nodes dial.
 func (l *Link) Addr() net.Addr { return announcedAddr(l.advertise.String()) }
 
-// Rekey sets the cluster secret for new connections, and reports whether it differs from the
-// previous one. Open connections are not affected.
-func (l *Link) Rekey(secret raftfsm.Secret) (changed bool) { return l.auth.rekey(secret) }
+// Rekey sets the cluster secret and the secondary secret for new connections, and reports whether
+// either has changed. Open connections are not affected.
+func (l *Link) Rekey(secret, secondary raftfsm.Secret) (changed bool) {
+	return l.auth.rekey(secret, secondary)
+}
 
 // Close closes the listener and every connection, including those that Raft holds. hashicorp/raft
 // does not close inbound connections itself.

@@ -92,6 +92,8 @@ func TestHandshake(t *testing.T) {
 	near := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
 	other := authOf("n1-a", "s3cret")
 	other.ClusterName = "staging"
+	rotating := authOf("n2-b", "s3cret")
+	rotating.SecondarySecret = raftfsm.NewSecret("hunter2")
 	for _, tc := range []struct {
 		name              string
 		dialler, acceptor Auth
@@ -104,6 +106,9 @@ func TestHandshake(t *testing.T) {
 			"other secret", authOf("n1-a", "s3cret"), authOf("n2-b", "hunter2"), purposeRaft, far,
 			"cluster secrets differ",
 		},
+		{"primary secret", authOf("n1-a", "s3cret"), rotating, purposeRaft, far, ""},
+		{"secondary secret", authOf("n1-a", "hunter2"), rotating, purposeRaft, far, ""},
+		{"neither secret", authOf("n1-a", "third"), rotating, purposeRaft, far, "cluster secrets differ"},
 		{"no secret there", authOf("n1-a", ""), authOf("n2-b", "s3cret"), purposeRaft, near, "no cluster-secret-file"},
 		{"no secret here", authOf("n1-a", "s3cret"), authOf("n2-b", ""), purposeRaft, near, "no cluster-secret-file"},
 		{"no secret, same machine", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, near, ""},

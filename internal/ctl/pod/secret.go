@@ -1,0 +1,122 @@
+package pod
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
+	"github.com/raftsentinel/raftsentinel/internal/podsecret"
+)
+
+// saveInitialSecret records the passwords with which Redis starts. Kubernetes inserts them into
+// $REDIS_CONF from variables, which may be newer than the mounted Secret. The startup probe adds
+// any secondary passwords.
+func (h *Hooks) saveInitialSecret() error {
+	initial := podsecret.State{Data: podsecret.Data{}}
+	if h.Dirs.Secret != "" {
+		mounted, err := podsecret.Read(h.Dirs.Secret)
+		if err != nil {
+			return err
+		}
+		for key := range mounted {
+			if user, named := strings.CutPrefix(key, podsecret.UserKeyPrefix); named {
+				initial.Data[key] = os.Getenv("PASSWORD_" + user)
+			} else if key == podsecret.PasswordKey {
+				initial.Data[key] = os.Getenv("PASSWORD")
+			}
+		}
+	}
+	return initial.Save(h.Dirs.Run)
+}
+
+// Sync is the readiness probe of the pod at addr. It applies any change of the Secret to Redis, and
+// succeeds if Redis has the Secret's passwords and responds.
+func (h *Hooks) Sync(ctx context.Context, addr string) error {
+	h.saveServiceAddress(ctx)
+	own, err := h.dialRedis(addr)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = own.Close() }()
+	if err := h.applySecret(ctx, own); err != nil {
+		return err
+	}
+	return ping(ctx, own)
+}
+
+// applySecret gives Redis the passwords of the Secret, if they have changed. Open connections stay
+// authenticated.
+func (h *Hooks) applySecret(ctx context.Context, own *redis.Client) error {
+	if h.Dirs.Secret == "" {
+		return nil
+	}
+	applied, err := podsecret.Load(h.Dirs.Run)
+	if err != nil {
+		return err
+	}
+	data, err := podsecret.Read(h.Dirs.Secret)
+	if err != nil || maps.Equal(data, applied.Data) {
+		return err
+	}
+	next, err := applied.Next(data)
+	if err != nil {
+		return err
+	}
+	// Setting requirepass revokes all other passwords of the default user. The transaction adds
+	// them again before any client can notice.
+	_, err = own.TxPipelined(ctx, func(tx redis.Pipeliner) error {
+		if password := data[podsecret.PasswordKey]; password != "" {
+			tx.ConfigSet(ctx, "requirepass", password)
+			tx.ConfigSet(ctx, "masterauth", password)
+		}
+		for user, rules := range next.ACLRules() {
+			tx.ACLSetUser(ctx, user, rules...)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("the Secret has changed, but CONFIG SET or ACL SETUSER failed: %w", err)
+	}
+	return next.Save(h.Dirs.Run)
+}
+
+// WaitForSecret waits until the pod has applied the Secret that is on standard input. It works in
+// the pods of both Redis and the nodes.
+func (h *Hooks) WaitForSecret(ctx context.Context) error {
+	want, err := podsecret.Decode(h.Console.In)
+	if err != nil || len(want) == 0 {
+		return exit.Usagef("standard input is not a Secret; pipe kubectl get secret NAME -o json into kubectl exec -i")
+	}
+	return poll.Until(ctx, func() error {
+		applied, err := podsecret.Load(h.Dirs.Run)
+		if err != nil {
+			return err
+		}
+		// A pod has only the keys that it needs.
+		for _, used := range slices.Sorted(maps.Keys(applied.Data)) {
+			for _, key := range []string{used, podsecret.SecondaryPrefix + used} {
+				if applied.Data[key] != want[key] {
+					return poll.NotYet("this pod has not applied the Secret's %s; check the pod's events and log", key)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// CheckPassword fails if an environment variable differs from the Secret's password. It is the
+// liveness probe of a sidecar that reads its password only when it starts.
+func (h *Hooks) CheckPassword(variable string) error {
+	data, err := podsecret.Read(h.Dirs.Secret)
+	if err == nil && data[podsecret.PasswordKey] != os.Getenv(variable) {
+		return exit.Checkf("the password has changed; this container must restart to read it")
+	}
+	return err
+}

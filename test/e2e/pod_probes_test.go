@@ -1,0 +1,158 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+)
+
+// redisPod is a Redis that is started like a pod of the chart, but without Kubernetes or nodes.
+type redisPod struct {
+	*testLab
+	process            *harness.Process
+	env                []string
+	port, data, secret string
+}
+
+func newRedisPod(t *testing.T) *redisPod {
+	t.Helper()
+	p := &redisPod{data: t.TempDir(), secret: t.TempDir()}
+	run := t.TempDir()
+	p.testLab = newEmptyLab(t)
+	port, err := p.stage.Port()
+	p.must(err)
+	server, err := harness.FindRedis(run)
+	p.must(err)
+	p.port = fmt.Sprint(port)
+	p.env = []string{
+		"POD_HOST=127.0.0.1", "PASSWORD=one", "SENTINELD_POD_SECRET_DIR=" + p.secret, "SENTINELD_POD_RUN_DIR=" + run,
+		"PATH=" + filepath.Dir(server) + ":" + os.Getenv("PATH"),
+		"REDIS_CONF=bind 127.0.0.1\nrequirepass one\nappendonly yes\nlua-time-limit 600000\nport " + p.port +
+			"\ndir " + p.data,
+	}
+	p.setSecret("one", "")
+	p.process, err = p.stage.Program(harness.ProgramOptions{
+		Name: "pod", Path: "/usr/bin/env",
+		Args: slices.Concat(p.env, []string{paths.ctl, "pod", "start", filepath.Join(run, "redis.conf")}),
+	})
+	p.must(err)
+	p.start()
+	return p
+}
+
+// start starts Redis, and makes it a master when it has loaded its data.
+func (p *redisPod) start() {
+	p.must(p.process.Launch())
+	c := p.login("one")
+	p.eventually("Redis serves", waitLimit, func(ctx context.Context) error {
+		return c.Do(ctx, "REPLICAOF", "NO", "ONE").Err()
+	})
+}
+
+func (p *redisPod) login(password string) *redis.Client {
+	return p.client("127.0.0.1:"+p.port, password)
+}
+
+func (p *redisPod) setSecret(password, secondary string) {
+	p.must(os.WriteFile(filepath.Join(p.secret, "password"), []byte(password), 0o600))
+	p.must(os.WriteFile(filepath.Join(p.secret, "secondary-password"), []byte(secondary), 0o600))
+}
+
+// hook runs "sentinelctl pod" with the arguments, in shell syntax, and checks its exit code.
+func (p *redisPod) hook(want int, args string) {
+	p.t.Helper()
+	code, stdout, stderr := execute(p.t, "env", append(p.env, "sh", "-c", paths.ctl+" pod "+args)...)
+	if code != want {
+		p.t.Fatalf("pod %s: exit %d, want %d: %s%s", args, code, want, stdout, stderr)
+	}
+}
+
+func TestPodAppliesTheSecret(t *testing.T) {
+	p := newRedisPod(t)
+	for _, step := range []struct{ password, secondary, valid string }{
+		{"one", "two", "one two"}, {"two", "one", "one two"}, {"two", "", "two"}, {"three", "", "two three"},
+	} {
+		p.setSecret(step.password, step.secondary)
+		p.hook(0, "sync "+p.port)
+		for _, password := range []string{"one", "two", "three"} {
+			config, err := p.login(password).ConfigGet(t.Context(), "masterauth").Result()
+			if valid := strings.Contains(step.valid, password); valid != (config["masterauth"] == step.password) {
+				t.Errorf("%+v: with the password %s, got %v, %v", step, password, config, err)
+			}
+		}
+	}
+	p.hook(5, "check-password PASSWORD")
+	p.setSecret("", "")
+	p.hook(1, "sync "+p.port)
+	p.must(p.login("three").Ping(t.Context()).Err())
+}
+
+func TestPodRestoresAnRDBFile(t *testing.T) {
+	p := newRedisPod(t)
+	set := func(value string) { p.must(p.login("one").Set(t.Context(), "key", value, 0).Err()) }
+	restartAndExpect := func(want string) {
+		t.Helper()
+		p.must(p.process.Kill())
+		p.start()
+		if got, err := p.login("one").Get(t.Context(), "key").Result(); got != want {
+			t.Fatalf("got %q, %v; want %q", got, err, want)
+		}
+	}
+	set("backup")
+	p.must(p.login("one").Save(t.Context()).Err())
+	rdb, err := os.ReadFile(filepath.Join(p.data, "dump.rdb"))
+	p.must(err)
+	set("newer")
+	file := filepath.Join(t.TempDir(), "backup.rdb")
+	for _, invalid := range [][]byte{nil, rdb[:len(rdb)-12], append([]byte("REDIS0999"), rdb[9:]...)} {
+		p.must(os.WriteFile(file, invalid, 0o600))
+		p.hook(5, "restore <"+file)
+	}
+	restartAndExpect("newer")
+
+	// redis-cli --rdb - leaves the delimiter of diskless replication at the end.
+	p.must(os.WriteFile(file, append(rdb, strings.Repeat("5e", 20)...), 0o600))
+	p.hook(0, "restore <"+file)
+	p.hook(0, "restore --cancel")
+	restartAndExpect("newer")
+	p.hook(0, "restore <"+file)
+	restartAndExpect("backup")
+	if kept, _ := filepath.Glob(filepath.Join(p.data, "before-restore-*", "*")); len(kept) != 2 {
+		t.Errorf("kept %q; want the previous RDB file and AOF", kept)
+	}
+	set("after the restore")
+	restartAndExpect("after the restore")
+}
+
+func TestPodLiveness(t *testing.T) {
+	tier.Extended(t)
+	p := newRedisPod(t)
+	p.hook(0, "alive "+p.port)
+	p.must(p.process.Freeze())
+	p.hook(5, "alive "+p.port)
+	for _, busy := range []string{
+		`EVAL "while true do end" 0`,
+		"CLIENT PAUSE 600000",
+		`EVAL "for i=1,5000 do redis.call('SET',i,i) end" 0` + "\nCONFIG SET rdb-key-save-delay 100000\nSAVE",
+	} {
+		p.must(p.process.Kill())
+		p.start()
+		conn, err := net.Dial("tcp", "127.0.0.1:"+p.port)
+		p.must(err)
+		p.stage.Own(conn)
+		fmt.Fprintf(conn, "AUTH one\n%s\n", busy)
+		p.hook(0, "alive "+p.port)
+		p.hook(1, "sync "+p.port) // Redis really is unresponsive.
+	}
+	p.must(p.process.Kill())
+}

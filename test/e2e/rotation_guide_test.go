@@ -1,0 +1,103 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/test/docs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+	"github.com/raftsentinel/raftsentinel/test/writer"
+)
+
+// TestRotationGuide runs the security guide's rotation as written, while a client authenticates
+// again for each write. In every step, a node and a replica restart before the other nodes reload.
+func TestRotationGuide(t *testing.T) {
+	tier.Extended(t)
+	const oldPassword, newPassword = "OLD_PASSWORD", "NEW_PASSWORD"
+	blocks := docs.CodeBlocks(t, "../../docs/guides/security.md", "Rotate passwords and the cluster secret", 7)
+	dir := t.TempDir()
+	write := func(name, content string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("secret", "the old cluster secret")
+	write("secret.new", "the new cluster secret")
+	write("credentials.conf", "cluster-secret-file "+dir+"/secret")
+	l := newLab(t, "include "+dir+"/credentials.conf")
+	o := steady
+	o.password = oldPassword
+	s := l.newGroup("mymaster", o)
+	master, replica := s.Servers[0], s.Servers[1]
+
+	localize := strings.NewReplacer("/etc/sentineld", dir,
+		"10.0.0.11:6379 10.0.0.12:6379 10.0.0.13:6379", strings.Join(s.Addrs(), " ")).Replace
+	shell := func(script string) error {
+		code, stdout, stderr := execute(t, "env", "PATH="+filepath.Dir(paths.ctl)+":"+os.Getenv("PATH"),
+			"SENTINELCTL_ENDPOINTS="+strings.Join(l.GRPCAddrs(), ","), "SENTINELCTL_PASSWORD_FILE="+dir+"/password",
+			"sh", "-ec", localize(blocks[0]+script))
+		if code != 0 {
+			return fmt.Errorf("%s: exit %d: %s%s", script, code, stdout, stderr)
+		}
+		return nil
+	}
+	waitHealthy := func() {
+		l.eventually("a healthy cluster", waitLimit, func(context.Context) error {
+			return shell("sentinelctl status --wait healthy --max-wait 2s")
+		})
+	}
+	reload := func(n *node) {
+		reloads := func() int { return strings.Count(n.Log(1<<24), "configuration reloaded") }
+		before := reloads()
+		l.must(n.Reload())
+		l.eventually("a reload", waitLimit, func(context.Context) error {
+			if reloads() == before {
+				return fmt.Errorf("%s has not reloaded", n.Name())
+			}
+			return nil
+		})
+	}
+	write("credentials.conf", "requirepass "+oldPassword+"\ncluster-secret-file "+dir+"/secret")
+	for _, n := range l.Nodes {
+		reload(n)
+	}
+
+	for step, password := range []string{oldPassword, oldPassword, newPassword} {
+		write("password", password)
+		app := l.stage.Connect(&redis.Options{
+			Addr: master.At, Password: password, MaxRetries: -1, ConnMaxLifetime: time.Millisecond,
+		})
+		w := writer.Start(t.Context(), writer.Options{Prefix: fmt.Sprint(step), Interval: pollEvery}, writer.To(app))
+		l.must(shell(blocks[1+2*step]))
+		write("credentials.conf", localize(blocks[2+2*step]))
+		l.must(l.Nodes[0].Restart(t.Context()))
+		l.must(replica.Restart(t.Context()))
+		l.eventually("more writes", waitLimit, w.Progress(2))
+		last, _ := w.Latest()
+		reader := l.client(replica.At, password)
+		l.eventually("replication", waitLimit, func(ctx context.Context) error {
+			return reader.Get(ctx, last.Key).Err()
+		})
+		waitHealthy()
+		reload(l.Nodes[1])
+		reload(l.Nodes[2])
+		if n, first := w.Failures(); n > 0 {
+			t.Errorf("step %d: %d writes failed, the first with: %v", step+1, n, first.Err)
+		}
+		w.Stop()
+	}
+	for _, addr := range append(s.Addrs(), l.Addrs()...) {
+		if err := l.client(addr, oldPassword).Ping(t.Context()).Err(); !redis.IsAuthError(err) {
+			t.Errorf("%s: got %v, want the old password to be rejected", addr, err)
+		}
+	}
+	waitHealthy()
+	l.must(shell("sentinelctl switchover mymaster"))
+}
