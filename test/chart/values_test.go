@@ -6,14 +6,15 @@ import (
 )
 
 const (
-	redisPod  = "StatefulSet/r-redis spec template spec "
-	nodePod   = "StatefulSet/r-nodes spec template spec "
-	redis     = redisPod + "containers redis "
-	exporter  = redisPod + "containers metrics "
-	node      = nodePod + "containers sentineld "
-	redisConf = redis + "env REDIS_CONF value"
-	nodeConf  = "ConfigMap/r-nodes data sentineld.conf"
-	secretRef = " valueFrom secretKeyRef"
+	redisPod    = "StatefulSet/r-redis spec template spec "
+	nodePod     = "StatefulSet/r-nodes spec template spec "
+	redis       = redisPod + "containers redis "
+	exporter    = redisPod + "containers metrics "
+	node        = nodePod + "containers sentineld "
+	redisConf   = redis + "env REDIS_CONF value"
+	nodeConf    = "ConfigMap/r-nodes data sentineld.conf"
+	secretItems = "volumes secret projected sources 0 secret items"
+	secretRef   = " valueFrom secretKeyRef"
 )
 
 // valueCase is a value and the field that it must change.
@@ -130,8 +131,8 @@ func TestSecretKeys(t *testing.T) {
 			exporter + "env REDIS_PASSWORD" + secretRef: "{name: own, key: p}",
 			redis + "env PASSWORD_app" + secretRef:      "{name: own, key: a}",
 			redis + "env PASSWORD_other" + secretRef:    "{name: own, key: password-other}",
-			redisPod + "volumes secret secret items 0":  "{key: p, path: password}",
-			nodePod + "volumes secret secret items 1":   "{key: c, path: cluster-secret}",
+			redisPod + secretItems + " 0":               "{key: p, path: password}",
+			nodePod + secretItems + " 1":                "{key: c, path: cluster-secret}",
 		})
 	}
 	// A generated Secret keeps its key names, and therefore its passwords.
@@ -147,9 +148,9 @@ func TestWithoutPassword(t *testing.T) {
 	m.wantLine(t, nodeConf, "protected-mode no")
 	m.wantLine(t, nodeConf, "cluster-secret-file /secret/cluster-secret")
 	m.want(t, fields{
-		nodePod + "volumes secret secret items": "[{key: cluster-secret, path: cluster-secret}]",
-		redisPod + "volumes secret":             "null",
-		redis + "volumeMounts secret":           "null",
+		nodePod + secretItems:         "[{key: cluster-secret, path: cluster-secret}]",
+		redisPod + "volumes secret":   "null",
+		redis + "volumeMounts secret": "null",
 	})
 	if m.get("Secret/r-sentineld data cluster-secret") == nil {
 		t.Error("the cluster secret is not generated")
@@ -178,4 +179,21 @@ func TestInvalidValues(t *testing.T) {
 	wantRejected(t, chartDir, "metrics.enable=true", "'enable' not allowed")
 	wantRejected(t, chartDir, "fullnameOverride=a.b", "/fullnameOverride")
 	wantRejected(t, chartDir, "nameOverride="+strings.Repeat("a", 45), "at most 46 characters")
+}
+
+func TestSecondaryKeys(t *testing.T) {
+	render(t, chartDir, "existingSecret=own,auth.existingSecretPasswordKey=p,users.app=+@all").want(t, fields{
+		redisPod + "volumes secret projected sources 1 secret": `{name: own, optional: true, items: [
+			{key: secondary-p, path: secondary-password}, {key: secondary-password-app, path: secondary-password-app}]}`,
+	})
+}
+
+func TestProbes(t *testing.T) {
+	checkValues(t, "metrics.enabled=true,", []valueCase{
+		{"nodes.image=example:0.14.0", redis + "livenessProbe failureThreshold", "8"},
+		{"masterOptions.down-after-milliseconds=120000", redis + "livenessProbe failureThreshold", "31"},
+		{"nodes.image=example:0.13.0", redis + "livenessProbe", "null"},
+		{"nodes.image=example:0.13.0", redis + "readinessProbe", "null"},
+		{"nodes.image=example:0.13.0", exporter + "livenessProbe", "null"},
+	})
 }

@@ -1,4 +1,4 @@
-{{/* The redis_exporter sidecar. It has no probes, so that a slow scrape cannot make the Redis pod unready. */}}
+{{/* The redis_exporter sidecar. It has no readiness probe, so that a slow scrape cannot make the Redis pod unready. */}}
 {{- define "sentineld.exporter" -}}
 {{- $metrics := merge (deepCopy .Values.metrics) (dict "image" "oliver006/redis_exporter:v1.89.0") -}}
 - name: metrics
@@ -16,10 +16,21 @@
   {{- end }}
   # /scrape would connect, with the password, to any address that the caller specifies.
   - {name: REDIS_EXPORTER_DISABLE_SCRAPE_ENDPOINT, value: "true"}
+  - {name: SENTINELD_POD_SECRET_DIR, value: /secret}
   {{- range $metrics.extraEnvVars }}
   - {{ toJson . }}
   {{- end }}
   ports: [{name: metrics, containerPort: 9121}]
+  {{- if and (include "sentineld.auth" .) (include "sentineld.hasProbes" .) }}
+  # The exporter reads the password only when it starts, so it restarts after a rotation.
+  livenessProbe:
+    exec: {command: [/tools/sentinelctl, pod, check-password, REDIS_PASSWORD]}
+    timeoutSeconds: 10
+    failureThreshold: 1
+  volumeMounts:
+  - {name: secret, mountPath: /secret}
+  - {name: tools, mountPath: /tools, readOnly: true}
+  {{- end }}
   securityContext: {{ include "sentineld.securityContext" $metrics }}
   resources: {{ $metrics.resources | default dict | toJson }}
 {{- end }}

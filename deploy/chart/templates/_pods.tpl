@@ -59,13 +59,24 @@ annotations: {{ merge (last .) ($own.podAnnotations | default dict) | toJson }}
 {{- range $field, $value := omit $own.pod "containers" "initContainers" "volumes" }}{{ $_ := set $spec $field $value }}{{ end }}
 {{- toYaml $spec }}
 volumes:
-{{- with include "sentineld.secretFiles" . }}
+{{- with include "sentineld.secretFiles" . | fromYamlArray }}
 - name: secret
-  secret:
-    secretName: {{ include "sentineld.secret" $root | quote }}
+  projected:
     defaultMode: 0440
-    items: {{- trim . | nindent 4 }}
+    sources:
+    - secret:
+        name: {{ include "sentineld.secret" $root | quote }}
+        items: {{ toJson . }}
+    {{- /* The secondary keys exist only during a rotation. */}}
+    - secret:
+        name: {{ include "sentineld.secret" $root | quote }}
+        optional: true
+        items:
+        {{- range . }}
+        - {key: secondary-{{ .key }}, path: secondary-{{ .path }}}
+        {{- end }}
 {{- end }}
+- {name: run, emptyDir: {medium: Memory}}
 {{- with $root.Values.tlsSecret }}
 - {name: tls, secret: {secretName: {{ . }}, defaultMode: 0440}}
 {{- end }}
@@ -85,9 +96,8 @@ enableServiceLinks: false
 {{- with $root.Values.imagePullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
-{{- with $own.terminationGracePeriodSeconds }}
-terminationGracePeriodSeconds: {{ . }}
-{{- end }}
+{{- /* A node delays its stop for up to 100 s if a scale-down needs it for the majority. */}}
+terminationGracePeriodSeconds: {{ $own.terminationGracePeriodSeconds | default 120 }}
 securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
 {{- $term := printf "{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: %s}}" (include "sentineld.labels" .) }}
 affinity:
@@ -106,6 +116,9 @@ affinity:
 {{- end }}
 {{- if eq (last .) "nodes" }}
 - {key: {{ include "sentineld.secretKey" (list (first .) "cluster-secret") | quote }}, path: cluster-secret}
+{{- end }}
+{{- range $user, $_ := (first .).Values.users }}
+- {key: {{ include "sentineld.secretKey" (list (first $) (print "password-" $user)) | quote }}, path: password-{{ $user }}}
 {{- end }}
 {{- end }}
 
@@ -129,6 +142,9 @@ extraEnvVars. Later variables, such as REDIS_CONF, can refer to these as $(NAME)
 {{- define "sentineld.env" -}}
 {{- $root := first . -}}
 - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+{{- if include "sentineld.secretFiles" . }}
+- {name: SENTINELD_POD_SECRET_DIR, value: /secret}
+{{- end }}
 {{- if include "sentineld.auth" $root }}
 - {name: PASSWORD, valueFrom: {{ include "sentineld.fromSecret" (list $root "password") }}}
 - {name: SENTINELCTL_PASSWORD_FILE, value: /secret/password}

@@ -13,6 +13,7 @@ data:
   sentineld.conf: |
     {{- include "sentineld.bootstrapConfig" . | nindent 4 }}
     {{- include "sentineld.config" . | nindent 4 }}
+  release.json: {{ include "sentineld.release" . | fromYaml | toJson | quote }}
 ---
 {{ include "sentineld.statefulSet" $component }}
   template:
@@ -31,6 +32,8 @@ data:
         args: [/etc/sentineld/sentineld.conf]
         env:
         {{- include "sentineld.env" $component | nindent 8 }}
+        - {name: SENTINELD_POD_RELEASE_FILE, value: /etc/sentineld/release.json}
+        - {name: SENTINELD_POD_RUN_DIR, value: /run/sentineld}
         - {name: SENTINELD_CONF_ANNOUNCE_IP, value: {{ $host }}}
         {{- if include "sentineld.auth" . }}
         - {name: SENTINELD_CONF_REQUIREPASS, value: '"$(PASSWORD)"'}
@@ -68,9 +71,20 @@ data:
         {{- include "sentineld.mounts" $component | trim | nindent 8 }}
         - {name: data, mountPath: /var/lib/sentineld}
         - {name: config, mountPath: /etc/sentineld}
+        - {name: run, mountPath: /run/sentineld}
       {{- range concat (.Values.nodes.extraContainers | default list) (.Values.nodes.pod.containers | default list) }}
       - {{ toJson . }}
       {{- end }}
+{{- end }}
+
+{{/* The replica counts, with which running nodes distinguish a scale-down from a failure. */}}
+{{- define "sentineld.release" -}}
+{{- $name := include "sentineld.fullname" . -}}
+nodes: {prefix: {{ $name }}-nodes-, replicas: {{ .Values.nodes.replicas }}}
+{{- if .Values.redis.enabled }}
+master: {{ quote .Values.masterName }}
+redis: {prefix: {{ $name }}-redis-, suffix: .{{ $name }}-redis.{{ include "sentineld.domain" . }}, replicas: {{ .Values.redis.replicas }}}
+{{- end }}
 {{- end }}
 
 {{/* Directives that apply only when the cluster is bootstrapped. Changing them restarts no pod. */}}

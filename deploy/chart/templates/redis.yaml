@@ -21,7 +21,6 @@
     spec:
       {{- include "sentineld.pod" $component | nindent 6 }}
       - {name: tools, emptyDir: {}}
-      - {name: run, emptyDir: {medium: Memory}}
       initContainers:
       - name: sentinelctl
         {{- include "sentineld.image" .Values.nodes | nindent 8 }}
@@ -39,6 +38,8 @@
         command: [/tools/sentinelctl, pod, start, /run/redis/redis.conf]
         env:
         {{- include "sentineld.env" $component | nindent 8 }}
+        - {name: container, value: oci}
+        - {name: SENTINELD_POD_RUN_DIR, value: /run/redis}
         - {name: POD_HOST, value: $(POD).{{ $fullname }}-redis.{{ $domain }}}
         - {name: SENTINELCTL_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
         {{- if include "sentineld.auth" . }}
@@ -75,6 +76,20 @@
           periodSeconds: 1
           timeoutSeconds: 10
           failureThreshold: 1000000000
+        {{- if include "sentineld.hasProbes" . }}
+        # This probe also applies changes of the Secret.
+        readinessProbe:
+          exec: {command: [/tools/sentinelctl, pod, sync, "6379"]}
+          periodSeconds: 5
+          timeoutSeconds: 10
+        # A hung Redis restarts after one minute plus twice down-after-milliseconds.
+        livenessProbe:
+          exec: {command: [/tools/sentinelctl, pod, alive, "6379"]}
+          periodSeconds: 10
+          timeoutSeconds: 10
+          failureThreshold: {{ add 7 (div (get (.Values.masterOptions | default dict) "down-after-milliseconds" | default 30000) 5000) }}
+          terminationGracePeriodSeconds: 10
+        {{- end }}
         lifecycle:
           preStop:
             exec: {command: [/tools/sentinelctl, pod, stop, {{ quote .Values.masterName }}, "6379", --max-wait={{ div $gracePeriod 2 }}s]}
