@@ -59,6 +59,7 @@ cat >Corefile <<C
 }
 C
 coredns >log/dns 2>&1 &
+echo $! >dns.pid
 for n in 1 2 3; do "$LAB/bin/node.sh" start $n; done
 kubectl create -f - >log/cluster 2>&1 <<Y
 apiVersion: storage.k8s.io/v1
@@ -67,8 +68,8 @@ metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-clas
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 Y
-# Disks, twelve a node. A claim that is deleted leaves its disk used up.
-for disk in {1..3}-{1..12}; do
+# Disks, 24 per node. A claim that is deleted leaves its disk used up.
+for disk in {1..3}-{1..24}; do
 	mkdir -m 777 "volumes/$disk"
 	cat <<-Y
 		---

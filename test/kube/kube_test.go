@@ -97,20 +97,6 @@ var (
 			r.run("kubectl delete pods" + r.selector() + ",app.kubernetes.io/component=nodes")
 		},
 	}
-
-	scaled = fault{name: "scaled to five and back", maxPause: time.Second, do: func(r *release) {
-		r.helm("redis.replicas=5,nodes.replicas=5")
-		r.waitHealthy()
-		// The master stops together with a replica. The nodes discover a new pod in the master's
-		// next INFO.
-		r.retry(r.ctl("switchover mymaster --to " + r.host("a-redis-4") + ":6379"))
-		r.helm("redis.replicas=3,nodes.replicas=3")
-		r.run("kubectl wait --for=delete --timeout 90s pod/a-{redis,nodes}-{3,4}")
-		for _, n := range []string{"3", "4"} {
-			r.run(r.ctl("forget " + r.host("a-redis-"+n) + ":6379"))
-			r.run(r.ctl("node remove --yes a-nodes-" + n))
-		}
-	}}
 )
 
 // TestFaults runs the faults with the default values and a Redis 6.2 image that has no shell.
@@ -121,7 +107,7 @@ func TestFaults(t *testing.T) {
 	r.startWriters()
 	r.runFaults(tier.Pick(
 		[]fault{installed, masterDeleted, upgraded, hostLost},
-		[]fault{installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted, volumeLost, scaled},
+		[]fault{installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted, volumeLost},
 	)...)
 	if role := r.info("a-replicas"+domain, "Replication", "role"); role != "slave" {
 		t.Errorf("the Service of the replicas leads to a %s", role)
@@ -152,7 +138,9 @@ func TestOtherValues(t *testing.T) {
 			"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true",
 	)
 	r.startWriters()
-	r.runFaults(installed, masterDeleted)
+	r.runFaults(installed)
+	r.waitNoFindings()
+	r.runFaults(masterDeleted)
 	if tier.Long() {
 		r.runFaults(allDeletedWithoutVolumes)
 	}

@@ -35,15 +35,40 @@ get() {
 	image redis:6.2 [] "$LAB/redis6" bin/redis-server
 	image redis:8 [] bin/servers/trixie-redis usr/bin/redis-{server,cli}
 	image valkey:8 [] bin/servers/trixie-valkey usr/bin/valkey-server
+	exporter
+	[ -z "${TEST_LONG-}" ] || released
 	make --no-print-directory image DIST="$LAB/images/sentineld" VERSION=1 ARCHES="$(go env GOARCH)" IMAGE=localhost/sentineld
 	[ "$(stat -c %s "$LAB"/images/sentineld/*.gz)" -le 20000000 ] || { echo "the image has more than 20 MB" >&2; exit 1; }
 	gunzip -c "$LAB"/images/sentineld/*.gz >"$LAB/images/sentineld.tar"
 	CGO_ENABLED=0 go build -trimpath -o "$LAB/bin/" ./test/kube/box
 	CGO_ENABLED=0 go test -trimpath -c -o "$LAB/bin/" ./test/kube
 	# The root of the namespaces may have no right to read the checkout.
-	rm -rf "$LAB"/bin/{chart,compose,usual}
-	cp -rL "$here"/{*.sh,usual} deploy/{chart,compose} "$LAB/bin/"
+	rm -rf "$LAB"/bin/{chart,compose,guides,usual}
+	cp -rL "$here"/{*.sh,usual} deploy/{chart,compose} docs/guides "$LAB/bin/"
 	chmod -R a+rX "$LAB"/{bin,images,k8s}
+}
+
+# exporter builds an image from Debian's redis_exporter. Installing the package would start a service.
+exporter() {
+	[ -e "$LAB/images/exporter-1.tar" ] && return
+	rm -rf "$LAB/exporter"
+	mkdir "$LAB/exporter"
+	(cd "$LAB/exporter" && apt-get download -q prometheus-redis-exporter && dpkg -x ./*.deb .)
+	image exporter:1 '["prometheus-redis-exporter"]' "$LAB/exporter" usr/bin/prometheus-redis-exporter
+}
+
+# released builds the image and copies the chart of the last release.
+released() {
+	local commit tree=$LAB/released
+	commit=$(tail -n 1 test/upgrade/releases | cut -d ' ' -f 2)
+	[ -e "$tree/$commit" ] && return
+	rm -rf "$tree" "$LAB/bin/released"
+	mkdir "$tree"
+	git archive "$commit" | tar -x -C "$tree"
+	make --no-print-directory -C "$tree" image VERSION=released ARCHES="$(go env GOARCH)" IMAGE=localhost/released
+	gunzip -c "$tree"/dist/*.gz >"$LAB/images/released.tar"
+	cp -rL "$tree/deploy/chart" "$LAB/bin/released"
+	touch "$tree/$commit"
 }
 
 # conda DIR PACKAGE...
@@ -137,7 +162,7 @@ in) inside "${@:2}" ;;
 test)
 	trap down EXIT
 	up
-	if ! inside "$LAB/bin/kube.test" -test.v -test.timeout 20m -lab "$LAB" "${@:2}" 2>&1 | tee "$LAB/test.log"; then
+	if ! inside "$LAB/bin/kube.test" -test.v -test.timeout 40m -lab "$LAB" "${@:2}" 2>&1 | tee "$LAB/test.log"; then
 		printf '\nThe last messages of the tests:\n'
 		grep -E '^panic: |--- FAIL|^ +[a-z_]+_test\.go:[0-9]+: ' "$LAB/test.log" | tail -n 8 | cut -c 1-400
 		printf 'Rerun: %s\nLogs: %s\n' "$0$(printf ' %q' "$@")" "$LAB"

@@ -134,6 +134,12 @@ func (r *release) waitHealthy() {
 	r.master()
 }
 
+// waitNoFindings waits until status reports neither a problem nor a warning.
+func (r *release) waitNoFindings() {
+	r.Helper()
+	r.retry(r.ctl("status | tee /dev/stderr | grep -x 'No problems found'"))
+}
+
 // lastStart waits for all pods, and returns the start time of the newest container. Kubernetes
 // rounds that time down to a second.
 func (r *release) lastStart() time.Time {
@@ -179,11 +185,13 @@ func (r *release) info(host, section, field string) (value string) {
 	return value
 }
 
-func (r *release) client(addr string) *redis.Client {
-	return redis.NewClient(&redis.Options{
+func (r *release) client(addr string) *redis.Client { return redis.NewClient(r.options(addr)) }
+
+func (r *release) options(addr string) *redis.Options {
+	return &redis.Options{
 		Addr: addr, Username: r.user, Password: r.password, TLSConfig: r.tls, DialTimeout: time.Second,
 		ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
-	})
+	}
 }
 
 // startWriters starts the applications.
