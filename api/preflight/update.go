@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -159,9 +160,9 @@ func (c *Checker) checkOptionPermissions(
 	return v.checkPermissions(m.Instances, c.inspectAll(ctx, m.Instances, o))
 }
 
-// canFallBack reports whether all instances that reject the new credentials accept the current
-// ones, or all accept the former ones. In the second case it sets KeepFormerLogin in the command.
-// It always returns false below [raftfsm.FormerCredentialsLevel].
+// canFallBack reports whether the nodes can keep using the current or the former credentials on
+// the instances that reject the new ones. For the former credentials, it sets KeepFormerLogin in
+// the command. It always returns false below [raftfsm.FormerCredentialsLevel].
 //
 // New credentials are rejected temporarily if user and password are changed in separate steps, or
 // are changed in sentineld before they are changed in Redis.
@@ -174,19 +175,33 @@ func (c *Checker) canFallBack(
 	if c.State().FeatureLevel() < raftfsm.FormerCredentialsLevel {
 		return false
 	}
-	// An unresponsive instance may have used up the time of the first test.
-	ctx, cancel := WithTimeout(ctx)
-	defer cancel()
-	accepted := func(o raftfsm.Options) bool {
-		return !slices.ContainsFunc(c.inspectAll(ctx, rejecting, o), func(f inspectResult) bool {
-			return f.err != nil || f.inspection.AuthRejected != ""
-		})
-	}
-	if accepted(m.Options) {
+	// The probes show which credentials are in use on an instance that cannot be inspected now.
+	needsFormer := func(o detector.Observation) bool { return o.AuthRejected || o.FormerLogin }
+	if !c.anyRejects(ctx, rejecting, m.Options, needsFormer) {
 		return true
 	}
 	former := m.Options
 	former.AuthUser, former.AuthPass = former.FormerAuthUser, former.FormerAuthPass
-	set.KeepFormerLogin = former.AuthUser != "" && accepted(former)
+	rejectsBoth := func(o detector.Observation) bool { return o.AuthRejected }
+	set.KeepFormerLogin = former.AuthUser != "" && !c.anyRejects(ctx, rejecting, former, rejectsBoth)
 	return set.GetKeepFormerLogin()
+}
+
+// anyRejects reports whether any of the instances rejects the credentials of o. A timeout or a
+// closed connection is not a rejection: in that case, rejectedInProbes decides from this node's
+// latest observation. Each call has its own time limit.
+func (c *Checker) anyRejects(
+	ctx context.Context,
+	instances []raftfsm.Instance,
+	o raftfsm.Options,
+	rejectedInProbes func(detector.Observation) bool,
+) bool {
+	ctx, cancel := WithTimeout(ctx)
+	defer cancel()
+	for i, f := range c.inspectAll(ctx, instances, o) {
+		if f.inspection.AuthRejected != "" || f.err != nil && rejectedInProbes(c.Observe(instances[i].Addr)) {
+			return true
+		}
+	}
+	return false
 }
