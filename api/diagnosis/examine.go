@@ -180,7 +180,8 @@ func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentin
 				// With the excluded causes, the instance does respond.
 				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected):
 				reason = o.DownReason()
-			case o.LastAnyReply.IsZero():
+			case o.LastAnyReply.IsZero() && (o.LatestCause != 0 || o.LocalError != ""):
+				// Without a failure, the first probe has not finished yet.
 				reason = "it has never responded"
 			case o.UnresponsiveFor(time.Now()) > detector.UnresponsiveAfter:
 				reason = "it has not responded for " + o.UnresponsiveFor(time.Now()).Truncate(time.Second).String()
