@@ -16,24 +16,31 @@ func reportHold(rep *reporter, w MasterView) {
 	f := rep.addVerbatim(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
 	choices := []string{fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
 		m.Address, text.Args(m.Name, "--enforce"))}
+	// An adoption does not rewrite the file of the instance, which could restart as a replica.
+	adopt := func(addr string) string { return "sentinelctl resume " + text.Args(m.Name, "--adopt", addr) }
 	var b backupPlan
+	var replicas []string
 	for _, in := range m.Instances {
 		o, atStake := w.Seen(in.Addr), w.hasOwnData(in)
 		if atStake {
 			b.add(rep, w, in)
 		}
-		// An adoption does not rewrite the file of the instance, which could restart as a replica.
-		adopt := "sentinelctl resume " + text.Args(m.Name, "--adopt", in.Addr.String())
 		switch {
 		case in.Addr == m.Address:
 		case w.isMaster(in):
 			choices = append(choices,
-				fmt.Sprintf("to keep %s instead, run CONFIG REWRITE on it, then: %s", in.Addr, adopt))
+				fmt.Sprintf("to keep %s instead, run CONFIG REWRITE on it, then: %s", in.Addr, adopt(in.Addr.String())))
 		case atStake && !o.Down && o.Info != nil && in.Quarantine == nil:
-			choices = append(choices,
-				fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE and CONFIG REWRITE on it, then: %s",
-					in.Addr, adopt))
+			replicas = append(replicas, in.Addr.String())
 		}
+	}
+	if len(replicas) > 0 {
+		choices = append(choices,
+			fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE and CONFIG REWRITE on it, then: %s",
+				replicas[0], adopt(replicas[0])))
+	}
+	if len(replicas) > 1 {
+		choices = append(choices, "the same steps work for "+text.JoinFirstFew(replicas[1:], ", "))
 	}
 	f.setAdvice(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)
 }

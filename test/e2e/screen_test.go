@@ -21,6 +21,7 @@ func TestIncidentFitsScreen(t *testing.T) {
 		"dead node":              screenOfDeadNode,
 		"held":                   func(l *testLab) { screenOfHeldGroup(l, 1) },
 		"held with two replicas": func(l *testLab) { screenOfHeldGroup(l, 2) },
+		"held, three replicas":   func(l *testLab) { screenOfHeldGroup(l, 3) },
 		"backup of a replica":    func(l *testLab) { screenOfBackup(l, 1, (*server).Kill) },
 		"backup and hung master": func(l *testLab) { screenOfBackup(l, 2, (*server).Freeze) },
 	} {
