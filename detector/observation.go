@@ -75,7 +75,12 @@ type Observation struct {
 	// Modules are the sorted names of the loaded modules, as this node last read them. The slice is
 	// nil if they are unknown, and empty if there are none.
 	Modules []string
+	// MemoryLimit is the limit as this node last read it, or nil if it is unknown.
+	MemoryLimit *MemoryLimit
 }
+
+// MemoryLimit is an instance's maxmemory and maxmemory-policy.
+type MemoryLimit struct{ Bytes, Policy string }
 
 // FirstReading holds the values that a process reported in its first reading after loading its
 // data.

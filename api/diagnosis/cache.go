@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -41,15 +42,12 @@ type examination struct {
 	copies            doctor.ResyncCounter
 	sentinelsRecorded bool
 	refused           map[raftfsm.Addr]redisconn.Refused
-	memoryLimits      map[raftfsm.Addr]memoryLimit
+	memoryLimits      map[raftfsm.Addr]*detector.MemoryLimit
 	// holders are the clients of a master at maxclients.
 	holders []doctor.ClientHost
 	// incomplete is set if an instance was skipped.
 	incomplete bool
 }
-
-// memoryLimit is an instance's maxmemory and maxmemory-policy.
-type memoryLimit struct{ bytes, policy string }
 
 // appliesTo reports whether the examination was made while the group had its current master.
 func (e examination) appliesTo(m *raftfsm.Master) bool {

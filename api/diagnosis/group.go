@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -112,19 +113,23 @@ func carryOverClientHosts(g *doctor.Group, last examination) []doctor.ClientHost
 // limits of all instances for the next examination.
 //
 // An instance without settings, such as a stopped former master, gets its last known memory limit.
+// A new leader has no earlier examination, so it uses the limit that its probes have read.
+//
 // An unresponsive master is marked as unvisited if the probes have noticed it too, because they
 // also notice when it recovers.
-func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfsm.Addr]memoryLimit {
-	limits := map[raftfsm.Addr]memoryLimit{}
+func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfsm.Addr]*detector.MemoryLimit {
+	limits := map[raftfsm.Addr]*detector.MemoryLimit{}
 	for i := range g.Instances {
 		in := &g.Instances[i]
-		if l, known := last.memoryLimits[in.Addr]; known && in.Settings == nil {
-			in.Settings = map[string]string{"maxmemory": l.bytes, "maxmemory-policy": l.policy}
+		o := s.observation(in.Addr)
+		if l := cmp.Or(last.memoryLimits[in.Addr], o.MemoryLimit); l != nil && in.Settings == nil {
+			in.Settings = map[string]string{"maxmemory": l.Bytes, "maxmemory-policy": l.Policy}
 		}
 		if bytes, known := in.Settings["maxmemory"]; known {
-			limits[in.Addr] = memoryLimit{strings.Clone(bytes), strings.Clone(in.Settings["maxmemory-policy"])}
+			limits[in.Addr] = &detector.MemoryLimit{
+				Bytes: strings.Clone(bytes), Policy: strings.Clone(in.Settings["maxmemory-policy"]),
+			}
 		}
-		o := s.observation(in.Addr)
 		unresponsive := in.ConnectError != "" && !in.Expired
 		noticedByProbes := o.Down || !o.Connected || !o.LastPingSent.IsZero()
 		if in.Addr == g.Master.Address && unresponsive && noticedByProbes {

@@ -1,10 +1,13 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/raftsentinel/raftsentinel/detector"
 )
 
 const (
@@ -33,6 +36,8 @@ type inspection struct {
 	savesNothing bool
 	// modules are the names of the loaded modules; nil if unknown.
 	modules []string
+	// memoryLimit is nil if unknown.
+	memoryLimit *detector.MemoryLimit
 	// nextDue is when the next inspection is due.
 	nextDue time.Time
 }
@@ -83,10 +88,10 @@ func (w *watch) needsInspection(now time.Time) bool {
 	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue))
 }
 
-// inspect reads the instance's ACL permissions, save setting and modules, and publishes the result,
+// inspect reads the instance's ACL permissions, settings and modules, and publishes the result,
 // unless the instance restarted or its connection settings changed meanwhile. After a failure, the
-// result is partial, but keeps the previously known modules. It opens a separate connection,
-// because the permission check leaves a connection unusable.
+// result is partial, but keeps the previously known modules and memory limit. It opens a separate
+// connection, because the permission check leaves a connection unusable.
 func (w *watch) inspect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
@@ -96,7 +101,7 @@ func (w *watch) inspect(ctx context.Context) {
 	conn, err := w.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
 	if err == nil {
 		known.formerLogin, known.savesNothing = conn.FormerLogin(), conn.SavesNothing(ctx)
-		known.modules = conn.Modules(ctx)
+		known.modules, known.memoryLimit = conn.Modules(ctx), conn.MemoryLimit(ctx)
 		known.denied, err = conn.DeniedFailoverCommands(ctx)
 		_ = conn.Close()
 	}
@@ -104,6 +109,7 @@ func (w *watch) inspect(ctx context.Context) {
 	if known.modules == nil {
 		known.modules = seen.obs.Modules
 	}
+	known.memoryLimit = cmp.Or(known.memoryLimit, seen.obs.MemoryLimit)
 	if err == nil && !known.formerLogin && len(known.denied) == 0 {
 		known.nextDue = time.Now().Add(inspectInterval)
 	}

@@ -368,6 +368,7 @@ func (w *watch) publish() {
 	if w.inspection != nil {
 		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.inspection.denied, w.inspection.formerLogin,
 			w.inspection.savesNothing
+		next.obs.MemoryLimit = w.inspection.memoryLimit
 		next.obs.Modules = w.inspection.modules
 	}
 	w.snapshot.Store(next)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -96,6 +97,19 @@ func copyInfoSettings(text string, into map[string]string) {
 			into["replica-read-only"] = yesOrNo[value]
 		}
 	}
+}
+
+// MemoryLimit returns the instance's memory limit according to INFO, or nil if it cannot be read.
+func (c *Conn) MemoryLimit(ctx context.Context) *detector.MemoryLimit {
+	reply, _ := c.Do(ctx, "INFO", "memory")
+	text, _ := reply.(string)
+	settings := map[string]string{}
+	copyInfoSettings(text, settings)
+	bytes, known := settings["maxmemory"]
+	if !known {
+		return nil
+	}
+	return &detector.MemoryLimit{Bytes: strings.Clone(bytes), Policy: strings.Clone(settings["maxmemory-policy"])}
 }
 
 // SavesNothing reports whether the save setting is empty, so that the instance writes no RDB file

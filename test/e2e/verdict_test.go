@@ -40,7 +40,6 @@ func TestVerdictOnGroups(t *testing.T) {
 		"writable replica hides its settings": hiddenWritable,
 		"Sentinel has a password":             sentinelWithPassword,
 		"command blocks each master":          commandBlocksMasters,
-		"new master is smaller":               newMasterIsSmaller,
 		"Sentinel knows the former master":    forgottenSentinel,
 		"held master is empty":                heldMasterIsEmpty,
 		"replica denies a command":            replicaDenies,
@@ -327,7 +326,10 @@ func commandBlocksMasters(l *testLab) {
 	s.resolve(f)
 }
 
-func newMasterIsSmaller(l *testLab) {
+// TestNewMasterIsSmaller has its own cluster, because it changes the leader.
+func TestNewMasterIsSmaller(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
 	s := l.newGroup("smaller", steady)
 	small := s.Servers[1]
 	s.configureInFile(small, "maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
@@ -349,6 +351,7 @@ func newMasterIsSmaller(l *testLab) {
 	})()
 	s.waitFinding("master_smaller")
 	l.must(s.Servers[0].Stop()) // Stopping the former master is the purpose of such a switchover.
+	l.makeLeader(l.follower())
 	s.waitFinding("instance_silent")
 	f := s.waitFindingShown("master_smaller", small.At, "evicted", "allkeys-lru")
 	s.resolve(f)
