@@ -339,3 +339,26 @@ func makesOwnMistakes(l *testLab) {
 		}
 	}
 }
+
+// TestNewLeaderReportsUncheckedInstances checks that a new leader does not report that all is well
+// before it has examined the instances. A paused replica delays that examination.
+func TestNewLeaderReportsUncheckedInstances(t *testing.T) {
+	tier.Extended(t)
+	runAlone(t)
+	l := newLab(t)
+	s := l.newCheckedGroup("unchecked", defaultTiming)
+	l.must(s.Servers[1].Freeze())
+	next := l.follower()
+	l.makeLeader(next)
+	l.eventually("status reports unchecked instances", waitLimit, func(ctx context.Context) error {
+		v, err := s.verdict(ctx, next)
+		for _, f := range v.GetFindings() {
+			if f.GetCode() == "not_examined" {
+				return nil
+			}
+		}
+		return fmt.Errorf("got %v, %w", v, err)
+	})
+	l.must(s.Servers[1].Thaw())
+	s.waitFindingGone("not_examined")
+}

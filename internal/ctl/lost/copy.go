@@ -120,13 +120,14 @@ func (cp *Copier) copyQuarantined(
 	switch {
 	case redis.HasErrorPrefix(err, "MASTERDOWN"):
 		err = fmt.Errorf(
-			"%w\nallow reads on the quarantined instance, and repeat the command: %s CONFIG SET replica-serve-stale-data yes",
+			"%w\nallow reads on the quarantined instance, repeat the command, and then restore the setting: %s CONFIG SET replica-serve-stale-data yes",
 			err,
 			cp.Redis.CLICommand(m, at),
 		)
 	case redis.HasErrorPrefix(err, "NOREPLICAS"):
 		err = fmt.Errorf(
-			"%w\nallow writes without replicas, and repeat the command: %s CONFIG SET min-replicas-to-write 0", err,
+			"%w\nallow writes without replicas, repeat the command, and then restore the setting: %s CONFIG SET min-replicas-to-write 0",
+			err,
 			cp.Redis.CLICommand(m, m.GetAddress()),
 		)
 	case errors.Is(err, replay.ErrEvicted):
