@@ -15,12 +15,12 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
 # The image uses this host's CA bundle to verify webhook and Redis certificates.
-mkdir -p "$root"/{etc/ssl/certs,usr/bin,tmp,var/lib/sentineld} "$DIST"
+mkdir -p "$root"/{etc/ssl/certs,usr/bin,tmp,tools,var/lib/sentineld} "$DIST"
 for file in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/cert.pem ""; do
 	[ -n "$file" ] || { echo "$0: this host has no file of certificate authorities; install ca-certificates" >&2; exit 1; }
 	cp "$file" "$root/etc/ssl/certs/ca-certificates.crt" 2>/dev/null && break
 done
-ln -s usr/bin "$root/tools" # /tools/sentinelctl then works in every pod of the chart
+ln -s ../usr/bin/sentinelctl "$root/tools/" # the same path as in the Redis pods of the chart
 chmod 755 "$root"
 chmod 1777 "$root/tmp" "$root/var/lib/sentineld" # a new volume inherits this mode, and the container may run as any user
 echo 'sentineld:x:65532:65532::/tmp:/' >"$root/etc/passwd"
