@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/internal/ctl/pod"
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
@@ -28,9 +30,7 @@ func podCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 			defer cancel()
-			hooks, settings := podHooks(a), &a.session.Settings
-			settings.DialOptions = append(settings.DialOptions, grpc.WithContextDialer(hooks.DialNode))
-			return hooks.Stop(ctx, args[0], podAddress(args[1]))
+			return stopPod(ctx, a, args[0], podAddress(args[1]))
 		},
 	}
 	stop.Flags().DurationVar(&limit, "max-wait", 30*time.Second, "time limit for the drain")
@@ -42,7 +42,7 @@ func podCmd(a *app) *cobra.Command {
 		Use: "start FILE", Short: "Write $REDIS_CONF to FILE, and start Redis as a replica that has no master yet",
 		Hidden: true, Args: argsBetween(1, 1),
 		Example: "  REDIS_CONF='port 6379' sentinelctl pod start /run/redis/redis.conf",
-		RunE:    func(_ *cobra.Command, args []string) error { return podHooks(a).Start(args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return podHooks(a).Start(cmd.Context(), args[0]) },
 	}, &cobra.Command{
 		Use:   "ready NAME PORT",
 		Short: "Check that the pod is the master, in sync or quarantined; make a new pod a replica", Hidden: true,
@@ -71,6 +71,22 @@ func podCmd(a *app) *cobra.Command {
 		RunE:    func(_ *cobra.Command, args []string) error { return podHooks(a).CheckPassword(args[0]) },
 	}, podWaitSecretCmd(a), podRestoreCmd(a))
 	return cmd
+}
+
+// stopPod runs the stop hook. If the Secret has just been overwritten, the nodes may not accept its
+// password yet, so stopPod falls back to the passwords that the pod has had.
+func stopPod(ctx context.Context, a *app, name, addr string) error {
+	hooks, settings := podHooks(a), &a.session.Settings
+	settings.DialOptions = append(settings.DialOptions, grpc.WithContextDialer(hooks.DialNode))
+	err := hooks.Stop(ctx, name, addr)
+	for _, password := range hooks.AppliedPasswords() {
+		if status.Code(err) != codes.Unauthenticated {
+			break
+		}
+		a.session.UsePassword(password)
+		err = hooks.Stop(ctx, name, addr)
+	}
+	return err
 }
 
 // podWaitSecretCmd returns "pod wait-secret", which separates the steps of a password rotation.

@@ -102,16 +102,20 @@ func (s State) passwordKeys() []string {
 	})
 }
 
+// Passwords returns the valid passwords of a key, starting with the primary one.
+func (s State) Passwords(key string) []string {
+	all := append([]string{s.Data[key], s.Data[SecondaryPrefix+key]}, s.Overwritten[key]...)
+	return slices.DeleteFunc(all, func(password string) bool { return password == "" })
+}
+
 // ACLRules returns, by user name, the ACL rules that leave the user with exactly the valid
 // passwords.
 func (s State) ACLRules() map[string][]string {
 	byUser := map[string][]string{}
 	for _, key := range s.passwordKeys() {
 		rules := []string{"resetpass"}
-		for _, password := range append([]string{s.Data[key], s.Data[SecondaryPrefix+key]}, s.Overwritten[key]...) {
-			if password != "" {
-				rules = append(rules, ">"+password)
-			}
+		for _, password := range s.Passwords(key) {
+			rules = append(rules, ">"+password)
 		}
 		user, named := strings.CutPrefix(key, UserKeyPrefix)
 		if !named {

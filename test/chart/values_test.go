@@ -193,7 +193,7 @@ func TestProbes(t *testing.T) {
 		{"nodes.image=example:0.14.0", redis + "livenessProbe failureThreshold", "8"},
 		{"masterOptions.down-after-milliseconds=120000", redis + "livenessProbe failureThreshold", "31"},
 		{"nodes.image=example:0.13.0", redis + "livenessProbe", "null"},
-		{"nodes.image=example:0.13.0", redis + "readinessProbe", "null"},
+		{"nodes.image=example:0.13", redis + "readinessProbe", "null"},
 		{"nodes.image=example:0.13.0", exporter + "livenessProbe", "null"},
 	})
 }

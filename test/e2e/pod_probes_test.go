@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -36,6 +37,7 @@ func newRedisPod(t *testing.T) *redisPod {
 	p.port = fmt.Sprint(port)
 	p.env = []string{
 		"POD_HOST=127.0.0.1", "PASSWORD=one", "SENTINELD_POD_SECRET_DIR=" + p.secret, "SENTINELD_POD_RUN_DIR=" + run,
+		"SENTINELD_POD_PERSISTENCE=true",
 		"PATH=" + filepath.Dir(server) + ":" + os.Getenv("PATH"),
 		"REDIS_CONF=bind 127.0.0.1\nrequirepass one\nappendonly yes\nlua-time-limit 600000\nport " + p.port +
 			"\ndir " + p.data,
@@ -79,6 +81,7 @@ func (p *redisPod) hook(want int, args string) {
 
 func TestPodAppliesTheSecret(t *testing.T) {
 	p := newRedisPod(t)
+	p.must(p.login("one").ConfigSet(t.Context(), "maxmemory", "1").Err())
 	for _, step := range []struct{ password, secondary, valid string }{
 		{"one", "two", "one two"}, {"two", "one", "one two"}, {"two", "", "two"}, {"three", "", "two three"},
 	} {
@@ -120,10 +123,18 @@ func TestPodRestoresAnRDBFile(t *testing.T) {
 	}
 	restartAndExpect("newer")
 
+	// This file is valid, but selects database 60, which the server does not have.
+	p.must(os.WriteFile(file, append([]byte("REDIS0009\xfe\x3c\xff"), make([]byte, 8)...), 0o600))
+	p.hook(0, "restore <"+file)
+	restartAndExpect("newer")
+
 	// redis-cli --rdb - leaves the delimiter of diskless replication at the end.
 	p.must(os.WriteFile(file, append(rdb, strings.Repeat("5e", 20)...), 0o600))
 	p.hook(0, "restore <"+file)
 	p.hook(0, "restore --cancel")
+	restartAndExpect("newer")
+	p.hook(0, "restore <"+file)
+	p.must(os.Chtimes(filepath.Join(p.data, "restore.rdb"), time.Time{}, time.Now().Add(-2*time.Hour)))
 	restartAndExpect("newer")
 	p.hook(0, "restore <"+file)
 	restartAndExpect("backup")
@@ -132,6 +143,22 @@ func TestPodRestoresAnRDBFile(t *testing.T) {
 	}
 	set("after the restore")
 	restartAndExpect("after the restore")
+}
+
+func TestPodStopsAfterSecretIsOverwritten(t *testing.T) {
+	tier.Extended(t)
+	p := newRedisPod(t)
+	nodes, err := p.stage.NewCluster(1, harness.ClusterOptions{
+		Binary: paths.node, Config: []string{"requirepass one", "sentinel monitor m 127.0.0.2 " + p.port + " 1"},
+	})
+	p.must(err)
+	p.must(nodes.Start(t.Context()))
+	sentinel := p.client(nodes.Addrs()[0], "one")
+	p.eventually("the master is monitored", waitLimit, func(ctx context.Context) error {
+		return sentinel.Do(ctx, "SENTINEL", "MASTER", "m").Err()
+	})
+	p.setSecret("two", "")
+	p.hook(0, "stop m "+p.port+" --password-file "+p.secret+"/password --endpoints "+nodes.GRPCAddrs()[0])
 }
 
 func TestPodLiveness(t *testing.T) {

@@ -87,6 +87,7 @@ func (r *release) checkPassword(password string, valid bool) {
 		for component, port := range map[string]int{"redis": 6379, "nodes": 26379} {
 			o := r.options(fmt.Sprintf("%[1]s-%[2]d.%[1]s%[3]s:%[4]d", r.name+"-"+component, n, domain, port))
 			o.Password = password
+			o.ReadTimeout += time.Second // A node delays its reply after repeated authentication failures.
 			c := redis.NewClient(o)
 			if err := c.Ping(r.Context()).Err(); valid && err != nil || !valid && !redis.IsAuthError(err) {
 				r.Errorf("%s: got %v; want the password to be valid: %t", o.Addr, err, valid)
@@ -106,6 +107,7 @@ func rotate(r *release) {
 	stopNew := r.startStrictWriters()
 	sh(steps[2])
 	r.checkPassword(old, true)
+	r.run(r.ctl("doctor"))
 	stopOld()
 	sh(steps[3])
 	r.checkPassword(old, false)
@@ -162,7 +164,7 @@ func (r *release) backUp(sh func(string)) (check func()) {
 func restore(r *release) {
 	sh := r.shell()
 	check := r.backUp(sh)
-	sh(strings.Join(r.guide("kubernetes-backup.md", "Restore an RDB file", 2), "\n"))
+	sh(strings.Join(r.guide("kubernetes-backup.md", "Restore an RDB file", 3), "\n"))
 	check()
 }
 
@@ -191,8 +193,13 @@ func overwriteSecret(r *release) {
 	r.Log(r.run(r.ctl("status || true")))
 	stop()
 	before := r.writers[0].Acknowledged()
-	r.run(r.guide("kubernetes-passwords.md", "Recover from an overwritten Secret", 1)[0])
-	r.waitHealthy()
+	r.writers = nil
+	r.startWriters()
+	r.waitWriting()
+	// Some pods may not accept the new password yet, so only the loss of writes is limited.
+	r.runFaults(fault{name: "pods restarted", maxPause: waitLimit, do: func(r *release) {
+		r.run(r.guide("kubernetes-passwords.md", "Recover from an overwritten Secret", 1)[0])
+	}})
 	r.checkPassword(old, false)
 
 	// This time, all pods stop before any of them has seen the new Secret.

@@ -126,7 +126,7 @@ func TestOtherValues(t *testing.T) {
 	)
 	r.run(in + "kubectl create secret generic b-tls --from-file=tls.key,tls.crt,ca.crt=tls.crt")
 	r.run(
-		"kubectl create secret generic b --from-literal={password='a $ecret #1',password-app='of the app',cluster-secret=" + strings.Repeat(
+		"kubectl create secret generic b --from-literal={redis-password='a $ecret #1',password-app='of the app',cluster-secret=" + strings.Repeat(
 			"secret",
 			6,
 		) + "}",
@@ -135,7 +135,7 @@ func TestOtherValues(t *testing.T) {
 	r.tls.RootCAs.AppendCertsFromPEM([]byte(r.run(in + "cat tls.crt")))
 	r.helm(
 		"redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
-			"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true",
+			"auth.existingSecretPasswordKey=redis-password,existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true",
 	)
 	r.startWriters()
 	r.runFaults(installed)
@@ -154,6 +154,12 @@ func TestOtherValues(t *testing.T) {
 		}
 		_ = c.Close()
 	}
+
+	// A rotation also works with TLS, for a user, and with other key names.
+	setup := r.guide("kubernetes-passwords.md", "Rotate the password and the cluster secret", 4)[0]
+	r.shell()(strings.NewReplacer("cache-sentineld", "b", "cache", "b").Replace(setup) +
+		`update "secondary-password-app: $new_password, secondary-redis-password: $new_cluster"; wait_for_pods`)
+	r.checkPassword(r.secret("b", "secondary-password-app"), true)
 }
 
 // TestApart installs the nodes and Redis as separate releases. A master that cannot switch over

@@ -77,8 +77,9 @@ func (p *Pod) applySecret(ctx context.Context) error {
 }
 
 // updateAuthPass makes the Secret's password the auth-pass of the release's master, unless an
-// operator has given the nodes a Redis user of their own. The call is refused if it would lock the
-// nodes out of an instance. Only the leader acts, because pods see a new Secret at different times.
+// operator has given the nodes a Redis user of their own. Until an instance accepts the new
+// password, the nodes fall back to the previous one. Only the leader acts, because pods see a new
+// Secret at different times.
 func (p *Pod) updateAuthPass(ctx context.Context, r release) error {
 	password := p.secret.Load().Data[podsecret.PasswordKey]
 	m, monitored := p.daemon.State().Master(r.Master)

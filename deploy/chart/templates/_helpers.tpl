@@ -53,7 +53,7 @@ selector in .Release, a map that all subcharts share.
 "true" unless the tag of nodes.image is older than 0.14, as it may be after --reuse-values. The probes
 that were added in 0.14 would always fail with such an image.
 */}}
-{{- define "sentineld.hasProbes" }}{{ if not (regexMatch `:v?0\.([0-9]|1[0-3])\.[^/]*$` .Values.nodes.image) }}true{{ end }}{{ end }}
+{{- define "sentineld.hasProbes" }}{{ if not (regexMatch `:v?0\.([0-9]|1[0-3])([.@-][^/]*)?$` .Values.nodes.image) }}true{{ end }}{{ end }}
 
 {{/* The name of the user's own Secret, or empty if the chart generates the Secret. */}}
 {{- define "sentineld.existingSecret" }}{{ (.Values.auth).existingSecret | default .Values.existingSecret | default "" }}{{ end }}

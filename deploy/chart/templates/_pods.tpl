@@ -142,6 +142,7 @@ extraEnvVars. Later variables, such as REDIS_CONF, can refer to these as $(NAME)
 {{- define "sentineld.env" -}}
 {{- $root := first . -}}
 - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+- {name: SENTINELD_POD_SECRET_KEYS, value: {{ include "sentineld.secretFiles" . | fromYamlArray | toJson | quote }}}
 {{- if include "sentineld.secretFiles" . }}
 - {name: SENTINELD_POD_SECRET_DIR, value: /secret}
 {{- end }}

@@ -40,6 +40,7 @@
         {{- include "sentineld.env" $component | nindent 8 }}
         - {name: container, value: oci}
         - {name: SENTINELD_POD_RUN_DIR, value: /run/redis}
+        - {name: SENTINELD_POD_PERSISTENCE, value: {{ quote .Values.redis.persistence.enabled }}}
         - {name: POD_HOST, value: $(POD).{{ $fullname }}-redis.{{ $domain }}}
         - {name: SENTINELCTL_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
         {{- if include "sentineld.auth" . }}

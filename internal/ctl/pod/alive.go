@@ -23,9 +23,9 @@ func (h *Hooks) Alive(ctx context.Context, addr string) error {
 	own, pingErr := h.dialRedis(addr)
 	if pingErr == nil {
 		defer func() { _ = own.Close() }()
-		pingErr = ping(ctx, own)
+		pingErr = own.Ping(ctx).Err()
 	}
-	if pingErr == nil {
+	if isReply(pingErr) {
 		return nil
 	}
 	// The connection may have failed immediately, for example because a certificate has expired.
@@ -42,13 +42,10 @@ func (h *Hooks) Alive(ctx context.Context, addr string) error {
 		pingErr, redisTimeout)
 }
 
-// ping returns nil if Redis sends any reply, including an error such as LOADING or BUSY.
-func ping(ctx context.Context, own *redis.Client) error {
-	err := own.Ping(ctx).Err()
-	if _, replied := errors.AsType[redis.Error](err); replied {
-		return nil
-	}
-	return err
+// isReply reports whether Redis has replied to a command, if only with an error such as LOADING.
+func isReply(err error) bool {
+	_, replied := errors.AsType[redis.Error](err)
+	return err == nil || replied
 }
 
 // threadActivity is a sample of the kernel's statistics for a thread.

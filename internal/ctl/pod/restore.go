@@ -2,12 +2,10 @@ package pod
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +17,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/redisargs"
 )
 
+// stagedLifetime keeps an abandoned upload from replacing the data at an unrelated restart.
+const stagedLifetime = time.Hour
+
 // dataFiles holds the paths of the files in which Redis persists its data.
 type dataFiles struct {
 	dir, rdb string
@@ -27,7 +28,7 @@ type dataFiles struct {
 	// staged is an RDB file that replaces all other files at the next start.
 	staged string
 
-	appendOnly, saves bool
+	appendOnly bool
 }
 
 // dataFilesOf returns the files that a Redis configuration names. It skips invalid lines, which
@@ -35,7 +36,6 @@ type dataFiles struct {
 func dataFilesOf(config string) dataFiles {
 	values := map[string]string{
 		"dir": ".", "dbfilename": "dump.rdb", "appendfilename": "appendonly.aof", "appenddirname": "appendonlydir",
-		"save": "3600",
 	}
 	for line := range strings.Lines(config) {
 		if words, err := redisargs.SplitConfig(line, nil); err == nil && len(words) > 1 {
@@ -50,7 +50,6 @@ func dataFilesOf(config string) dataFiles {
 		aofDir:     filepath.Join(dir, values["appenddirname"]),
 		staged:     filepath.Join(dir, "restore.rdb"),
 		appendOnly: strings.EqualFold(values["appendonly"], "yes"),
-		saves:      values["save"] != "",
 	}
 }
 
@@ -58,7 +57,7 @@ func dataFilesOf(config string) dataFiles {
 // start. It fails and stages nothing if the image's server cannot read the file.
 func (h *Hooks) StageRestore(ctx context.Context) error {
 	f := dataFilesOf(redisConf())
-	if !f.appendOnly && !f.saves {
+	if os.Getenv("SENTINELD_POD_PERSISTENCE") != "true" {
 		return exit.Checkf("a restore needs a restart, which this pod's files do not survive; " +
 			"restore into a release with redis.persistence.enabled=true")
 	}
@@ -73,40 +72,47 @@ func (h *Hooks) StageRestore(ctx context.Context) error {
 	if err := os.Rename(upload, f.staged); err != nil {
 		return err
 	}
-	h.Console.Noticef("the RDB file is valid, and replaces this pod's data at its next start")
+	h.Console.Noticef("the RDB file is valid, and replaces this pod's data if the pod restarts within an hour")
 	return nil
 }
 
 // CancelRestore removes the file that [Hooks.StageRestore] stored, if there is one.
 func CancelRestore() error { return os.RemoveAll(dataFilesOf(redisConf()).staged) }
 
-// checkRDB runs redis-check-rdb on a file. That tool is the server under another name, so the image
-// need not contain it.
-func checkRDB(ctx context.Context, path string) error {
-	server, err := findServer()
+// restoreStaged replaces the data files with the staged RDB file, if there is one. If that file has
+// expired or cannot be loaded, the pod keeps its data.
+func (f dataFiles) restoreStaged(ctx context.Context, c *console.Console, runDir string) error {
+	info, err := os.Stat(f.staged)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	check := exec.CommandContext(ctx, server, path)
-	check.Args[0] = strings.TrimSuffix(filepath.Base(server), "server") + "check-rdb"
-	if out, err := check.CombinedOutput(); err != nil {
-		return exit.Checkf("the input is not a complete RDB file that this server version can read, "+
-			"so nothing was changed (did you pass -i to kubectl exec?): %v\n%s", err, out)
+	// Rename the file first, so that a trial that runs out of memory is not repeated forever.
+	file := f.staged + ".not-restored"
+	if err := os.Rename(f.staged, file); err != nil {
+		return err
 	}
+	if time.Since(info.ModTime()) > stagedLifetime {
+		c.Noticef("restore skipped: the upload has expired; keeping the current data")
+		return nil
+	}
+	if err := tryLoad(ctx, file, runDir, c.Err); err != nil {
+		c.Noticef("restore failed: %v; keeping the current data", err)
+		return nil
+	}
+	previous := filepath.Join(f.dir, "before-restore-"+time.Now().UTC().Format("20060102T150405.000Z"))
+	if err := f.replaceWith(file, previous); err != nil {
+		return fmt.Errorf("restore failed; some data files may be in %s: %w", previous, err)
+	}
+	c.Noticef("restore succeeded; the previous data files are in %s", previous)
 	return nil
 }
 
-// prepare installs a staged RDB file, and makes sure that Redis loads an RDB file that has no AOF.
-// With appendonly, Redis would ignore that file and later overwrite it. If prepare is interrupted,
-// the next call finishes the work.
-func (f dataFiles) prepare(c *console.Console) error {
-	if exists(f.staged) {
-		previous := filepath.Join(f.dir, "before-restore-"+time.Now().UTC().Format("20060102T150405.000Z"))
-		c.Noticef("restoring %s; the previous data files are kept in %s", f.staged, previous)
-		if err := f.installStaged(previous); err != nil {
-			return fmt.Errorf("restore %s: %w", f.staged, err)
-		}
-	}
+// ensureAOF creates an AOF from an RDB file that has none. With appendonly, Redis would ignore that
+// RDB file and later overwrite it.
+func (f dataFiles) ensureAOF(c *console.Console) error {
 	if !f.appendOnly || !exists(f.rdb) || f.hasAOF() {
 		return nil
 	}
@@ -117,9 +123,8 @@ func (f dataFiles) prepare(c *console.Console) error {
 	return nil
 }
 
-// installStaged moves the data files into the new directory previous, and makes the staged file the
-// RDB file.
-func (f dataFiles) installStaged(previous string) error {
+// replaceWith moves the data files into the new directory previous, and makes file the RDB file.
+func (f dataFiles) replaceWith(file, previous string) error {
 	if err := os.Mkdir(previous, 0o750); err != nil {
 		return err
 	}
@@ -129,7 +134,7 @@ func (f dataFiles) installStaged(previous string) error {
 			return err
 		}
 	}
-	return os.Rename(f.staged, f.rdb)
+	return os.Rename(file, f.rdb)
 }
 
 // hasAOF reports whether there is an AOF, or a part of one.
@@ -152,21 +157,6 @@ func (f dataFiles) copyRDBToAOF() error {
 		return err
 	}
 	return writeFile(f.aof, io.LimitReader(rdb, rdbLength(rdb, info.Size())))
-}
-
-// rdbLength returns the length of an RDB file without the hexadecimal delimiter of diskless
-// replication, which "redis-cli --rdb -" leaves at the end. In an AOF, it would be a syntax error.
-func rdbLength(file io.ReaderAt, size int64) int64 {
-	const delimiterSize = 40
-	tail := make([]byte, delimiterSize)
-	if _, err := file.ReadAt(tail, size-delimiterSize); err != nil {
-		return size
-	}
-	// The real end of an RDB file is never hexadecimal, because it includes the byte 0xFF.
-	if _, err := hex.DecodeString(string(tail)); err != nil {
-		return size
-	}
-	return size - delimiterSize
 }
 
 // writeFile atomically writes the content of r to path. It leaves no partial file on a full disk.

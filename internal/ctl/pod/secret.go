@@ -2,10 +2,10 @@ package pod
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -48,7 +48,10 @@ func (h *Hooks) Sync(ctx context.Context, addr string) error {
 	if err := h.applySecret(ctx, own); err != nil {
 		return err
 	}
-	return ping(ctx, own)
+	if err := own.Ping(ctx).Err(); !isReply(err) || redis.IsAuthError(err) {
+		return err
+	}
+	return nil
 }
 
 // applySecret gives Redis the passwords of the Secret, if they have changed. Open connections stay
@@ -69,15 +72,17 @@ func (h *Hooks) applySecret(ctx context.Context, own *redis.Client) error {
 	if err != nil {
 		return err
 	}
-	// Setting requirepass revokes all other passwords of the default user. The transaction adds
-	// them again before any client can notice.
-	_, err = own.TxPipelined(ctx, func(tx redis.Pipeliner) error {
-		if password := data[podsecret.PasswordKey]; password != "" {
-			tx.ConfigSet(ctx, "requirepass", password)
-			tx.ConfigSet(ctx, "masterauth", password)
-		}
+	// Redis 6 and 7.0 refuse a transaction at maxmemory, so each command is safe on its own.
+	_, err = own.Pipelined(ctx, func(pipe redis.Pipeliner) error {
 		for user, rules := range next.ACLRules() {
-			tx.ACLSetUser(ctx, user, rules...)
+			pipe.ACLSetUser(ctx, user, rules...)
+		}
+		valid := next.Passwords(podsecret.PasswordKey)
+		if len(valid) > 0 {
+			pipe.ConfigSet(ctx, "masterauth", valid[0])
+		}
+		if len(valid) == 1 { // Setting requirepass revokes all other passwords.
+			pipe.ConfigSet(ctx, "requirepass", valid[0])
 		}
 		return nil
 	})
@@ -94,21 +99,31 @@ func (h *Hooks) WaitForSecret(ctx context.Context) error {
 	if err != nil || len(want) == 0 {
 		return exit.Usagef("standard input is not a Secret; pipe kubectl get secret NAME -o json into kubectl exec -i")
 	}
+	// The chart lists the keys that it mounts. An existing Secret may use other names than the files.
+	var mounted []struct{ Key, Path string }
+	if err := json.Unmarshal([]byte(os.Getenv("SENTINELD_POD_SECRET_KEYS")), &mounted); err != nil {
+		return exit.Usagef("this is not a pod of the Helm chart, version 0.14 or later")
+	}
 	return poll.Until(ctx, func() error {
 		applied, err := podsecret.Load(h.Dirs.Run)
 		if err != nil {
 			return err
 		}
-		// A pod has only the keys that it needs.
-		for _, used := range slices.Sorted(maps.Keys(applied.Data)) {
-			for _, key := range []string{used, podsecret.SecondaryPrefix + used} {
-				if applied.Data[key] != want[key] {
+		for _, item := range mounted {
+			for _, prefix := range []string{"", podsecret.SecondaryPrefix} {
+				if key := prefix + item.Key; applied.Data[prefix+item.Path] != want[key] {
 					return poll.NotYet("this pod has not applied the Secret's %s; check the pod's events and log", key)
 				}
 			}
 		}
 		return nil
 	})
+}
+
+// AppliedPasswords returns the passwords that the pod's Redis accepts, or nil if they are unknown.
+func (h *Hooks) AppliedPasswords() []string {
+	applied, _ := podsecret.Load(h.Dirs.Run)
+	return applied.Passwords(podsecret.PasswordKey)
 }
 
 // CheckPassword fails if an environment variable differs from the Secret's password. It is the

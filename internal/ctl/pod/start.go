@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -28,7 +29,7 @@ func Init(dir string) error {
 //
 // The file is written at every start, because CONFIG REWRITE stores a role in it and init
 // containers do not run again after a crash.
-func (h *Hooks) Start(file string) error {
+func (h *Hooks) Start(ctx context.Context, file string) error {
 	server, err := findServer()
 	if err != nil {
 		return err
@@ -36,7 +37,11 @@ func (h *Hooks) Start(file string) error {
 	if err := os.WriteFile(file, []byte(redisConf()+"\nreplicaof 127.0.0.1 1\n"), 0o600); err != nil {
 		return err
 	}
-	if err := dataFilesOf(redisConf()).prepare(h.Console); err != nil {
+	files := dataFilesOf(redisConf())
+	if err := files.restoreStaged(ctx, h.Console, filepath.Dir(file)); err != nil {
+		return err
+	}
+	if err := files.ensureAOF(h.Console); err != nil {
 		return err
 	}
 	if h.Dirs.Run != "" {

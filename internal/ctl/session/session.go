@@ -105,6 +105,13 @@ func (s *Session) Password() (password string, err error) {
 	return s.password, nil
 }
 
+// UsePassword makes later requests reconnect with a password other than the one in the password
+// file. No request may be in flight.
+func (s *Session) UsePassword(password string) {
+	s.Close()
+	s.cluster, s.password = nil, password
+}
+
 // tlsOptions returns the dial options for TLS, or nil if TLS is disabled.
 func (s *Session) tlsOptions() ([]grpc.DialOption, error) {
 	config, err := s.TLSConfig("")
