@@ -122,7 +122,7 @@ func TestOtherValues(t *testing.T) {
 	in := "cd " + t.TempDir() + " && "
 	r.run(
 		in +
-			"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=b -keyout tls.key -out tls.crt -addext 'subjectAltName=" + names + "'",
+			"openssl req -x509 -days 365 -newkey rsa:2048 -nodes -subj /CN=b -keyout tls.key -out tls.crt -addext 'subjectAltName=" + names + "'",
 	)
 	r.run(in + "kubectl create secret generic b-tls --from-file=tls.key,tls.crt,ca.crt=tls.crt")
 	r.run(
