@@ -19,7 +19,8 @@ var nodeEntries = map[string]Entry{
 		Commands:  run("sentinelctl --local nodes"),
 	},
 	"secret_overwritten": {
-		Severity: Warning, Effect: effectNone,
+		Severity:  Warning,
+		Effect:    effectNone,
 		Condition: "A password in the Helm chart's Secret was replaced, and the previous password was not kept as the secondary password.",
 		Why:       "each pod rejects clients with the previous password after its next restart",
 		Advice:    "give the applications the new password, or restore the Secret. Then restart the pods",

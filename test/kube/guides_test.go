@@ -47,7 +47,9 @@ func (r *release) shell() func(script string) {
 	dir := r.TempDir()
 	return func(script string) {
 		r.Helper()
-		r.run("set -ae; cd " + dir + "; touch session; . ./session\n" + script + "\n{ export -p; declare -f; } >session")
+		r.run(
+			"set -ae; cd " + dir + "; touch session; . ./session\n" + script + "\n{ export -p; declare -f; } >session",
+		)
 	}
 }
 
@@ -176,12 +178,14 @@ func startFromRDB(r *release) {
 	if r.master() == replica {
 		replica = "cache-redis-2"
 	}
-	sh(`volume() { kubectl get pv $(kubectl get pvc data-$1 -o jsonpath={.spec.volumeName}) -o jsonpath={.spec.local.path}; }
+	sh(
+		`volume() { kubectl get pv $(kubectl get pvc data-$1 -o jsonpath={.spec.volumeName}) -o jsonpath={.spec.local.path}; }
 		kubectl scale statefulset cache-redis --replicas 0
 		kubectl wait --for delete --timeout 2m pod/cache-redis-{0,1,2}
 		for n in 0 1 2; do dir=$(volume cache-redis-$n); rm -r "${dir:?}"/*; done
 		install -m 644 dump.rdb "$(volume ` + replica + `)"
-		kubectl scale statefulset cache-redis --replicas 3`)
+		kubectl scale statefulset cache-redis --replicas 3`,
+	)
 	check()
 }
 
