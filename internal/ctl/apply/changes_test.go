@@ -134,6 +134,7 @@ func TestAttemptAll(t *testing.T) {
 				met.Wait() // Blocks forever unless the changes run concurrently.
 			}
 			if i == maxConcurrentChanges {
+				synctest.Wait() // Goroutines start in any order, so let them fill the free slots first.
 				return false, status.Error(codes.Unavailable, "no leader")
 			}
 			if i > maxConcurrentChanges {
@@ -145,9 +146,8 @@ func TestAttemptAll(t *testing.T) {
 		tried := slices.IndexFunc(changes, func(d *plan.Change) bool {
 			return strings.HasPrefix(d.Error, "skipped: no leader")
 		})
-		if tried <= maxConcurrentChanges || tried > 2*maxConcurrentChanges {
-			t.Errorf("got %d tried, want more than %d and at most %d", tried, maxConcurrentChanges,
-				2*maxConcurrentChanges)
+		if tried != 2*maxConcurrentChanges {
+			t.Errorf("got %d tried, want %d", tried, 2*maxConcurrentChanges)
 		}
 		for i, d := range changes {
 			if d.Done != (i != maxConcurrentChanges && i < tried) || (d.Err == nil) != d.Done {
