@@ -23,7 +23,8 @@ func TestFailedWritesMakeAGap(t *testing.T) {
 				}
 				return nil
 			})
-		lab.Poll.For(t, "four writes", w.Progress(4))
+		synctest.Wait() // Progress counts from now, so it must not race with the first write.
+		lab.Poll.For(t, "three more writes", w.Progress(3))
 		w.Stop()
 		if got, want := writer.Keys(w.Acknowledged()), []string{
 			"k:0:0", "k:0:1", "k:0:4", "k:0:5",
