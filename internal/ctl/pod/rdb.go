@@ -39,16 +39,20 @@ func tryLoad(ctx context.Context, path, runDir string, log io.Writer) error {
 	defer kill()
 	server := exec.CommandContext(ctx, program, "-")
 	server.Stdin, server.Stdout, server.Stderr = strings.NewReader(config.String()), log, log
-	exited := make(chan error)
-	go func() { exited <- server.Run() }()
+	var exitErr error
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		exitErr = server.Run()
+	}()
 
 	redislogin.SilenceClientLog()
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, MaxRetries: -1, DialerRetries: 1})
 	defer func() { _ = c.Close() }()
 	for c.DBSize(ctx).Err() != nil {
 		select {
-		case err := <-exited:
-			return errors.Join(errors.New("the server could not load the file"), err)
+		case <-exited:
+			return errors.Join(errors.New("the server could not load the file"), exitErr)
 		case <-time.After(retryInterval):
 		}
 	}
