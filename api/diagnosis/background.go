@@ -80,6 +80,7 @@ func (s *Service) monitorNodes(ctx context.Context) {
 	var next time.Time
 	var members []*raftfsm.Node
 	var heard int
+	var suspected disagreements
 	everySecond(ctx, func(now time.Time) {
 		st, outdated := s.node.State(), false
 		s.cache.update(func() { outdated, s.cache.nodesOutdated = s.cache.nodesOutdated, false })
@@ -89,10 +90,15 @@ func (s *Service) monitorNodes(ctx context.Context) {
 		}
 		facts := s.baseFacts(st)
 		facts.Nodes = s.examineAllNodes(ctx, st, nil)
-		found := doctor.CheckNodes(facts)
-		members, heard, next = nowMembers, nowHeard, now.Add(nodeCheckInterval)
-		if doctor.NeedsEarlyRecheck(found) {
+		found, withheld := suspected.confirm(doctor.CheckNodes(facts), now)
+		members, heard = nowMembers, nowHeard
+		switch {
+		case withheld:
+			next = now.Add(confirmAfter)
+		case doctor.NeedsEarlyRecheck(found):
 			next = now.Add(checkInterval)
+		default:
+			next = now.Add(nodeCheckInterval)
 		}
 		s.cache.update(func() { s.cache.nodes = doctor.FindingsToRemember(found) })
 	})

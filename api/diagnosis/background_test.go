@@ -86,8 +86,8 @@ func TestLeaderFindsByItself(t *testing.T) {
 			t.Error("a new leader does not say that it knows nothing yet")
 		}
 		pass(time.Second)
-		if h.has(t, "not_examined") || !h.has(t, "misses_instance") {
-			t.Error("nodes and instances were not examined in the first second")
+		if h.has(t, "not_examined") {
+			t.Error("the instances were not examined in the first second")
 		}
 		denies := doctor.Instance{Denied: []string{"config rewrite"}}
 		c.find(denies)
@@ -106,6 +106,33 @@ func TestLeaderFindsByItself(t *testing.T) {
 			t.Error("a status lacks what the doctor has found")
 		}
 	})
+}
+
+func TestLastingDisagreementIsReported(t *testing.T) {
+	leading(t, func(t *testing.T, h harness, _ *countingInspector) {
+		if pass(time.Second); h.has(t, "misses_instance") {
+			t.Error("misses_instance is reported after a single examination")
+		}
+		if pass(confirmAfter); !h.has(t, "misses_instance") {
+			t.Error("misses_instance is not reported after the second examination")
+		}
+	})
+}
+
+// When a master hangs, one node's probe times out before the probes of the other nodes do.
+func TestBriefDisagreementIsNotReported(t *testing.T) {
+	var d disagreements
+	found := []doctor.Finding{{Code: "misses_instance", Subject: doctor.Subject{Node: "a"}}}
+	now := time.Now()
+	for range 2 {
+		if got, withheld := d.confirm(found, now); len(got) != 0 || !withheld {
+			t.Errorf("got %v, withheld %v; want the finding withheld", got, withheld)
+		}
+		if _, withheld := d.confirm(nil, now.Add(confirmAfter)); withheld {
+			t.Error("a finding is withheld although the nodes agree")
+		}
+		now = now.Add(time.Minute)
+	}
 }
 
 func TestRefusedIsNotAskedAgain(t *testing.T) {
