@@ -48,7 +48,7 @@ func screenOfDeadMaster(l *testLab, replicas int, fail func(*server) error) {
 	for _, command := range []string{"status", "explain orders", "doctor orders"} {
 		out := unwrapped(s.onTerminal(command))
 		if strings.Count(out, "replica-priority is 0") != replicas || strings.Contains(out, "sentinelctl "+command) {
-			l.t.Errorf("%s: want the reason once per replica, and no recommendation of the same command", command)
+			l.t.Fatalf("%s: want the reason once per replica, and no recommendation of the same command", command)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func screenOfPausedMaster(l *testLab) {
 	s.waitFinding("master_down", "resume automatic failover")
 	s.statusFits("replacing disks", "sentinelctl resume orders")
 	if strings.Count(unwrapped(s.onTerminal("explain orders")), "replacing disks") != 1 {
-		l.t.Error("explain: want the reason once")
+		l.t.Fatal("explain: want the reason once")
 	}
 }
 
@@ -102,7 +102,7 @@ func screenOfHeldGroup(l *testLab, replicas int) {
 	adopt := "sentinelctl resume orders --adopt " + replica.At
 	s.waitFinding("held", "When BGSAVE has finished", adopt)
 	if out := s.statusFits("Any data that is not on that instance is lost"); !strings.Contains(out, adopt) {
-		l.t.Errorf("want %q on one line", adopt)
+		l.t.Fatalf("want %q on one line", adopt)
 	}
 }
 
@@ -111,15 +111,15 @@ func screenOfHeldGroup(l *testLab, replicas int) {
 func (s *group) statusFits(phrases ...string) string {
 	s.t.Helper()
 	if n := strings.Count(s.onTerminal("explain "+s.Name), "\n"); n > 24 {
-		s.t.Errorf("explain prints %d lines, want at most 24", n)
+		s.t.Fatalf("explain prints %d lines, want at most 24", n)
 	}
 	out := s.onTerminal("status")
 	if n := strings.Count(out, "\n"); n > 24 {
-		s.t.Errorf("status prints %d lines, want at most 24", n)
+		s.t.Fatalf("status prints %d lines, want at most 24", n)
 	}
 	for _, phrase := range append(phrases, " healthy no ", " leader ") {
 		if !strings.Contains(unwrapped(out), phrase) {
-			s.t.Errorf("status does not print %q", phrase)
+			s.t.Fatalf("status does not print %q", phrase)
 		}
 	}
 	return out
@@ -136,7 +136,7 @@ func (s *group) onTerminal(command string) string {
 	s.t.Logf("$ sentinelctl %s\n%s", command, out)
 	for line := range strings.SplitSeq(out, "\n") {
 		if len(line) > 80 {
-			s.t.Errorf("%s: line has %d columns: %s", command, len(line), line)
+			s.t.Fatalf("%s: line has %d columns: %s", command, len(line), line)
 		}
 	}
 	return out
