@@ -74,7 +74,7 @@ SUITES  := $(addprefix ./test/,browser chart clients e2e kube packages soak syst
 SLOWEST := ./failover/executor ./test/sim
 UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
-PURE    := . ./raftfsm ./detector ./failover ./doctor $(addprefix ./internal/,acl conf options ctl/plan ctl/roll redisargs text)
+PURE    := . ./raftfsm ./detector ./failover ./doctor ./test/docs $(addprefix ./internal/,acl conf options ctl/plan ctl/roll redisargs text)
 
 .PHONY: test
 # The two runs are separate because some end-to-end tests need the machine to themselves.
