@@ -26,8 +26,8 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 	if m.Fence != nil {
 		required = max(required, len(m.Fence.Replicas))
 	}
-	remedy := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s, then CONFIG REWRITE",
-		m.Address)
+	remedy := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s, "+
+		"and restore the setting when the replicas have recovered", m.Address)
 	switch good := master.GoodReplicas; {
 	case good < required:
 		return []Blocker{
