@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -361,6 +362,12 @@ func TestApplyRenameFails(t *testing.T) {
 				k.lost, k.dropped = errors("old", unknown), errors("fresh", rejected)
 			},
 			"10.0.0.9", true, false, "", exit.Unknown, "may not have been added back",
+		},
+		{
+			"the removal was interrupted", func(k *statefulNode) {
+				k.lost, k.dropped = errors("old", context.Canceled), errors("fresh", context.Canceled)
+			},
+			"10.0.0.9", true, false, "", exit.Interrupted, "",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

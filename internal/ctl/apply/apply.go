@@ -150,7 +150,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 	}
 	if len(failed) > 0 {
 		for _, c := range removals {
-			c.Err, c.Error = failed[0].Err, "skipped: masters are not removed if another change fails"
+			skip(c, failed[0].Err, "masters are not removed if another change fails")
 		}
 		return
 	}
@@ -163,9 +163,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 			continue
 		}
 		_ = a.attempt(ctx, a.sendWithScriptFallback, c, false) // c records the error
-		// A removal with an unknown outcome may have taken effect.
-		if old := c.FindReplaced(removals); c.Err != nil &&
-			(old.Done || exit.Code(old.Err, true, false) == exit.Unknown) {
+		if old := c.FindReplaced(removals); c.Err != nil && (old.Done || outcomeUnknown(old)) {
 			a.undoRemoval(context.WithoutCancel(ctx), c, old)
 		}
 	}

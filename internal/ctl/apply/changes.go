@@ -130,7 +130,7 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 		}
 		running.Go(func() error {
 			if first := fatal.Load(); first != nil {
-				c.Err, c.Error = *first, "skipped: "+a.Console.Describe(*first)
+				skip(c, *first, a.Console.Describe(*first))
 			} else {
 				one(c)
 			}
@@ -138,6 +138,18 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 		})
 	}
 	_ = running.Wait() // each change records its own error
+}
+
+// skip records that c is not sent, because another change failed with cause.
+func skip(c *plan.Change, cause error, reason string) {
+	c.Skipped, c.Err, c.Error = true, cause, "skipped: "+reason
+}
+
+// outcomeUnknown reports whether c may have been applied although it has an error. That is the case
+// if its request timed out or was interrupted.
+func outcomeUnknown(c *plan.Change) bool {
+	code := exit.Code(c.Err, true, false)
+	return !c.Skipped && (code == exit.Unknown || code == exit.Interrupted)
 }
 
 // overallError combines the outcomes of all changes into the command's error. It returns nil only
@@ -150,9 +162,8 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 		done = done || c.Done
 		switch {
 		case c.Err != nil:
-			s := exit.Code(c.Err, true, false)
-			failed, states = append(failed, c.Name), append(states, s)
-			if s == exit.Unknown || s == exit.Interrupted { // an interrupted request may have been sent
+			failed, states = append(failed, c.Name), append(states, exit.Code(c.Err, true, false))
+			if outcomeUnknown(c) {
 				unknown = append(unknown, c.Name)
 			}
 		case c.Unresolved:

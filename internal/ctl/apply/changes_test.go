@@ -199,7 +199,7 @@ func TestFailedRetryLeavesOutcomeUnknown(t *testing.T) {
 	}{
 		codes.Unavailable: {exit.Unknown, "to m may or may not have been applied (definitely failed: n)"},
 		codes.Aborted:     {exit.Unknown, "to m may or may not have been applied (definitely failed: n)"},
-		codes.Canceled:    {exit.Interrupted, "may or may not have been applied"},
+		codes.Canceled:    {exit.Interrupted, "to m may or may not have been applied (definitely failed: n)"},
 	} {
 		changes := []*plan.Change{
 			{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},

@@ -37,6 +37,8 @@ type Change struct {
 
 	// Err is the error whose text is in Error.
 	Err error `json:"-"`
+	// Skipped is true if the request was never sent. Err is then the error of another change.
+	Skipped bool `json:"-"`
 	// Unresolved is true if this command will not resolve some of the differences.
 	Unresolved bool `json:"-"`
 	// Request applies the change. It is nil if there is nothing to apply.
