@@ -7,7 +7,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -263,17 +265,45 @@ func writesToReplica(l *testLab) {
 }
 
 func failsOverTwice(l *testLab) {
-	s := l.newGroup("twice", groupOptions{replicas: 1})
-	master := s.Servers[0]
+	s := l.newGroup("twice", groupOptions{replicas: 1, config: withoutPersistence})
+	master, replica := s.Servers[0], s.Servers[1]
 	for range 2 {
+		s.writeUnreplicated(master, replica)
 		l.must(master.Kill())
-		next := s.waitNewMaster(master)
+		s.waitNewMaster(master)
+		s.configureInFile(replica, "masteruser", "default") // See restoreReplication.
 		l.must(master.Start(l.t.Context()))
-		s.waitSettled(next)
-		master = next
+		s.waitSettled(replica)
+		master, replica = replica, master
 	}
-	s.runCommands(s.waitReported(reportLimit, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At,
-		"refused connections", "data loss"))
+	f := s.waitReported(reportLimit, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At,
+		"refused connections")
+	if losses := regexp.MustCompile(`4\d{3} bytes of writes lost`).FindAllString(f.GetText(), -1); len(losses) != 2 {
+		l.t.Errorf("got %q; want the lost writes of both failovers", f.GetText())
+	}
+	s.runCommands(f)
+}
+
+// writeUnreplicated disconnects the replica, writes 4 KiB to the master, and waits until every node
+// has read the master's new offset.
+func (s *group) writeUnreplicated(master, replica *server) {
+	s.t.Helper()
+	const size = 4 << 10
+	s.breakReplication(replica)
+	before, err := master.Info(s.t.Context(), "replication", "master_repl_offset")
+	s.must(err)
+	offset, err := strconv.ParseInt(before, 10, 64)
+	s.must(err)
+	s.must(master.Client.Set(s.t.Context(), "lost", strings.Repeat("x", size), 0).Err())
+	for _, n := range s.Nodes {
+		s.eventually(n.Name()+" has read the master's offset", waitLimit, func(ctx context.Context) error {
+			m, err := n.Master(ctx, s.Name)
+			if got := master.In(m).GetObservation().GetOffsetBytes(); got < offset+size {
+				return fmt.Errorf("got the offset %d, %w", got, err)
+			}
+			return nil
+		})
+	}
 }
 
 func cannotSaveAndExits(l *testLab) {
@@ -353,7 +383,7 @@ func TestNewLeaderReportsUncheckedInstances(t *testing.T) {
 	l.eventually("status reports unchecked instances", waitLimit, func(ctx context.Context) error {
 		v, err := s.verdict(ctx, next)
 		for _, f := range v.GetFindings() {
-			if f.GetCode() == "not_examined" {
+			if f.GetCode() == "not_examined" && strings.Contains(v.GetHeadline(), "not checked yet") {
 				return nil
 			}
 		}
