@@ -195,13 +195,30 @@ func (r *report) summarize(logs string) error {
 	return errFailed
 }
 
+// origin matches the file and line that package testing prints before a message.
+var origin = regexp.MustCompile(`^\s+\w+\.go:\d+: `)
+
+// firstFromEachOrigin returns the first line that each source line has logged.
+func firstFromEachOrigin(lines []string) (first []string) {
+	seen := map[string]bool{}
+	for _, line := range lines {
+		if at := origin.FindString(line); at != "" && !seen[at] {
+			seen[at], first = true, append(first, line)
+		}
+	}
+	return first
+}
+
 // excerpt keeps the beginning of the output, where a panic has its message, and the end, where a
-// test has its last one.
+// test has its last one. go test does not distinguish errors from other messages, so in between it
+// keeps one message from each source line.
 func excerpt(output string) string {
 	lines := slices.Collect(strings.Lines(output))
-	if omitted := len(lines) - headLines - tailLines; omitted > 1 {
-		note := fmt.Sprintf("    [%d more lines are in output.txt in the log directory]", omitted)
-		lines = slices.Concat(lines[:headLines], []string{note}, lines[len(lines)-tailLines:])
+	if len(lines) > headLines+tailLines+1 {
+		middle := lines[headLines : len(lines)-tailLines]
+		kept := firstFromEachOrigin(middle)
+		note := fmt.Sprintf("    [%d more lines are in output.txt in the log directory]", len(middle)-len(kept))
+		lines = slices.Concat(lines[:headLines], kept, []string{note}, lines[len(lines)-tailLines:])
 	}
 	var b strings.Builder
 	for _, line := range lines {

@@ -76,3 +76,12 @@ func TestReport(t *testing.T) {
 		t.Errorf("%s must run exactly the failed test:\n%s", found[1], out)
 	}
 }
+
+func TestExcerptKeepsAnErrorAmongManyMessages(t *testing.T) {
+	const failure = "    a_test.go:20: got 1, want 2\n"
+	noise := strings.Repeat("    a_test.go:10: progress\n", 100)
+	got := excerpt(noise + failure + noise)
+	if !strings.Contains(got, failure) || strings.Count(got, "\n") != headLines+tailLines+3 {
+		t.Errorf("want the failure, one more message and a note between the head and the tail; got\n%s", got)
+	}
+}
