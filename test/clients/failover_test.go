@@ -27,9 +27,7 @@ func TestClientsGoOn(t *testing.T) {
 		// lossless is true if no acknowledged write may be lost.
 		lossless bool
 	}{
-		// Replication is asynchronous, but a killed master has already passed its acknowledged
-		// writes to the kernel, which still delivers them to the replicas.
-		{"the master is killed", func() error { return l.Master.Kill() }, true},
+		{"the master is killed", func() error { return l.Group.KillAfterReplication(t.Context(), l.Master) }, true},
 		{"a failover is forced", func() error { return l.Failover(t.Context()) }, false},
 		{"SENTINEL FAILOVER", func() error { return l.SentinelFailover(t.Context()) }, !*useRedisSentinel},
 	} {

@@ -193,7 +193,7 @@ func TestPlainPrograms(t *testing.T) {
 		harm     func() error
 		lossless bool
 	}{
-		{"crash", func() error { return l.Master.Kill() }, true},
+		{"crash", func() error { return l.Group.KillAfterReplication(t.Context(), l.Master) }, true},
 		{"switchover", func() error { return l.SentinelFailover(t.Context()) }, true},
 		{"forced failover", func() error { return l.Failover(t.Context()) }, false},
 	} {

@@ -22,13 +22,7 @@ func TestGoRedisCrash(t *testing.T) {
 	s := l.newGroup("crash", groupOptions{})
 	a := s.newApp(l.GRPCAddrs()...)
 	master := s.Servers[0]
-	// Redis acknowledges a write before it replicates it, and a crash between the two loses the
-	// write whatever the cluster does.
-	l.must(master.Client.Do(t.Context(), "CLIENT", "PAUSE", waitLimit.Milliseconds(), "WRITE").Err())
-	for _, replica := range s.Servers[1:] {
-		s.waitCaughtUp(master, replica)
-	}
-	l.must(master.Kill())
+	l.must(s.KillAfterReplication(t.Context(), master))
 	to := s.waitNewMaster(master)
 	a.waitProgress()
 	outage := a.stopAndMeasureOutage()

@@ -301,19 +301,8 @@ func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server,
 // without a switchover.
 func (s *group) waitCaughtUp(master, replica *server) {
 	s.t.Helper()
-	s.eventually(replica.Name()+" is level with "+master.Name(), waitLimit, func(ctx context.Context) error {
-		whole, err := master.Client.InfoMap(ctx, "replication").Result()
-		if err != nil {
-			return err
-		}
-		part, err := replica.Client.InfoMap(ctx, "replication").Result()
-		if err != nil {
-			return err
-		}
-		if at, to := part["Replication"]["slave_repl_offset"], whole["Replication"]["master_repl_offset"]; at != to {
-			return fmt.Errorf("it is at %s of %s", at, to)
-		}
-		return nil
+	s.eventually(replica.Name()+" has caught up with "+master.Name(), waitLimit, func(ctx context.Context) error {
+		return replica.CaughtUp(ctx, master)
 	})
 }
 

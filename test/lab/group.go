@@ -36,6 +36,19 @@ func (s *Server) Role(ctx context.Context) (string, error) {
 	return fmt.Sprintf("slave %v:%v %v", r[1], r[2], r[3]), nil
 }
 
+// CaughtUp checks that the server has reached the replication offset of its paused master.
+func (s *Server) CaughtUp(ctx context.Context, master *Server) error {
+	want, err := master.Info(ctx, "replication", "master_repl_offset")
+	if err != nil {
+		return err
+	}
+	got, err := s.Info(ctx, "replication", "slave_repl_offset")
+	if err == nil && got != want {
+		err = fmt.Errorf("%s is at offset %s, want %s", s.Name(), got, want)
+	}
+	return err
+}
+
 // Info returns one field of INFO.
 func (s *Server) Info(ctx context.Context, section, field string) (string, error) {
 	sections, err := s.Client.InfoMap(ctx, section).Result()
@@ -159,6 +172,24 @@ func (g *Group) Promoted(ctx context.Context, former *Server) (*Server, error) {
 		}
 	}
 	return nil, errors.New("no server is promoted")
+}
+
+// KillAfterReplication kills the master at a moment when the running replicas have all its writes.
+// Redis acknowledges a write before it replicates it, so a kill at any other moment can lose a
+// write, whatever the cluster does. It needs Redis 6.2 or later.
+func (g *Group) KillAfterReplication(ctx context.Context, master *Server) error {
+	if err := master.Client.Do(ctx, "CLIENT", "PAUSE", Poll.Limit.Milliseconds(), "WRITE").Err(); err != nil {
+		return err
+	}
+	for _, s := range g.Running() {
+		if s == master {
+			continue
+		}
+		if err := Poll.Until(ctx, func(ctx context.Context) error { return s.CaughtUp(ctx, master) }); err != nil {
+			return err
+		}
+	}
+	return master.Kill()
 }
 
 // Replicating checks that the given server reports the master role, and that all other running
