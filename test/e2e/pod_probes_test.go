@@ -25,7 +25,7 @@ type redisPod struct {
 	port, data, secret string
 }
 
-func newRedisPod(t *testing.T) *redisPod {
+func newRedisPod(t *testing.T, config ...string) *redisPod {
 	t.Helper()
 	p := &redisPod{data: t.TempDir(), secret: t.TempDir()}
 	run := t.TempDir()
@@ -40,7 +40,7 @@ func newRedisPod(t *testing.T) *redisPod {
 		"SENTINELD_POD_PERSISTENCE=true",
 		"PATH=" + filepath.Dir(server) + ":" + os.Getenv("PATH"),
 		"REDIS_CONF=bind 127.0.0.1\nrequirepass one\nappendonly yes\nlua-time-limit 600000\nport " + p.port +
-			"\ndir " + p.data,
+			"\nappendfsync always\ndir " + p.data + "\n" + strings.Join(config, "\n"),
 	}
 	p.setSecret("one", "")
 	p.process, err = p.stage.Program(harness.ProgramOptions{
@@ -180,6 +180,27 @@ func TestPodLiveness(t *testing.T) {
 		fmt.Fprintf(conn, "AUTH one\n%s\n", busy)
 		p.hook(0, "alive "+p.port)
 		p.hook(1, "sync "+p.port) // Redis really is unresponsive.
+	}
+	p.must(p.process.Kill())
+}
+
+func TestPodIsAliveWhileLoading(t *testing.T) {
+	tier.Extended(t)
+	p := newRedisPod(t, "key-load-delay 100000")
+	// These keys take 100 s to load.
+	p.must(p.login("one").Eval(t.Context(), "for i=1,1000 do redis.call('SET',i,i) end return 0", nil).Err())
+	p.must(p.process.Kill())
+	p.must(p.process.Launch())
+	p.eventually("Redis listens", waitLimit, func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:"+p.port)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	p.hook(0, "alive "+p.port)
+	if err := p.login("one").Get(t.Context(), "0").Err(); err == nil {
+		t.Error("Redis has already loaded its data")
 	}
 	p.must(p.process.Kill())
 }

@@ -32,6 +32,7 @@ func TestGuides(t *testing.T) {
 	step("restore", restore)
 	if tier.Long() {
 		step("volume with an RDB file", startFromRDB)
+		step("scale after a restore", scaleAfterRestore)
 		step("overwritten Secret", overwriteSecret)
 	}
 }
@@ -157,9 +158,9 @@ func (r *release) backUp(sh func(string)) (check func()) {
 			}
 			_ = pod.Close()
 		}
-		r.startWriters()
-		r.waitWriting()
+		stop := r.startStrictWriters()
 		r.Log(r.run(r.ctl("status")))
+		stop()
 	}
 }
 
@@ -189,6 +190,19 @@ func startFromRDB(r *release) {
 	check()
 }
 
+// scaleAfterRestore checks the guide's note about Helm 4, which applies objects on the server.
+func scaleAfterRestore(r *release) {
+	upgrade := "helm upgrade cache " + *lab + "/bin/chart --reuse-values --set redis.replicas=4"
+	if _, err := try(upgrade); !strings.Contains(fmt.Sprint(err), "conflict") {
+		r.Errorf("got %v; want a conflict with kubectl scale", err)
+	}
+	r.run(upgrade + " --force-conflicts")
+	r.waitHealthy()
+	r.helm("redis.replicas=3")
+	r.retry("test $(kubectl get pods -o name" + r.selector() + " | wc -l) = 6")
+	r.waitSize(3, 2)
+}
+
 func overwriteSecret(r *release) {
 	old, stop := r.password, r.startStrictWriters()
 	r.run("helm template cache " + *lab + "/bin/chart -s templates/secret.yaml | kubectl apply -f -")
@@ -208,9 +222,10 @@ func overwriteSecret(r *release) {
 
 	// This time, all pods stop before any of them has seen the new Secret.
 	r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && helm template cache " + *lab +
-		"/bin/chart -s templates/secret.yaml | kubectl apply -f -; kubectl uncordon node{1,2,3}")
-	r.password, r.writers = r.secret("cache-sentineld", "password"), nil
+		"/bin/chart -s templates/secret.yaml | kubectl apply -f - && kubectl uncordon node{1,2,3}")
+	old, r.password, r.writers = r.password, r.secret("cache-sentineld", "password"), nil
 	r.waitHealthy()
+	r.checkPassword(old, false)
 	r.startWriters()
 	r.waitWriting()
 	if missing, err := writer.Missing(r.Context(), r.writers[0].client, before); err != nil || len(missing) > 0 {

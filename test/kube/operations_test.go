@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/test/tier"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // newLongRelease is [newRelease] for a test of the long suite.
@@ -91,6 +92,8 @@ func TestScaling(t *testing.T) {
 				r.run(line)
 			}
 		}
+		// A wrong removal would follow once a quorum considers the pods down.
+		wait.Sleep(r.Context(), 3*downAfter)
 		r.waitSize(5, 3)
 	}}, fault{name: "scaled down and upgraded", maxPause: time.Second, do: func(r *release) {
 		r.run(r.ctl("switchover mymaster --to " + r.host("g-redis-4") + ":6379"))
