@@ -367,7 +367,7 @@ func TestApplyRenameFails(t *testing.T) {
 			"the removal was interrupted", func(k *statefulNode) {
 				k.lost, k.dropped = errors("old", context.Canceled), errors("fresh", context.Canceled)
 			},
-			"10.0.0.9", true, false, "", exit.Interrupted, "",
+			"10.0.0.9", true, false, "", exit.Interrupted, "added back",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -162,6 +162,9 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 			c.Note("its address belongs to a master that would be removed first")
 			continue
 		}
+		if err := ctx.Err(); err != nil {
+			skip(c, err, "the command was interrupted")
+		}
 		_ = a.attempt(ctx, a.sendWithScriptFallback, c, false) // c records the error
 		if old := c.FindReplaced(removals); c.Err != nil && (old.Done || outcomeUnknown(old)) {
 			a.undoRemoval(context.WithoutCancel(ctx), c, old)
@@ -211,7 +214,9 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
 			return
 		}
 	case "DUPLICATE_MASTER":
-		err = nil // The master was never removed.
+		old.Err, old.Error = c.Err, "still monitored, because "+c.Name+" could not replace it"
+		c.Error += "; " + old.Name + " is still monitored"
+		return
 	}
 	switch {
 	case err == nil:
