@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"math/rand/v2"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -164,9 +163,9 @@ func TestManySwitches(t *testing.T) {
 		}
 		s.source.set(group(one))
 		stop := make(chan struct{})
-		for range 20 {
+		for first := range 20 {
 			go func() {
-				for {
+				for round := first; ; round++ {
 					select {
 					case <-stop:
 						return
@@ -176,9 +175,9 @@ func TestManySwitches(t *testing.T) {
 					if err != nil {
 						return
 					}
-					for range rand.IntN(5) {
+					for line := range round % 5 {
 						_, _ = c.Write([]byte("who\n"))
-						time.Sleep(time.Duration(rand.IntN(3)) * time.Millisecond)
+						time.Sleep(time.Duration((round+line)%3) * time.Millisecond)
 					}
 					_ = c.Close()
 					time.Sleep(time.Millisecond)
@@ -193,7 +192,7 @@ func TestManySwitches(t *testing.T) {
 			for _, a := range all {
 				before[a] = s.said(a)
 			}
-			time.Sleep(time.Duration(1+rand.IntN(5)) * time.Millisecond)
+			time.Sleep(time.Duration(1+n%5) * time.Millisecond)
 			synctest.Wait()
 			for _, a := range all {
 				if a != master && s.said(a) != before[a] {

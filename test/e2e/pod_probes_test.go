@@ -199,7 +199,7 @@ func TestPodIsAliveWhileLoading(t *testing.T) {
 		return conn.Close()
 	})
 	p.hook(0, "alive "+p.port)
-	if err := p.login("one").Get(t.Context(), "0").Err(); err == nil {
+	if err := p.login("one").Get(t.Context(), "1000").Err(); err == nil {
 		t.Error("Redis has already loaded its data")
 	}
 	p.must(p.process.Kill())

@@ -153,13 +153,13 @@ func (l *testLab) newDivergedGroup(name string, replicas int) *group {
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.waitSettled(master)
 	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
-	s.configure(replica, "masterauth", "wrong", "replica-read-only", "no")
-	tx := replica.Client.TxPipeline() // the nodes never see the replica as a master
-	tx.Do(ctx, "REPLICAOF", "NO", "ONE")
-	tx.Set(ctx, "only-here", "x", 0)
-	tx.Do(ctx, "REPLICAOF", "127.0.0.1", master.Port())
-	tx.ConfigSet(ctx, "replica-read-only", "yes")
-	_, err := tx.Exec(ctx)
+	s.configure(replica, "masterauth", "wrong")
+	// Redis runs a short pipeline without interruption, so the nodes never see a second master.
+	pipeline := replica.Client.Pipeline()
+	pipeline.Do(ctx, "REPLICAOF", "NO", "ONE")
+	pipeline.Set(ctx, "only-here", "x", 0)
+	pipeline.Do(ctx, "REPLICAOF", "127.0.0.1", master.Port())
+	_, err := pipeline.Exec(ctx)
 	l.must(err)
 	return s
 }

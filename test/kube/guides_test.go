@@ -221,6 +221,7 @@ func overwriteSecret(r *release) {
 	r.checkPassword(old, false)
 
 	// This time, all pods stop before any of them has seen the new Secret.
+	defer r.run("kubectl uncordon node{1,2,3}")
 	r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && helm template cache " + *lab +
 		"/bin/chart -s templates/secret.yaml | kubectl apply -f - && kubectl uncordon node{1,2,3}")
 	old, r.password, r.writers = r.password, r.secret("cache-sentineld", "password"), nil

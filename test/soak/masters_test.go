@@ -3,7 +3,6 @@ package soak
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -31,8 +30,8 @@ func churnMasters(ctx context.Context, l *fixture) (int, error) {
 		if err := l.monitor(ctx, name, r.Addr().Host); err != nil {
 			return err
 		}
-		// Remove the master at a random stage of a probe.
-		time.Sleep(rand.N(700 * time.Millisecond))
+		// Remove the master at varying stages of a probe.
+		time.Sleep(time.Duration(k%70) * 10 * time.Millisecond)
 		return l.remove(ctx, name)
 	})
 }
