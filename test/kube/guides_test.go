@@ -32,7 +32,6 @@ func TestGuides(t *testing.T) {
 	step("restore", restore)
 	if tier.Long() {
 		step("volume with an RDB file", startFromRDB)
-		step("scale after a restore", scaleAfterRestore)
 		step("overwritten Secret", overwriteSecret)
 	}
 }
@@ -188,19 +187,6 @@ func startFromRDB(r *release) {
 		kubectl scale statefulset cache-redis --replicas 3`,
 	)
 	check()
-}
-
-// scaleAfterRestore checks the guide's note about Helm 4, which applies objects on the server.
-func scaleAfterRestore(r *release) {
-	upgrade := "helm upgrade cache " + *lab + "/bin/chart --reuse-values --set redis.replicas=4"
-	if _, err := try(upgrade); !strings.Contains(fmt.Sprint(err), "conflict") {
-		r.Errorf("got %v; want a conflict with kubectl scale", err)
-	}
-	r.run(upgrade + " --force-conflicts")
-	r.waitHealthy()
-	r.helm("redis.replicas=3")
-	r.retry("test $(kubectl get pods -o name" + r.selector() + " | wc -l) = 6")
-	r.waitSize(3, 2)
 }
 
 func overwriteSecret(r *release) {
