@@ -79,6 +79,7 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: timestampMessage(m.ODownAtMs),
 		Pause: pauseMessage(m.Pause), Hold: pauseMessage(m.Hold),
 		ReplicaCount: uint32(max(0, len(m.Instances)-1)), HistoryCount: uint32(len(m.History)),
+		SyncSet: syncSetMessage(m.Sync),
 	}
 	if m.Failover != nil {
 		out.Failover = v.failover(m.Name, m.Failover)
@@ -89,6 +90,22 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 	for _, c := range m.Disputed() {
 		out.Conflicts = append(out.Conflicts,
 			&sentinelv1.AddressConflict{Address: addressMessage(c.Addr), Owner: c.Other})
+	}
+	return out
+}
+
+// syncSetMessage converts an in-sync set, and returns nil for nil.
+func syncSetMessage(s *raftfsm.SyncSet) *sentinelv1.SyncSet {
+	if s == nil {
+		return nil
+	}
+	out := &sentinelv1.SyncSet{
+		Version: s.Version, MasterRunId: s.MasterRunID, ResetAt: timestampMessage(s.ResetAtMs),
+	}
+	for _, r := range s.Replicas {
+		out.Replicas = append(out.Replicas, &sentinelv1.SyncReplica{
+			Address: addressMessage(r.Addr), Listed: addressMessage(r.Listed), RunId: r.RunID, Joining: r.Joining,
+		})
 	}
 	return out
 }
@@ -224,6 +241,7 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 		EndedRevision: f.EndedIndex,
 		Actor:         v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
 		KeptFiles: f.KeptFiles.Paths, KeptDatabaseUnknown: f.KeptFiles.DatabaseUnknown,
+		Durability: sentinelv1.Durability(f.Durability),
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{

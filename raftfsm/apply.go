@@ -153,6 +153,8 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 		return d.recordCorrection(op.Correct)
 	case *raftlogv1.Command_Fence:
 		return d.setFence(op.Fence)
+	case *raftlogv1.Command_SyncSet:
+		return d.setSyncSet(op.SyncSet)
 	case *raftlogv1.Command_Await:
 		return d.setAwait(op.Await)
 	case *raftlogv1.Command_MarkDrill:
@@ -242,6 +244,7 @@ func (d *draft) commit() {
 	for _, name := range d.editOrder {
 		m := d.edited[name]
 		before, existed := d.s.Master(name)
+		d.reconcileSyncSet(m)
 		if existed && sameMaster(before, m) && !d.reannounced[name] {
 			continue
 		}
@@ -274,7 +277,7 @@ func sameMaster(a, b *Master) bool {
 	return a.Generation == b.Generation && a.Address == b.Address && a.Epoch == b.Epoch &&
 		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold &&
 		a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await &&
-		a.Unverified == b.Unverified &&
+		a.Unverified == b.Unverified && a.Sync == b.Sync &&
 		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed &&
 		slices.Equal(a.Lineage, b.Lineage) &&
 		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) &&

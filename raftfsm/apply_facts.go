@@ -475,7 +475,7 @@ func (d *draft) amendFailoverLoss(m *Master, epoch uint64, from Addr, loss Loss,
 		}
 		g := *f
 		if f.EndedIndex != 0 && f.isLossImprovedBy(loss) {
-			g.Loss = loss
+			g.setLoss(loss)
 		}
 		if kept != "" {
 			g.Kept, g.KeptFiles = kept, files

@@ -42,6 +42,7 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 		BegunAtMs: d.header.GetProposedAtMs(),
 		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
 		NoData: c.GetNoData(), FirstReason: truncateText(c.GetFirstReason()),
+		InSync: c.GetInSync() && m.Sync.HasMember(AddrOf(c.GetCandidate())),
 	}
 	if d.s.level >= failoverActorLevel {
 		e.Failover.Actor = truncateText(d.header.GetActor())
@@ -90,6 +91,9 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(BadCandidate, "%s is quarantined", to)
 	case automatic && !lost && m.Fence != nil && !m.Fence.Includes(to):
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
+	case automatic && !m.Sync.allowsPromotion(to, lost || master.Role == RoleReplica):
+		return refuse(BadCandidate, "%s is not a member of the in-sync set of master %s (option %s)", to, m.Name,
+			SyncOption)
 	case c.GetKind() == KindPlanned && m.IsODown():
 		return refuse(MasterDown,
 			"master %s is objectively down, so a switchover without data loss is not possible", m.Name)
@@ -163,11 +167,12 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	if in, known := e.Instance(to); known && c.GetPromoted() != nil {
 		d.putInstance(e, d.mergeFacts(e, in, c.GetPromoted()))
 	}
+	f.Durability = e.durabilityOf(&f)
 	// Record the loss now. A failover that overtakes this one has no better information, and the
 	// promoted instance may be a replica again by then.
 	if d.s.level >= lossAtSwitchLevel {
 		promoted, _ := e.Instance(to)
-		f.Loss = f.LossFromRecord(promoted)
+		f.setLoss(f.LossFromRecord(promoted))
 	}
 	e.Epoch = f.Epoch
 	if f.Kind == KindAutomatic && d.s.level >= cooldownLevel {
@@ -206,7 +211,7 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 	f.Steps = appendSteps(f.Steps, []Step{step})
 	if f.Loss.Kind == LossExact {
 		promoted, _ := e.Instance(f.To)
-		f.Loss = f.LossFromRecord(promoted)
+		f.setLoss(f.LossFromRecord(promoted))
 	}
 	e.Failover = &f
 	kind, detail := eventKindOfStep(step.Name), step.Detail
@@ -297,7 +302,8 @@ func (d *draft) requireOpenFailover(name string, epoch uint64) (*Master, applySt
 // is the newly reported loss; the zero value means that none was reported.
 func (d *draft) closeFailover(m *Master, outcome raftlogv1.FailoverOutcome, reason string, loss Loss) {
 	f := *m.Failover
-	f.Outcome, f.EndReason, f.Loss = outcome, reason, d.lossAtEnd(&f, loss)
+	f.Outcome, f.EndReason = outcome, reason
+	f.setLoss(d.lossAtEnd(&f, loss))
 	f.EndedIndex, f.EndedAtMs = d.index, d.header.GetProposedAtMs()
 	m.Failover = nil
 	kind := EventFailoverEnd

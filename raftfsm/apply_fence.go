@@ -65,14 +65,12 @@ func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	if m == nil {
 		return status
 	}
-	replicas, status := m.checkFenceReplicas(c)
+	replicas, status := m.checkRequiredReplicas(c.GetReplicas())
 	if status.code != OK {
 		return status
 	}
-	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() &&
-		m.Fence.HasReplicaOutside(replicas) {
-		return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its fence",
-			down, voters, m.Name)
+	if c.GetOn() && m.Fence.HasReplicaOutside(replicas) && !d.s.MayDropReplicas(m) {
+		return d.refuseDrop(m, "fence")
 	}
 	var fence *Fence
 	if c.GetOn() {
@@ -87,14 +85,26 @@ func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	return accept()
 }
 
-// checkFenceReplicas returns the replicas that the command names, sorted and without duplicates. It
-// refuses the command if an address is not a replica of m, or if a failover is waiting for its
-// switch.
-func (m *Master) checkFenceReplicas(c *raftlogv1.Fence) ([]Addr, applyStatus) {
+// MayDropReplicas reports whether the master's writes may stop depending on a replica, in the fence
+// or the in-sync set. That needs a majority of voters without a down vote against the master.
+// Otherwise the replica may be on their side of a partition, and be the one to promote.
+func (s *State) MayDropReplicas(m *Master) bool { return 2*s.DownVotes(m, m.Address) < s.Voters() }
+
+// refuseDrop returns the refusal to remove a replica from the named set against
+// [State.MayDropReplicas].
+func (d *draft) refuseDrop(m *Master, set string) applyStatus {
+	return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its %s",
+		d.s.DownVotes(m, m.Address), d.s.Voters(), m.Name, set)
+}
+
+// checkRequiredReplicas returns the replicas that a command names for the fence or the in-sync set,
+// sorted and without duplicates. It refuses the command if an address is not a replica of m, or if
+// a failover is waiting for its switch.
+func (m *Master) checkRequiredReplicas(named []*raftlogv1.Address) ([]Addr, applyStatus) {
 	if m.Failover != nil && !m.Failover.Switched {
 		return nil, refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	}
-	replicas := mapSlice(c.GetReplicas(), AddrOf)
+	replicas := mapSlice(named, AddrOf)
 	for _, a := range replicas {
 		if _, member := m.Instance(a); !member || a == m.Address {
 			return nil, refuse(BadCandidate, "%s is not a replica of %s", a, m.Name)

@@ -491,6 +491,7 @@ func (d *draft) installMaster(m *Master, from, to Addr) {
 	}
 	d.voidWaivers(m)
 	m.Address, m.Fence, m.Await = to, nil, nil
+	d.passSyncSetOn(m)
 	m.ODown, m.ODownAtMs = 0, 0
 	m.Enforce, m.Restored, m.Unverified = false, false, false
 	if in, _ := m.Instance(to); in.Maintenance != nil {

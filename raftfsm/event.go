@@ -50,6 +50,7 @@ const (
 	EventQuorumImpossible = "+quorum-impossible"
 	EventSentinels        = "+sentinels-active"
 	EventFence            = "+fence"
+	EventSyncSet          = "+sync-set"
 	EventAwait            = "+await-master"
 	EventQuarantine       = "+quarantine"
 	EventQuarantineEnd    = "-quarantine"

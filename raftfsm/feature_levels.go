@@ -157,7 +157,7 @@ const (
 	restoreSingularLevel = 11
 )
 
-// Level 12 added quarantines, typed reasons and preconditions.
+// Level 12 added quarantines, typed reasons, preconditions and synchronous mode.
 const (
 	// QuarantineLevel adds quarantines and the lineage of a master.
 	QuarantineLevel = 12
@@ -165,4 +165,8 @@ const (
 	TypedReasonsLevel = 12
 	// PreconditionLevel lets a command have a precondition.
 	PreconditionLevel = 12
+	// syncLevel adds the sync-replication option and the SyncSet command.
+	syncLevel = 12
+	// announceProxyLevel adds the announce-proxy option.
+	announceProxyLevel = 12
 )

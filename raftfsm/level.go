@@ -66,6 +66,9 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		if op.BeginFailover.GetNoData() || op.BeginFailover.GetFirstReason() != "" {
 			return TypedReasonsLevel, "the cause of a failover"
 		}
+		if op.BeginFailover.GetInSync() {
+			return syncLevel, "synchronous mode"
+		}
 		if op.BeginFailover.DroppedMs != nil {
 			return QuarantineLevel, "recording the writes that a failover drops"
 		}
@@ -126,6 +129,8 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		}
 	case *raftlogv1.Command_Fence:
 		return FenceLevel, "fencing"
+	case *raftlogv1.Command_SyncSet:
+		return syncLevel, "synchronous mode"
 	case *raftlogv1.Command_Await:
 		return AwaitLevel, "delaying a failover to a lagging replica"
 	case *raftlogv1.Command_MarkDrill:

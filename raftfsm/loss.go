@@ -83,3 +83,12 @@ func (f *Failover) isLossImprovedBy(reported Loss) bool {
 	}
 	return f.Loss == Loss{Kind: LossExact} && f.HandedOver() && !f.hasStepOnOldMaster(StepRepoint)
 }
+
+// setLoss records the loss of a failover. In synchronous mode, a difference between offsets also
+// counts barrier traffic and writes that were never acknowledged, so it is recorded as unknown.
+func (f *Failover) setLoss(l Loss) {
+	if f.Durability != DurabilityUnspecified && l.Bytes > 0 {
+		l = Loss{Kind: LossUnknown}
+	}
+	f.Loss = l
+}

@@ -26,6 +26,11 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	if f := m.Failover; f != nil && !f.Switched && f.To == a {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
+	if m.Options.SyncReplication == SyncStrict && m.Sync.HasMember(a) && len(m.Sync.Members()) == 1 {
+		return refuse(BadCandidate,
+			"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it: wait until another replica is in sync, or set the option to on",
+			a, m.Name, SyncOption)
+	}
 	p := Pause{
 		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(),
 		UntilMs: c.GetUntilMs(),

@@ -61,6 +61,11 @@ type Options struct {
 	// Quarantine prevents the resync of an instance that has significant data that the master never
 	// had.
 	Quarantine bool
+	// SyncReplication is [SyncOff], [SyncOn] or [SyncStrict].
+	SyncReplication string
+	// AnnounceProxy selects the master address that Sentinel clients get: "no" for the instance's,
+	// "yes" for that of the node's own proxy, or a fixed HOST:PORT.
+	AnnounceProxy string
 	// TLS selects whether to connect to the instances over TLS: "yes", "no", or "" to use the
 	// node's tls-replication setting.
 	TLS string
@@ -100,6 +105,8 @@ type Option struct {
 	// allowed lists the valid values of a boolean or enumerated option. For a boolean, the value
 	// for false comes first.
 	allowed []string
+	// valid reports whether a text option accepts a value. If it is nil, every value is valid.
+	valid func(string) bool
 	// expected describes the valid values of a text option, for error messages.
 	expected string
 }
@@ -262,6 +269,28 @@ var optionTable = []Option{
 			"If you set the option to no, all quarantined instances of this master are resynced, and data that exists only on them is lost.",
 	},
 	{
+		Name:     SyncOption,
+		Field:    "sync_replication",
+		Default:  SyncOff,
+		Level:    syncLevel,
+		allowed:  []string{SyncOff, SyncOn, SyncStrict},
+		expected: "off, on or strict",
+		Pointer:  func(o *Options) any { return &o.SyncReplication },
+		Help: "If on or strict, proxies hold the master's replies until every in-sync replica has acknowledged them, and only those replicas are promoted automatically. " +
+			"If no in-sync replica is left, the master continues alone with on, and replies stop with strict.",
+	},
+	{
+		Name:     "announce-proxy",
+		Field:    "announce_proxy",
+		Default:  "no",
+		Level:    announceProxyLevel,
+		valid:    isProxyAnnouncement,
+		expected: "yes, no, or the HOST:PORT of a proxy or load balancer",
+		Pointer:  func(o *Options) any { return &o.AnnounceProxy },
+		Help: "If yes, Sentinel clients get the address of the proxy on the node that they ask, instead of the master's address. " +
+			"With HOST:PORT, they get that address, such as a load balancer in front of the proxies. gRPC clients always get the master's address.",
+	},
+	{
 		Name:     "tls",
 		Field:    "tls",
 		allowed:  []string{"", "no", "yes"},
@@ -337,7 +366,7 @@ func (opt Option) Values(o *Options) []string {
 
 // set parses v and stores it in the option's field of o. After an error, o must be discarded.
 func (opt Option) set(o *Options, v string) error {
-	if opt.allowed != nil && !slices.Contains(opt.allowed, v) {
+	if opt.allowed != nil && !slices.Contains(opt.allowed, v) || opt.valid != nil && !opt.valid(v) {
 		return errOption
 	}
 	switch to := opt.Pointer(o).(type) {

@@ -107,3 +107,9 @@ func proxyOf(r *raftlogv1.SetProxy) Proxy {
 func (p Proxy) Command() *raftlogv1.SetProxy {
 	return &raftlogv1.SetProxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To}
 }
+
+// isProxyAnnouncement reports whether v is a valid value of the option announce-proxy.
+func isProxyAnnouncement(v string) bool {
+	_, err := ParseAddr(v)
+	return err == nil || slices.Contains(yesNo, v)
+}

@@ -293,7 +293,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 		Fence:     fenceRecord(m.Fence),
 		OwnLimits: mapSlice(m.OwnLimits, InstanceLimits.record), Await: awaitRecord(m.Await), Unverified: m.Unverified,
 		History: mapSlice(m.History, failoverRecord), Conflicts: mapSlice(m.Conflicts, Conflict.record),
-		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed,
+		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed, SyncSet: m.Sync.record(),
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
@@ -327,7 +327,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		Fence:     fenceOf(r.GetFence()),
 		OwnLimits: mapSlice(r.GetOwnLimits(), limitsOf), Await: awaitOf(r.GetAwait()), Unverified: r.GetUnverified(),
 		History: mapSlice(r.GetHistory(), failoverOf), Conflicts: mapSlice(r.GetConflicts(), conflictOf),
-		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(),
+		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(), Sync: syncSetOf(r.GetSyncSet()),
 	}
 	m.Instances = make([]Instance, 0, len(r.GetInstances()))
 	for _, in := range r.GetInstances() {
@@ -434,7 +434,7 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
 		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept,
-		Drill:     f.Drill,
+		Drill: f.Drill, InSync: f.InSync, Durability: f.Durability,
 		DroppedMs: f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
 		Candidates: mapSlice(f.Candidates, Candidate.Proto), Steps: mapSlice(f.Steps, Step.Proto),
 	}
@@ -459,6 +459,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 		LostRunID: r.GetLostRunId(),
 		Kept:      r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
 		NoData: r.GetNoData(), FirstReason: r.GetFirstReason(), KeptFiles: keptFilesOf(r.GetKeptFiles()),
+		InSync: r.GetInSync(), Durability: r.GetDurability(),
 	}
 }
 

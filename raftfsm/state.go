@@ -129,6 +129,8 @@ type Master struct {
 	// Fence lists the replicas that the master needs in order to accept writes. If it is nil, the
 	// master needs none, and any replica may be promoted.
 	Fence *Fence
+	// Sync is the in-sync set. It is set exactly if the option sync-replication is not off.
+	Sync *SyncSet
 	// Await is set while a failover is delayed to wait for the failed master.
 	Await *Await
 	// Lineage records where the master's data came from.
@@ -281,6 +283,10 @@ type Failover struct {
 	Drill bool
 	// Dropped is the period of writes that the candidate was missing.
 	Dropped Dropped
+	// InSync is set if the candidate was a member of the in-sync set when the failover began.
+	// Durability is set at the switch.
+	InSync     bool
+	Durability Durability
 
 	ODownAtMs     int64
 	BegunIndex    uint64

@@ -20,7 +20,7 @@ func TestEveryOptionHasItsField(t *testing.T) {
 	for _, opt := range Table() {
 		fields = append(fields, opt.Field)
 		other := normal
-		for _, v := range []string{"100", "on", "no", "config hidden"} {
+		for _, v := range []string{"100", "on", "no", "yes", "config hidden"} {
 			if o, err := other.Set(opt.Name, v); err == nil && !o.Equal(other) {
 				other = o
 				break

@@ -500,6 +500,57 @@ func (QuarantineEnd) EnumDescriptor() ([]byte, []int) {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{7}
 }
 
+// Durability records whether synchronous mode protected the acknowledged writes in a failover.
+type Durability int32
+
+const (
+	// The master was not in synchronous mode.
+	Durability_DURABILITY_UNSPECIFIED    Durability = 0
+	Durability_DURABILITY_GUARANTEED     Durability = 1
+	Durability_DURABILITY_NOT_GUARANTEED Durability = 2
+)
+
+// Enum value maps for Durability.
+var (
+	Durability_name = map[int32]string{
+		0: "DURABILITY_UNSPECIFIED",
+		1: "DURABILITY_GUARANTEED",
+		2: "DURABILITY_NOT_GUARANTEED",
+	}
+	Durability_value = map[string]int32{
+		"DURABILITY_UNSPECIFIED":    0,
+		"DURABILITY_GUARANTEED":     1,
+		"DURABILITY_NOT_GUARANTEED": 2,
+	}
+)
+
+func (x Durability) Enum() *Durability {
+	p := new(Durability)
+	*p = x
+	return p
+}
+
+func (x Durability) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Durability) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[8].Descriptor()
+}
+
+func (Durability) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[8]
+}
+
+func (x Durability) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Durability.Descriptor instead.
+func (Durability) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+}
+
 // Waiver is the permission to resync an instance although it has writes that the master never had.
 type Waiver int32
 
@@ -536,11 +587,11 @@ func (x Waiver) String() string {
 }
 
 func (Waiver) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[8].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[9].Descriptor()
 }
 
 func (Waiver) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[8]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[9]
 }
 
 func (x Waiver) Number() protoreflect.EnumNumber {
@@ -549,7 +600,7 @@ func (x Waiver) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Waiver.Descriptor instead.
 func (Waiver) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
 }
 
 // Command is one entry of the Raft log.
@@ -596,6 +647,7 @@ type Command struct {
 	//	*Command_Quarantine
 	//	*Command_EndQuarantine
 	//	*Command_Guess
+	//	*Command_SyncSet
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -976,6 +1028,15 @@ func (x *Command) GetGuess() *Guess {
 	return nil
 }
 
+func (x *Command) GetSyncSet() *SyncSet {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SyncSet); ok {
+			return x.SyncSet
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1124,6 +1185,10 @@ type Command_Guess struct {
 	Guess *Guess `protobuf:"bytes,53,opt,name=guess,proto3,oneof"`
 }
 
+type Command_SyncSet struct {
+	SyncSet *SyncSet `protobuf:"bytes,54,opt,name=sync_set,json=syncSet,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -1195,6 +1260,8 @@ func (*Command_Quarantine) isCommand_Op() {}
 func (*Command_EndQuarantine) isCommand_Op() {}
 
 func (*Command_Guess) isCommand_Op() {}
+
+func (*Command_SyncSet) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -3514,7 +3581,9 @@ type BeginFailover struct {
 	// Level 12. The candidate is empty, and was selected because no instance was known to have data.
 	NoData bool `protobuf:"varint,16,opt,name=no_data,json=noData,proto3" json:"no_data,omitempty"`
 	// Level 12. If this failover replaces another: the reason of the first failover in the chain.
-	FirstReason   string `protobuf:"bytes,17,opt,name=first_reason,json=firstReason,proto3" json:"first_reason,omitempty"`
+	FirstReason string `protobuf:"bytes,17,opt,name=first_reason,json=firstReason,proto3" json:"first_reason,omitempty"`
+	// Level 12. The candidate is a member of the in-sync set, and was seen to still have its data.
+	InSync        bool `protobuf:"varint,18,opt,name=in_sync,json=inSync,proto3" json:"in_sync,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3666,6 +3735,13 @@ func (x *BeginFailover) GetFirstReason() string {
 		return x.FirstReason
 	}
 	return ""
+}
+
+func (x *BeginFailover) GetInSync() bool {
+	if x != nil {
+		return x.InSync
+	}
+	return false
 }
 
 // SwitchMaster makes the promoted candidate the committed master.
@@ -4919,6 +4995,173 @@ func (x *Guess) GetKeys() int64 {
 	return 0
 }
 
+// Level 12. SyncSet replaces the in-sync set of a master in synchronous mode.
+type SyncSet struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Master     string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// In a command: the version of the set that the proposer saw.
+	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The master's process.
+	MasterRunId string         `protobuf:"bytes,4,opt,name=master_run_id,json=masterRunId,proto3" json:"master_run_id,omitempty"`
+	Replicas    []*SyncReplica `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	// Only in a snapshot: when the master last continued after a restart that no member survived.
+	ResetAtMs     int64 `protobuf:"varint,6,opt,name=reset_at_ms,json=resetAtMs,proto3" json:"reset_at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncSet) Reset() {
+	*x = SyncSet{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncSet) ProtoMessage() {}
+
+func (x *SyncSet) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
+func (*SyncSet) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *SyncSet) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *SyncSet) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *SyncSet) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *SyncSet) GetMasterRunId() string {
+	if x != nil {
+		return x.MasterRunId
+	}
+	return ""
+}
+
+func (x *SyncSet) GetReplicas() []*SyncReplica {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *SyncSet) GetResetAtMs() int64 {
+	if x != nil {
+		return x.ResetAtMs
+	}
+	return 0
+}
+
+// SyncReplica is a replica that must acknowledge every reply of the master.
+type SyncReplica struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Address *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// The address under which the master lists the replica.
+	Listed *Address `protobuf:"bytes,2,opt,name=listed,proto3" json:"listed,omitempty"`
+	RunId  string   `protobuf:"bytes,3,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	ReplId string   `protobuf:"bytes,4,opt,name=repl_id,json=replId,proto3" json:"repl_id,omitempty"`
+	// The replica must acknowledge, but cannot be promoted yet.
+	Joining       bool `protobuf:"varint,5,opt,name=joining,proto3" json:"joining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncReplica) Reset() {
+	*x = SyncReplica{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncReplica) ProtoMessage() {}
+
+func (x *SyncReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
+func (*SyncReplica) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *SyncReplica) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *SyncReplica) GetListed() *Address {
+	if x != nil {
+		return x.Listed
+	}
+	return nil
+}
+
+func (x *SyncReplica) GetRunId() string {
+	if x != nil {
+		return x.RunId
+	}
+	return ""
+}
+
+func (x *SyncReplica) GetReplId() string {
+	if x != nil {
+		return x.ReplId
+	}
+	return ""
+}
+
+func (x *SyncReplica) GetJoining() bool {
+	if x != nil {
+		return x.Joining
+	}
+	return false
+}
+
 // Delivered moves the cursor of the webhooks: every event up to it has been delivered. Level 2.
 type Delivered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4930,7 +5173,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4942,7 +5185,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4955,7 +5198,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -5009,7 +5252,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5264,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5277,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5173,7 +5416,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5185,7 +5428,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5198,7 +5441,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -5248,7 +5491,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5260,7 +5503,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5273,7 +5516,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RaftServer) GetId() string {
@@ -5314,7 +5557,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5326,7 +5569,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5339,7 +5582,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -5441,7 +5684,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5453,7 +5696,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5466,7 +5709,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -5498,7 +5741,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5510,7 +5753,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5523,7 +5766,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -5565,7 +5808,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5820,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5833,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -5643,7 +5886,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5655,7 +5898,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5668,7 +5911,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -5840,7 +6083,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5852,7 +6095,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5865,7 +6108,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -5937,7 +6180,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5949,7 +6192,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5962,7 +6205,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -6080,13 +6323,15 @@ type FailoverRecord struct {
 	NoData         bool                   `protobuf:"varint,33,opt,name=no_data,json=noData,proto3" json:"no_data,omitempty"`
 	FirstReason    string                 `protobuf:"bytes,34,opt,name=first_reason,json=firstReason,proto3" json:"first_reason,omitempty"`
 	KeptFiles      *KeptFiles             `protobuf:"bytes,35,opt,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
+	InSync         bool                   `protobuf:"varint,36,opt,name=in_sync,json=inSync,proto3" json:"in_sync,omitempty"`
+	Durability     Durability             `protobuf:"varint,37,opt,name=durability,proto3,enum=raftlog.v1.Durability" json:"durability,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6098,7 +6343,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6111,7 +6356,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -6359,6 +6604,20 @@ func (x *FailoverRecord) GetKeptFiles() *KeptFiles {
 	return nil
 }
 
+func (x *FailoverRecord) GetInSync() bool {
+	if x != nil {
+		return x.InSync
+	}
+	return false
+}
+
+func (x *FailoverRecord) GetDurability() Durability {
+	if x != nil {
+		return x.Durability
+	}
+	return Durability_DURABILITY_UNSPECIFIED
+}
+
 // PauseRecord is a pause or a hold.
 type PauseRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6373,7 +6632,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6385,7 +6644,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6398,7 +6657,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -6449,7 +6708,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6461,7 +6720,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6474,7 +6733,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -6534,14 +6793,16 @@ type MasterRecord struct {
 	// Level 12. The replication histories of the committed master, oldest first.
 	Lineage []*Branch `protobuf:"bytes,24,rep,name=lineage,proto3" json:"lineage,omitempty"`
 	// Level 12. The master was chosen by key count, and no other copy has been quarantined since.
-	Guessed       bool `protobuf:"varint,25,opt,name=guessed,proto3" json:"guessed,omitempty"`
+	Guessed bool `protobuf:"varint,25,opt,name=guessed,proto3" json:"guessed,omitempty"`
+	// Level 12. The in-sync set, without master and generation. Absent if sync-replication is off.
+	SyncSet       *SyncSet `protobuf:"bytes,26,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6553,7 +6814,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6566,7 +6827,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -6744,12 +7005,19 @@ func (x *MasterRecord) GetGuessed() bool {
 	return false
 }
 
+func (x *MasterRecord) GetSyncSet() *SyncSet {
+	if x != nil {
+		return x.SyncSet
+	}
+	return nil
+}
+
 var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xeb\x0f\n" +
+	"raftlog.v1\"\x9d\x10\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
 	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
@@ -6795,7 +7063,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"quarantine\x183 \x01(\v2\x16.raftlog.v1.QuarantineH\x00R\n" +
 	"quarantine\x12B\n" +
 	"\x0eend_quarantine\x184 \x01(\v2\x19.raftlog.v1.EndQuarantineH\x00R\rendQuarantine\x12)\n" +
-	"\x05guess\x185 \x01(\v2\x11.raftlog.v1.GuessH\x00R\x05guessB\x04\n" +
+	"\x05guess\x185 \x01(\v2\x11.raftlog.v1.GuessH\x00R\x05guess\x120\n" +
+	"\bsync_set\x186 \x01(\v2\x13.raftlog.v1.SyncSetH\x00R\asyncSetB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -6984,7 +7253,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x01R\x04atMs\x12\x17\n" +
 	"\atook_ms\x18\x04 \x01(\x01R\x06tookMs\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\"\xf8\x04\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\"\x91\x05\n" +
 	"\rBeginFailover\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -7009,7 +7278,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"dropped_ms\x18\x0f \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x17\n" +
 	"\ano_data\x18\x10 \x01(\bR\x06noData\x12!\n" +
-	"\ffirst_reason\x18\x11 \x01(\tR\vfirstReasonB\r\n" +
+	"\ffirst_reason\x18\x11 \x01(\tR\vfirstReason\x12\x17\n" +
+	"\ain_sync\x18\x12 \x01(\bR\x06inSyncB\r\n" +
 	"\v_dropped_ms\"\xad\x02\n" +
 	"\fSwitchMaster\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
@@ -7128,7 +7398,22 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12+\n" +
 	"\x06chosen\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x06chosen\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x03R\x04keys\";\n" +
+	"\x04keys\x18\x04 \x01(\x03R\x04keys\"\xd4\x01\n" +
+	"\aSyncSet\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\"\n" +
+	"\rmaster_run_id\x18\x04 \x01(\tR\vmasterRunId\x123\n" +
+	"\breplicas\x18\x05 \x03(\v2\x17.raftlog.v1.SyncReplicaR\breplicas\x12\x1e\n" +
+	"\vreset_at_ms\x18\x06 \x01(\x03R\tresetAtMs\"\xb3\x01\n" +
+	"\vSyncReplica\x12-\n" +
+	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12+\n" +
+	"\x06listed\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06listed\x12\x15\n" +
+	"\x06run_id\x18\x03 \x01(\tR\x05runId\x12\x17\n" +
+	"\arepl_id\x18\x04 \x01(\tR\x06replId\x12\x18\n" +
+	"\ajoining\x18\x05 \x01(\bR\ajoining\";\n" +
 	"\tDelivered\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xf8\x04\n" +
@@ -7232,7 +7517,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"quarantine\x18\n" +
 	" \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\n" +
 	"quarantine\x12*\n" +
-	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\"\xdd\t\n" +
+	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\"\xae\n" +
+	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12,\n" +
@@ -7277,7 +7563,11 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\ano_data\x18! \x01(\bR\x06noData\x12!\n" +
 	"\ffirst_reason\x18\" \x01(\tR\vfirstReason\x124\n" +
 	"\n" +
-	"kept_files\x18# \x01(\v2\x15.raftlog.v1.KeptFilesR\tkeptFilesB\r\n" +
+	"kept_files\x18# \x01(\v2\x15.raftlog.v1.KeptFilesR\tkeptFiles\x12\x17\n" +
+	"\ain_sync\x18$ \x01(\bR\x06inSync\x126\n" +
+	"\n" +
+	"durability\x18% \x01(\x0e2\x16.raftlog.v1.DurabilityR\n" +
+	"durabilityB\r\n" +
 	"\v_dropped_ms\"\x94\x01\n" +
 	"\vPauseRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +
@@ -7288,7 +7578,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\x83\b\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xb3\b\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -7321,7 +7611,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"unverified\x18\x17 \x01(\bR\n" +
 	"unverified\x12,\n" +
 	"\alineage\x18\x18 \x03(\v2\x12.raftlog.v1.BranchR\alineage\x12\x18\n" +
-	"\aguessed\x18\x19 \x01(\bR\aguessed*\x9f\x01\n" +
+	"\aguessed\x18\x19 \x01(\bR\aguessed\x12.\n" +
+	"\bsync_set\x18\x1a \x01(\v2\x13.raftlog.v1.SyncSetR\asyncSet*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +
@@ -7370,7 +7661,12 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x18QUARANTINE_END_DISCARDED\x10\x01\x12\x1f\n" +
 	"\x1bQUARANTINE_END_WRITES_SAVED\x10\x02\x12\x1c\n" +
 	"\x18QUARANTINE_END_DATA_GONE\x10\x03\x12\"\n" +
-	"\x1eQUARANTINE_END_MASTER_HAS_DATA\x10\x04*P\n" +
+	"\x1eQUARANTINE_END_MASTER_HAS_DATA\x10\x04*b\n" +
+	"\n" +
+	"Durability\x12\x1a\n" +
+	"\x16DURABILITY_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15DURABILITY_GUARANTEED\x10\x01\x12\x1d\n" +
+	"\x19DURABILITY_NOT_GUARANTEED\x10\x02*P\n" +
 	"\x06Waiver\x12\x16\n" +
 	"\x12WAIVER_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14WAIVER_MASTER_CHOSEN\x10\x01\x12\x14\n" +
@@ -7388,8 +7684,8 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),               // 0: raftlog.v1.Cause
 	(InstanceRole)(0),        // 1: raftlog.v1.InstanceRole
@@ -7399,226 +7695,235 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(CorrectionKind)(0),      // 5: raftlog.v1.CorrectionKind
 	(QuarantineCause)(0),     // 6: raftlog.v1.QuarantineCause
 	(QuarantineEnd)(0),       // 7: raftlog.v1.QuarantineEnd
-	(Waiver)(0),              // 8: raftlog.v1.Waiver
-	(*Command)(nil),          // 9: raftlog.v1.Command
-	(*Header)(nil),           // 10: raftlog.v1.Header
-	(*Precondition)(nil),     // 11: raftlog.v1.Precondition
-	(*Address)(nil),          // 12: raftlog.v1.Address
-	(*OptionValue)(nil),      // 13: raftlog.v1.OptionValue
-	(*Mark)(nil),             // 14: raftlog.v1.Mark
-	(*FoundCluster)(nil),     // 15: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),     // 16: raftlog.v1.RegisterNode
-	(*SetFeatureLevel)(nil),  // 17: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),        // 18: raftlog.v1.DrainNode
-	(*Restore)(nil),          // 19: raftlog.v1.Restore
-	(*Monitor)(nil),          // 20: raftlog.v1.Monitor
-	(*Remove)(nil),           // 21: raftlog.v1.Remove
-	(*Set)(nil),              // 22: raftlog.v1.Set
-	(*Reset)(nil),            // 23: raftlog.v1.Reset
-	(*Forget)(nil),           // 24: raftlog.v1.Forget
-	(*Pause)(nil),            // 25: raftlog.v1.Pause
-	(*Resume)(nil),           // 26: raftlog.v1.Resume
-	(*Hold)(nil),             // 27: raftlog.v1.Hold
-	(*Settle)(nil),           // 28: raftlog.v1.Settle
-	(*Maintain)(nil),         // 29: raftlog.v1.Maintain
-	(*Configure)(nil),        // 30: raftlog.v1.Configure
-	(*SetUser)(nil),          // 31: raftlog.v1.SetUser
-	(*SetProxy)(nil),         // 32: raftlog.v1.SetProxy
-	(*Verdict)(nil),          // 33: raftlog.v1.Verdict
-	(*Report)(nil),           // 34: raftlog.v1.Report
-	(*ExpireReports)(nil),    // 35: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),    // 36: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),       // 37: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),     // 38: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),     // 39: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),        // 40: raftlog.v1.Candidate
-	(*Step)(nil),             // 41: raftlog.v1.Step
-	(*BeginFailover)(nil),    // 42: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),     // 43: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),       // 44: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),        // 45: raftlog.v1.MarkDrill
-	(*Loss)(nil),             // 46: raftlog.v1.Loss
-	(*EndFailover)(nil),      // 47: raftlog.v1.EndFailover
-	(*Adopt)(nil),            // 48: raftlog.v1.Adopt
-	(*Correct)(nil),          // 49: raftlog.v1.Correct
-	(*KeptFiles)(nil),        // 50: raftlog.v1.KeptFiles
-	(*Fence)(nil),            // 51: raftlog.v1.Fence
-	(*WriteLimits)(nil),      // 52: raftlog.v1.WriteLimits
-	(*Await)(nil),            // 53: raftlog.v1.Await
-	(*Branch)(nil),           // 54: raftlog.v1.Branch
-	(*QuarantineRecord)(nil), // 55: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),       // 56: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),    // 57: raftlog.v1.EndQuarantine
-	(*Guess)(nil),            // 58: raftlog.v1.Guess
-	(*Delivered)(nil),        // 59: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),   // 60: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),           // 61: raftlog.v1.Backup
-	(*RaftServer)(nil),       // 62: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),   // 63: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),  // 64: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),       // 65: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),  // 66: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),      // 67: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),       // 68: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),   // 69: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),   // 70: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),      // 71: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),   // 72: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),     // 73: raftlog.v1.MasterRecord
+	(Durability)(0),          // 8: raftlog.v1.Durability
+	(Waiver)(0),              // 9: raftlog.v1.Waiver
+	(*Command)(nil),          // 10: raftlog.v1.Command
+	(*Header)(nil),           // 11: raftlog.v1.Header
+	(*Precondition)(nil),     // 12: raftlog.v1.Precondition
+	(*Address)(nil),          // 13: raftlog.v1.Address
+	(*OptionValue)(nil),      // 14: raftlog.v1.OptionValue
+	(*Mark)(nil),             // 15: raftlog.v1.Mark
+	(*FoundCluster)(nil),     // 16: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),     // 17: raftlog.v1.RegisterNode
+	(*SetFeatureLevel)(nil),  // 18: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),        // 19: raftlog.v1.DrainNode
+	(*Restore)(nil),          // 20: raftlog.v1.Restore
+	(*Monitor)(nil),          // 21: raftlog.v1.Monitor
+	(*Remove)(nil),           // 22: raftlog.v1.Remove
+	(*Set)(nil),              // 23: raftlog.v1.Set
+	(*Reset)(nil),            // 24: raftlog.v1.Reset
+	(*Forget)(nil),           // 25: raftlog.v1.Forget
+	(*Pause)(nil),            // 26: raftlog.v1.Pause
+	(*Resume)(nil),           // 27: raftlog.v1.Resume
+	(*Hold)(nil),             // 28: raftlog.v1.Hold
+	(*Settle)(nil),           // 29: raftlog.v1.Settle
+	(*Maintain)(nil),         // 30: raftlog.v1.Maintain
+	(*Configure)(nil),        // 31: raftlog.v1.Configure
+	(*SetUser)(nil),          // 32: raftlog.v1.SetUser
+	(*SetProxy)(nil),         // 33: raftlog.v1.SetProxy
+	(*Verdict)(nil),          // 34: raftlog.v1.Verdict
+	(*Report)(nil),           // 35: raftlog.v1.Report
+	(*ExpireReports)(nil),    // 36: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),    // 37: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),       // 38: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),     // 39: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),     // 40: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),        // 41: raftlog.v1.Candidate
+	(*Step)(nil),             // 42: raftlog.v1.Step
+	(*BeginFailover)(nil),    // 43: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),     // 44: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),       // 45: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),        // 46: raftlog.v1.MarkDrill
+	(*Loss)(nil),             // 47: raftlog.v1.Loss
+	(*EndFailover)(nil),      // 48: raftlog.v1.EndFailover
+	(*Adopt)(nil),            // 49: raftlog.v1.Adopt
+	(*Correct)(nil),          // 50: raftlog.v1.Correct
+	(*KeptFiles)(nil),        // 51: raftlog.v1.KeptFiles
+	(*Fence)(nil),            // 52: raftlog.v1.Fence
+	(*WriteLimits)(nil),      // 53: raftlog.v1.WriteLimits
+	(*Await)(nil),            // 54: raftlog.v1.Await
+	(*Branch)(nil),           // 55: raftlog.v1.Branch
+	(*QuarantineRecord)(nil), // 56: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),       // 57: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),    // 58: raftlog.v1.EndQuarantine
+	(*Guess)(nil),            // 59: raftlog.v1.Guess
+	(*SyncSet)(nil),          // 60: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),      // 61: raftlog.v1.SyncReplica
+	(*Delivered)(nil),        // 62: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),   // 63: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),           // 64: raftlog.v1.Backup
+	(*RaftServer)(nil),       // 65: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),   // 66: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),  // 67: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),       // 68: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),  // 69: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),      // 70: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),       // 71: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),   // 72: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),   // 73: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),      // 74: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),   // 75: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),     // 76: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	10,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
-	11,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
-	14,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
-	15,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
-	16,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	17,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	18,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	19,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	20,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	21,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	22,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	23,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	24,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	25,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	26,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	27,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	28,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	30,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	29,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	31,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	32,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	34,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	35,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	37,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	39,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	42,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	43,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	44,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	47,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	48,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	49,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	51,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	53,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	45,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	59,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	56,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	57,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	58,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	12,  // 38: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	12,  // 39: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	12,  // 40: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	12,  // 41: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	13,  // 42: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	12,  // 43: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	13,  // 44: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	12,  // 45: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	13,  // 46: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	12,  // 47: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	12,  // 48: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	12,  // 49: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	12,  // 50: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	13,  // 51: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	12,  // 52: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 53: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	33,  // 54: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	33,  // 55: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	12,  // 56: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	1,   // 57: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	36,  // 58: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	12,  // 59: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	54,  // 60: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	12,  // 61: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	38,  // 62: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	12,  // 63: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	12,  // 64: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	2,   // 65: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	12,  // 66: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	12,  // 67: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	40,  // 68: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	12,  // 69: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	12,  // 70: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	41,  // 71: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	36,  // 72: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	54,  // 73: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	41,  // 74: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	4,   // 75: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	3,   // 76: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	46,  // 77: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	12,  // 78: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	12,  // 79: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	5,   // 80: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	46,  // 81: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	50,  // 82: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	12,  // 83: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	52,  // 84: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	12,  // 85: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	12,  // 86: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	12,  // 87: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	12,  // 88: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	6,   // 89: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	12,  // 90: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	55,  // 91: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	12,  // 92: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	7,   // 93: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	12,  // 94: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	62,  // 95: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	67,  // 96: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	13,  // 97: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	59,  // 98: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	61,  // 99: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	31,  // 100: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	32,  // 101: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	65,  // 102: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	73,  // 103: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	66,  // 104: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	67,  // 105: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	64,  // 106: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	16,  // 107: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	71,  // 108: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	1,   // 109: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	12,  // 110: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	12,  // 111: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	12,  // 112: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	12,  // 113: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 114: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	1,   // 115: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	12,  // 116: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 117: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	36,  // 118: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	71,  // 119: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	1,   // 120: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	55,  // 121: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	8,   // 122: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	2,   // 123: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	12,  // 124: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	12,  // 125: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	68,  // 126: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	40,  // 127: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	41,  // 128: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	3,   // 129: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	46,  // 130: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	50,  // 131: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	12,  // 132: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	12,  // 133: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	13,  // 134: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	12,  // 135: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	69,  // 136: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	68,  // 137: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	70,  // 138: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	70,  // 139: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	71,  // 140: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	71,  // 141: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	72,  // 142: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	51,  // 143: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	52,  // 144: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	53,  // 145: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	54,  // 146: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	11,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
+	12,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
+	15,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
+	16,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
+	17,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
+	18,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	19,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	20,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	21,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	22,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	23,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	24,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	25,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	26,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	27,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	28,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	29,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	31,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	30,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	32,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	33,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	35,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	36,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	38,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	40,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	43,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	44,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	45,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	48,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	49,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	50,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	52,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	54,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	46,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	62,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	57,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	58,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	59,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	60,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	13,  // 39: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	13,  // 40: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	13,  // 41: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	13,  // 42: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	14,  // 43: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	13,  // 44: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	14,  // 45: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	13,  // 46: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	14,  // 47: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	13,  // 48: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	13,  // 49: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	13,  // 50: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	13,  // 51: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	14,  // 52: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	13,  // 53: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 54: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	34,  // 55: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	34,  // 56: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	13,  // 57: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	1,   // 58: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	37,  // 59: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	13,  // 60: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	55,  // 61: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	13,  // 62: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	39,  // 63: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	13,  // 64: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	13,  // 65: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	2,   // 66: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	13,  // 67: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	13,  // 68: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	41,  // 69: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	13,  // 70: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	13,  // 71: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	42,  // 72: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	37,  // 73: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	55,  // 74: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	42,  // 75: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	4,   // 76: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	3,   // 77: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	47,  // 78: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	13,  // 79: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	13,  // 80: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	5,   // 81: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	47,  // 82: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	51,  // 83: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	13,  // 84: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	53,  // 85: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	13,  // 86: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	13,  // 87: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	13,  // 88: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	13,  // 89: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	6,   // 90: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	13,  // 91: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	56,  // 92: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	13,  // 93: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	7,   // 94: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	13,  // 95: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	61,  // 96: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	13,  // 97: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	13,  // 98: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	65,  // 99: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	70,  // 100: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	14,  // 101: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	62,  // 102: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	64,  // 103: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	32,  // 104: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	33,  // 105: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	68,  // 106: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	76,  // 107: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	69,  // 108: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	70,  // 109: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	67,  // 110: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	17,  // 111: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	74,  // 112: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	1,   // 113: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	13,  // 114: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	13,  // 115: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	13,  // 116: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	13,  // 117: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 118: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	1,   // 119: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	13,  // 120: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 121: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	37,  // 122: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	74,  // 123: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	1,   // 124: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	56,  // 125: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	9,   // 126: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	2,   // 127: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	13,  // 128: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	13,  // 129: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	71,  // 130: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	41,  // 131: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	42,  // 132: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	3,   // 133: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	47,  // 134: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	51,  // 135: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	8,   // 136: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	13,  // 137: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	13,  // 138: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	14,  // 139: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	13,  // 140: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	72,  // 141: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	71,  // 142: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	73,  // 143: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	73,  // 144: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	74,  // 145: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	74,  // 146: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	75,  // 147: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	52,  // 148: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	53,  // 149: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	54,  // 150: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	55,  // 151: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	60,  // 152: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	153, // [153:153] is the sub-list for method output_type
+	153, // [153:153] is the sub-list for method input_type
+	153, // [153:153] is the sub-list for extension type_name
+	153, // [153:153] is the sub-list for extension extendee
+	0,   // [0:153] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -7663,26 +7968,27 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_Quarantine)(nil),
 		(*Command_EndQuarantine)(nil),
 		(*Command_Guess)(nil),
+		(*Command_SyncSet)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[33].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[45].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[54].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[56].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[61].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
-			NumEnums:      9,
-			NumMessages:   65,
+			NumEnums:      10,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -197,6 +197,59 @@ func (LossKind) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_failover_proto_rawDescGZIP(), []int{2}
 }
 
+// Durability reports whether synchronous mode protected the acknowledged writes in a failover.
+type Durability int32
+
+const (
+	// The master was not in synchronous mode, or the failover has not switched.
+	Durability_DURABILITY_UNSPECIFIED Durability = 0
+	// No write that was acknowledged through a proxy was lost.
+	Durability_DURABILITY_GUARANTEED Durability = 1
+	// The new master was not a member of the in-sync set, so acknowledged writes may have been lost.
+	Durability_DURABILITY_NOT_GUARANTEED Durability = 2
+)
+
+// Enum value maps for Durability.
+var (
+	Durability_name = map[int32]string{
+		0: "DURABILITY_UNSPECIFIED",
+		1: "DURABILITY_GUARANTEED",
+		2: "DURABILITY_NOT_GUARANTEED",
+	}
+	Durability_value = map[string]int32{
+		"DURABILITY_UNSPECIFIED":    0,
+		"DURABILITY_GUARANTEED":     1,
+		"DURABILITY_NOT_GUARANTEED": 2,
+	}
+)
+
+func (x Durability) Enum() *Durability {
+	p := new(Durability)
+	*p = x
+	return p
+}
+
+func (x Durability) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Durability) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_sentinel_v1_failover_proto_enumTypes[3].Descriptor()
+}
+
+func (Durability) Type() protoreflect.EnumType {
+	return &file_proto_sentinel_v1_failover_proto_enumTypes[3]
+}
+
+func (x Durability) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Durability.Descriptor instead.
+func (Durability) EnumDescriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_failover_proto_rawDescGZIP(), []int{3}
+}
+
 // Failover is a running or finished failover, with its history.
 type Failover struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -246,7 +299,8 @@ type Failover struct {
 	// Paths of the files that kept_writes describes. Empty for a failover that was recorded before feature level 12.
 	KeptFiles []string `protobuf:"bytes,29,rep,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
 	// The database of the first writes in kept_files is unknown.
-	KeptDatabaseUnknown bool `protobuf:"varint,30,opt,name=kept_database_unknown,json=keptDatabaseUnknown,proto3" json:"kept_database_unknown,omitempty"`
+	KeptDatabaseUnknown bool       `protobuf:"varint,30,opt,name=kept_database_unknown,json=keptDatabaseUnknown,proto3" json:"kept_database_unknown,omitempty"`
+	Durability          Durability `protobuf:"varint,31,opt,name=durability,proto3,enum=sentinel.v1.Durability" json:"durability,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -489,6 +543,13 @@ func (x *Failover) GetKeptDatabaseUnknown() bool {
 		return x.KeptDatabaseUnknown
 	}
 	return false
+}
+
+func (x *Failover) GetDurability() Durability {
+	if x != nil {
+		return x.Durability
+	}
+	return Durability_DURABILITY_UNSPECIFIED
 }
 
 // FailoverVote is a down vote that a failover decision was based on.
@@ -764,7 +825,7 @@ var File_proto_sentinel_v1_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xbd\t\n" +
+	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xf6\t\n" +
 	"\bFailover\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
@@ -803,7 +864,10 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x05drill\x18\x1c \x01(\bR\x05drill\x12\x1d\n" +
 	"\n" +
 	"kept_files\x18\x1d \x03(\tR\tkeptFiles\x122\n" +
-	"\x15kept_database_unknown\x18\x1e \x01(\bR\x13keptDatabaseUnknownB\r\n" +
+	"\x15kept_database_unknown\x18\x1e \x01(\bR\x13keptDatabaseUnknown\x127\n" +
+	"\n" +
+	"durability\x18\x1f \x01(\x0e2\x17.sentinel.v1.DurabilityR\n" +
+	"durabilityB\r\n" +
 	"\v_loss_bytes\"\xc0\x01\n" +
 	"\fFailoverVote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +
@@ -845,7 +909,12 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x15LOSS_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11LOSS_KIND_UNKNOWN\x10\x01\x12\x19\n" +
 	"\x15LOSS_KIND_LOWER_BOUND\x10\x02\x12\x13\n" +
-	"\x0fLOSS_KIND_EXACT\x10\x03BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\x0fLOSS_KIND_EXACT\x10\x03*b\n" +
+	"\n" +
+	"Durability\x12\x1a\n" +
+	"\x16DURABILITY_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15DURABILITY_GUARANTEED\x10\x01\x12\x1d\n" +
+	"\x19DURABILITY_NOT_GUARANTEED\x10\x02BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_failover_proto_rawDescOnce sync.Once
@@ -859,43 +928,45 @@ func file_proto_sentinel_v1_failover_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_failover_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_failover_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_proto_sentinel_v1_failover_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_proto_sentinel_v1_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_proto_sentinel_v1_failover_proto_goTypes = []any{
 	(FailoverKind)(0),             // 0: sentinel.v1.FailoverKind
 	(FailoverOutcome)(0),          // 1: sentinel.v1.FailoverOutcome
 	(LossKind)(0),                 // 2: sentinel.v1.LossKind
-	(*Failover)(nil),              // 3: sentinel.v1.Failover
-	(*FailoverVote)(nil),          // 4: sentinel.v1.FailoverVote
-	(*Candidate)(nil),             // 5: sentinel.v1.Candidate
-	(*Step)(nil),                  // 6: sentinel.v1.Step
-	(*Address)(nil),               // 7: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(Cause)(0),                    // 9: sentinel.v1.Cause
+	(Durability)(0),               // 3: sentinel.v1.Durability
+	(*Failover)(nil),              // 4: sentinel.v1.Failover
+	(*FailoverVote)(nil),          // 5: sentinel.v1.FailoverVote
+	(*Candidate)(nil),             // 6: sentinel.v1.Candidate
+	(*Step)(nil),                  // 7: sentinel.v1.Step
+	(*Address)(nil),               // 8: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(Cause)(0),                    // 10: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_failover_proto_depIdxs = []int32{
 	0,  // 0: sentinel.v1.Failover.kind:type_name -> sentinel.v1.FailoverKind
-	7,  // 1: sentinel.v1.Failover.from:type_name -> sentinel.v1.Address
-	7,  // 2: sentinel.v1.Failover.to:type_name -> sentinel.v1.Address
-	4,  // 3: sentinel.v1.Failover.votes:type_name -> sentinel.v1.FailoverVote
-	5,  // 4: sentinel.v1.Failover.candidates:type_name -> sentinel.v1.Candidate
-	6,  // 5: sentinel.v1.Failover.steps:type_name -> sentinel.v1.Step
+	8,  // 1: sentinel.v1.Failover.from:type_name -> sentinel.v1.Address
+	8,  // 2: sentinel.v1.Failover.to:type_name -> sentinel.v1.Address
+	5,  // 3: sentinel.v1.Failover.votes:type_name -> sentinel.v1.FailoverVote
+	6,  // 4: sentinel.v1.Failover.candidates:type_name -> sentinel.v1.Candidate
+	7,  // 5: sentinel.v1.Failover.steps:type_name -> sentinel.v1.Step
 	1,  // 6: sentinel.v1.Failover.outcome:type_name -> sentinel.v1.FailoverOutcome
 	2,  // 7: sentinel.v1.Failover.loss_kind:type_name -> sentinel.v1.LossKind
-	8,  // 8: sentinel.v1.Failover.odown_at:type_name -> google.protobuf.Timestamp
-	8,  // 9: sentinel.v1.Failover.begun_at:type_name -> google.protobuf.Timestamp
-	8,  // 10: sentinel.v1.Failover.switched_at:type_name -> google.protobuf.Timestamp
-	8,  // 11: sentinel.v1.Failover.ended_at:type_name -> google.protobuf.Timestamp
-	9,  // 12: sentinel.v1.FailoverVote.cause:type_name -> sentinel.v1.Cause
-	8,  // 13: sentinel.v1.FailoverVote.since:type_name -> google.protobuf.Timestamp
-	8,  // 14: sentinel.v1.FailoverVote.reported_at:type_name -> google.protobuf.Timestamp
-	7,  // 15: sentinel.v1.Candidate.address:type_name -> sentinel.v1.Address
-	7,  // 16: sentinel.v1.Step.instance:type_name -> sentinel.v1.Address
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	9,  // 8: sentinel.v1.Failover.odown_at:type_name -> google.protobuf.Timestamp
+	9,  // 9: sentinel.v1.Failover.begun_at:type_name -> google.protobuf.Timestamp
+	9,  // 10: sentinel.v1.Failover.switched_at:type_name -> google.protobuf.Timestamp
+	9,  // 11: sentinel.v1.Failover.ended_at:type_name -> google.protobuf.Timestamp
+	3,  // 12: sentinel.v1.Failover.durability:type_name -> sentinel.v1.Durability
+	10, // 13: sentinel.v1.FailoverVote.cause:type_name -> sentinel.v1.Cause
+	9,  // 14: sentinel.v1.FailoverVote.since:type_name -> google.protobuf.Timestamp
+	9,  // 15: sentinel.v1.FailoverVote.reported_at:type_name -> google.protobuf.Timestamp
+	8,  // 16: sentinel.v1.Candidate.address:type_name -> sentinel.v1.Address
+	8,  // 17: sentinel.v1.Step.instance:type_name -> sentinel.v1.Address
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_failover_proto_init() }
@@ -910,7 +981,7 @@ func file_proto_sentinel_v1_failover_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_failover_proto_rawDesc), len(file_proto_sentinel_v1_failover_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,

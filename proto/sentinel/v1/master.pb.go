@@ -249,7 +249,13 @@ type MasterOptions struct {
 	MaxFailoverLossMs *int64 `protobuf:"varint,18,opt,name=max_failover_loss_ms,json=maxFailoverLossMs,proto3,oneof" json:"max_failover_loss_ms,omitempty"`
 	// quarantine: an instance with significant data that the master never had is kept read-only instead of being resynced; default true.
 	// Setting it to false ends all quarantines of this master, which discards their data.
-	Quarantine    *bool `protobuf:"varint,19,opt,name=quarantine,proto3,oneof" json:"quarantine,omitempty"`
+	Quarantine *bool `protobuf:"varint,19,opt,name=quarantine,proto3,oneof" json:"quarantine,omitempty"`
+	// sync-replication: "off", "on" or "strict"; default "off". Unless it is off, proxies hold the master's replies until
+	// the in-sync replicas have acknowledged them.
+	SyncReplication *string `protobuf:"bytes,20,opt,name=sync_replication,json=syncReplication,proto3,oneof" json:"sync_replication,omitempty"`
+	// announce-proxy: "no", "yes" or HOST:PORT; default "no". Sentinel clients get the address of the node's proxy, or
+	// the given address, instead of the master's.
+	AnnounceProxy *string `protobuf:"bytes,21,opt,name=announce_proxy,json=announceProxy,proto3,oneof" json:"announce_proxy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -417,6 +423,20 @@ func (x *MasterOptions) GetQuarantine() bool {
 	return false
 }
 
+func (x *MasterOptions) GetSyncReplication() string {
+	if x != nil && x.SyncReplication != nil {
+		return *x.SyncReplication
+	}
+	return ""
+}
+
+func (x *MasterOptions) GetAnnounceProxy() string {
+	if x != nil && x.AnnounceProxy != nil {
+		return *x.AnnounceProxy
+	}
+	return ""
+}
+
 // Master is a monitored master with its replicas, as recorded in the cluster's replicated state.
 type Master struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -454,7 +474,9 @@ type Master struct {
 	HistoryCount uint32 `protobuf:"varint,17,opt,name=history_count,json=historyCount,proto3" json:"history_count,omitempty"`
 	// The address given to clients. It equals address, except that a host name is replaced by its committed IP address if
 	// announce_hostnames is no.
-	Announced     *Address `protobuf:"bytes,18,opt,name=announced,proto3" json:"announced,omitempty"`
+	Announced *Address `protobuf:"bytes,18,opt,name=announced,proto3" json:"announced,omitempty"`
+	// The in-sync set; unset if sync-replication is off.
+	SyncSet       *SyncSet `protobuf:"bytes,19,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -615,6 +637,158 @@ func (x *Master) GetAnnounced() *Address {
 	return nil
 }
 
+func (x *Master) GetSyncSet() *SyncSet {
+	if x != nil {
+		return x.SyncSet
+	}
+	return nil
+}
+
+// SyncSet lists the replicas that must acknowledge a master's replies before a proxy releases them.
+type SyncSet struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Increases when a replica is added, and when the master or its process changes.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// The run ID of the master's process. Replies of any other process are never released. Empty until the leader has
+	// read the master.
+	MasterRunId string         `protobuf:"bytes,2,opt,name=master_run_id,json=masterRunId,proto3" json:"master_run_id,omitempty"`
+	Replicas    []*SyncReplica `protobuf:"bytes,3,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	// When the master last continued after a restart that no member survived with its data. Acknowledged writes may have
+	// been lost then.
+	ResetAt       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=reset_at,json=resetAt,proto3" json:"reset_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncSet) Reset() {
+	*x = SyncSet{}
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncSet) ProtoMessage() {}
+
+func (x *SyncSet) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
+func (*SyncSet) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SyncSet) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *SyncSet) GetMasterRunId() string {
+	if x != nil {
+		return x.MasterRunId
+	}
+	return ""
+}
+
+func (x *SyncSet) GetReplicas() []*SyncReplica {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *SyncSet) GetResetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ResetAt
+	}
+	return nil
+}
+
+// SyncReplica is a replica in a SyncSet.
+type SyncReplica struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Address *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// The address under which the master lists the replica in ROLE.
+	Listed *Address `protobuf:"bytes,2,opt,name=listed,proto3" json:"listed,omitempty"`
+	RunId  string   `protobuf:"bytes,3,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	// The replica must acknowledge, but is not a member yet, so it cannot be promoted automatically.
+	Joining       bool `protobuf:"varint,4,opt,name=joining,proto3" json:"joining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncReplica) Reset() {
+	*x = SyncReplica{}
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncReplica) ProtoMessage() {}
+
+func (x *SyncReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
+func (*SyncReplica) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SyncReplica) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *SyncReplica) GetListed() *Address {
+	if x != nil {
+		return x.Listed
+	}
+	return nil
+}
+
+func (x *SyncReplica) GetRunId() string {
+	if x != nil {
+		return x.RunId
+	}
+	return ""
+}
+
+func (x *SyncReplica) GetJoining() bool {
+	if x != nil {
+		return x.Joining
+	}
+	return false
+}
+
 // AddressConflict is an address that two masters claim.
 type AddressConflict struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -627,7 +801,7 @@ type AddressConflict struct {
 
 func (x *AddressConflict) Reset() {
 	*x = AddressConflict{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[2]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +813,7 @@ func (x *AddressConflict) String() string {
 func (*AddressConflict) ProtoMessage() {}
 
 func (x *AddressConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[2]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +826,7 @@ func (x *AddressConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressConflict.ProtoReflect.Descriptor instead.
 func (*AddressConflict) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{2}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AddressConflict) GetAddress() *Address {
@@ -705,7 +879,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[3]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +891,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[3]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +904,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{3}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Instance) GetAddress() *Address {
@@ -856,7 +1030,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +1042,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +1055,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{4}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Quarantine) GetCause() QuarantineCause {
@@ -937,7 +1111,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1123,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1136,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{5}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Vote) GetNodeId() string {
@@ -1069,7 +1243,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1255,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1268,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{6}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Observation) GetDown() bool {
@@ -1276,8 +1450,7 @@ var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\x8c\n" +
-	"\n" +
+	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\x90\v\n" +
 	"\rMasterOptions\x12\x1b\n" +
 	"\x06quorum\x18\x01 \x01(\x05H\x00R\x06quorum\x88\x01\x01\x12'\n" +
 	"\rdown_after_ms\x18\x02 \x01(\x03H\x01R\vdownAfterMs\x88\x01\x01\x123\n" +
@@ -1301,7 +1474,9 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x14max_failover_loss_ms\x18\x12 \x01(\x03H\x0fR\x11maxFailoverLossMs\x88\x01\x01\x12#\n" +
 	"\n" +
 	"quarantine\x18\x13 \x01(\bH\x10R\n" +
-	"quarantine\x88\x01\x01\x1a@\n" +
+	"quarantine\x88\x01\x01\x12.\n" +
+	"\x10sync_replication\x18\x14 \x01(\tH\x11R\x0fsyncReplication\x88\x01\x01\x12*\n" +
+	"\x0eannounce_proxy\x18\x15 \x01(\tH\x12R\rannounceProxy\x88\x01\x01\x1a@\n" +
 	"\x12RenameCommandEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -1323,7 +1498,9 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x06_fenceB\x13\n" +
 	"\x11_keep_lost_writesB\x17\n" +
 	"\x15_max_failover_loss_msB\r\n" +
-	"\v_quarantine\"\xe9\x05\n" +
+	"\v_quarantineB\x13\n" +
+	"\x11_sync_replicationB\x11\n" +
+	"\x0f_announce_proxy\"\x9a\x06\n" +
 	"\x06Master\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\aaddress\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
@@ -1346,7 +1523,18 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\tconflicts\x18\x0f \x03(\v2\x1c.sentinel.v1.AddressConflictR\tconflicts\x12#\n" +
 	"\rreplica_count\x18\x10 \x01(\rR\freplicaCount\x12#\n" +
 	"\rhistory_count\x18\x11 \x01(\rR\fhistoryCount\x122\n" +
-	"\tannounced\x18\x12 \x01(\v2\x14.sentinel.v1.AddressR\tannounced\"W\n" +
+	"\tannounced\x18\x12 \x01(\v2\x14.sentinel.v1.AddressR\tannounced\x12/\n" +
+	"\bsync_set\x18\x13 \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSet\"\xb4\x01\n" +
+	"\aSyncSet\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\"\n" +
+	"\rmaster_run_id\x18\x02 \x01(\tR\vmasterRunId\x124\n" +
+	"\breplicas\x18\x03 \x03(\v2\x18.sentinel.v1.SyncReplicaR\breplicas\x125\n" +
+	"\breset_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aresetAt\"\x9c\x01\n" +
+	"\vSyncReplica\x12.\n" +
+	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12,\n" +
+	"\x06listed\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x06listed\x12\x15\n" +
+	"\x06run_id\x18\x03 \x01(\tR\x05runId\x12\x18\n" +
+	"\ajoining\x18\x04 \x01(\bR\ajoining\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xfa\x04\n" +
@@ -1451,62 +1639,69 @@ func file_proto_sentinel_v1_master_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(TlsMode)(0),                  // 0: sentinel.v1.TlsMode
 	(MasterStatus)(0),             // 1: sentinel.v1.MasterStatus
 	(QuarantineCause)(0),          // 2: sentinel.v1.QuarantineCause
 	(*MasterOptions)(nil),         // 3: sentinel.v1.MasterOptions
 	(*Master)(nil),                // 4: sentinel.v1.Master
-	(*AddressConflict)(nil),       // 5: sentinel.v1.AddressConflict
-	(*Instance)(nil),              // 6: sentinel.v1.Instance
-	(*Quarantine)(nil),            // 7: sentinel.v1.Quarantine
-	(*Vote)(nil),                  // 8: sentinel.v1.Vote
-	(*Observation)(nil),           // 9: sentinel.v1.Observation
-	nil,                           // 10: sentinel.v1.MasterOptions.RenameCommandEntry
-	(*Address)(nil),               // 11: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-	(*Failover)(nil),              // 13: sentinel.v1.Failover
-	(*Pause)(nil),                 // 14: sentinel.v1.Pause
-	(Role)(0),                     // 15: sentinel.v1.Role
-	(Cause)(0),                    // 16: sentinel.v1.Cause
+	(*SyncSet)(nil),               // 5: sentinel.v1.SyncSet
+	(*SyncReplica)(nil),           // 6: sentinel.v1.SyncReplica
+	(*AddressConflict)(nil),       // 7: sentinel.v1.AddressConflict
+	(*Instance)(nil),              // 8: sentinel.v1.Instance
+	(*Quarantine)(nil),            // 9: sentinel.v1.Quarantine
+	(*Vote)(nil),                  // 10: sentinel.v1.Vote
+	(*Observation)(nil),           // 11: sentinel.v1.Observation
+	nil,                           // 12: sentinel.v1.MasterOptions.RenameCommandEntry
+	(*Address)(nil),               // 13: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*Failover)(nil),              // 15: sentinel.v1.Failover
+	(*Pause)(nil),                 // 16: sentinel.v1.Pause
+	(Role)(0),                     // 17: sentinel.v1.Role
+	(Cause)(0),                    // 18: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_master_proto_depIdxs = []int32{
-	10, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
+	12, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
 	0,  // 1: sentinel.v1.MasterOptions.tls:type_name -> sentinel.v1.TlsMode
-	11, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
+	13, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
 	1,  // 3: sentinel.v1.Master.status:type_name -> sentinel.v1.MasterStatus
 	3,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
-	6,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
-	12, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
-	13, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
-	14, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
-	14, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
-	5,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
-	11, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
-	11, // 12: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
-	11, // 13: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
-	15, // 14: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
-	15, // 15: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
-	8,  // 16: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
-	9,  // 17: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
-	14, // 18: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
-	11, // 19: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
-	7,  // 20: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
-	2,  // 21: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
-	12, // 22: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
-	16, // 23: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
-	12, // 24: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
-	12, // 25: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 26: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
-	16, // 27: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
-	12, // 28: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
-	11, // 29: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	8,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
+	14, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
+	15, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
+	16, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
+	16, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
+	7,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
+	13, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
+	5,  // 12: sentinel.v1.Master.sync_set:type_name -> sentinel.v1.SyncSet
+	6,  // 13: sentinel.v1.SyncSet.replicas:type_name -> sentinel.v1.SyncReplica
+	14, // 14: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
+	13, // 15: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
+	13, // 16: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
+	13, // 17: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
+	13, // 18: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
+	17, // 19: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
+	17, // 20: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
+	10, // 21: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
+	11, // 22: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
+	16, // 23: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
+	13, // 24: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
+	9,  // 25: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
+	2,  // 26: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
+	14, // 27: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
+	18, // 28: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
+	14, // 29: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
+	14, // 30: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
+	13, // 31: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
+	18, // 32: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
+	14, // 33: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
+	13, // 34: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_master_proto_init() }
@@ -1517,14 +1712,14 @@ func file_proto_sentinel_v1_master_proto_init() {
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_master_proto_msgTypes[0].OneofWrappers = []any{}
-	file_proto_sentinel_v1_master_proto_msgTypes[6].OneofWrappers = []any{}
+	file_proto_sentinel_v1_master_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_master_proto_rawDesc), len(file_proto_sentinel_v1_master_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
