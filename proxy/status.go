@@ -31,6 +31,11 @@ type Status struct {
 	Accepted, Refused, Unserved, Switched int64
 	// Sent counts the bytes from clients to instances, and Received the bytes back to clients.
 	Sent, Received int64
+	// SyncVersion is the version of the in-sync set under which a barrier last passed. It is 0 if
+	// the master is not in synchronous mode, or if no barrier has passed yet.
+	SyncVersion uint64
+	// SyncError is the reason why the master's replies cannot be released now, or "" if they can.
+	SyncError string
 }
 
 // Status returns the status of every service, sorted by master name and listen address.
