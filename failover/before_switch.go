@@ -24,7 +24,7 @@ func continueFailover(v observed.View) steps.Step {
 		return continueSwitchover(v, f)
 	}
 	candidate, _ := v.Info(f.To)
-	promoted := lineage.IsPromoted(v, f.To) && !lineage.CandidateIsEmpty(f, candidate)
+	promoted := isCandidatePromoted(v, f) && !lineage.CandidateIsEmpty(f, candidate)
 	if f.LostRunID != "" &&
 		(awaitsFreshInfo(v, m.Address) || lineage.FindRestartLoss(v).RunID == "" &&
 			slices.ContainsFunc(v.AllAddrs(), func(a raftfsm.Addr) bool { return awaitsFreshInfo(v, a) })) {
@@ -52,6 +52,12 @@ func continueFailover(v observed.View) steps.Step {
 		return promoteOrReplace(v, f, c, sel)
 	}
 	return tryNextCandidate(v, f, sel, fmt.Sprintf("%s no longer belongs to this group", f.To))
+}
+
+// isCandidatePromoted reports whether the candidate of a failover has already been promoted.
+func isCandidatePromoted(v observed.View, f *raftfsm.Failover) bool {
+	i, _ := v.Info(f.To)
+	return lineage.IsPromoted(v, f.To) && !lineage.SyncCandidateRestarted(v, i)
 }
 
 // abortReason returns why a failover that has not switched yet must be aborted, or "" if it
@@ -158,7 +164,7 @@ func retryDelay(failed int) time.Duration {
 // otherwise continues the handover. Before a rollback, it may wait for a fresh INFO from the
 // candidate, because an earlier leader may have promoted it.
 func continueSwitchover(v observed.View, f *raftfsm.Failover) steps.Step {
-	if lineage.IsPromoted(v, f.To) {
+	if isCandidatePromoted(v, f) {
 		return steps.Promote{Failover: f, AlreadyPromoted: true}
 	}
 	if reason := rollbackReason(v, f); reason != "" {

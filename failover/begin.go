@@ -83,13 +83,13 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	}
 	if !sel.OK {
 		if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) &&
-			!v.Master.InMaintenance(successor) {
+			!v.Master.InMaintenance(successor) && syncAllowsAdoption(v, successor) {
 			return steps.Adopt{
 				Address: successor,
 				Reason:  "it was already promoted from a replica to master, and no other replica can be promoted",
 			}
 		}
-		if only, ok := lineage.OnlyOtherMasterWithData(v); ok &&
+		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && syncAllowsAdoption(v, only) &&
 			v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
 			return steps.Adopt{
 				Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
@@ -126,6 +126,15 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		b.Reason = frozen.NoDataReason(reason)
 	}
 	return b
+}
+
+// syncAllowsAdoption reports whether the instance at a may replace a master that is down. In
+// synchronous mode, it must have every acknowledged write, unless this node saw its running process
+// being promoted. A replica that restarted as a master looks the same otherwise, but no operator has
+// chosen it.
+func syncAllowsAdoption(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	return v.Master.Sync == nil || lineage.HasAcknowledgedWrites(v, a, o.Info) || o.Start != nil && o.Start.Promoted
 }
 
 // rememberAttempts returns the updated record of failed attempts. Each aborted failover doubles the
@@ -172,7 +181,8 @@ func cooldownLeft(v observed.View) time.Duration {
 // The result is nil if there was no such promotion.
 func adoptExternalPromotion(v observed.View) steps.Step {
 	successor, ok := lineage.PromotedSuccessor(v)
-	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) {
+	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) ||
+		!syncAllowsAdoption(v, successor) {
 		return nil
 	}
 	i, _ := v.Info(successor)
@@ -275,6 +285,8 @@ func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKi
 		b.OldOffset, b.OldOffsetAgeMs = o.Info.Offset, v.Now.Sub(o.InfoAt).Milliseconds()
 		b.OldReplID = o.Info.ReplID
 	}
+	candidate, _ := v.Info(sel.Best)
+	b.InSync = lineage.HasAcknowledgedWrites(v, sel.Best, candidate)
 	if v.State.FeatureLevel() >= raftfsm.QuarantineLevel {
 		b.Dropped = candidates.DroppedWrites(v, sel.Best)
 	}

@@ -50,6 +50,9 @@ type cluster struct {
 	// emptyChosen is set if the last hold reported an empty master, and an operator chose that
 	// master anyway.
 	emptyChosen bool
+	// proxies holds the proxies by name, and acknowledged the writes that they have acknowledged.
+	proxies      map[string]*syncProxy
+	acknowledged []string
 }
 
 // warmUp is how long a group is monitored before a scenario begins, so that it starts healthy.
@@ -57,7 +60,7 @@ const warmUp = 15 * time.Second
 
 // newCluster returns a healthy cluster whose master is the first of the servers.
 func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *cluster {
-	c := &cluster{scene: newNodes(t), servers: servers}
+	c := &cluster{scene: newNodes(t), servers: servers, proxies: map[string]*syncProxy{}}
 	if level > 1 {
 		c.raise(level)
 	}
@@ -128,6 +131,7 @@ func (c *cluster) pass(d time.Duration) {
 		index := c.st.Index()
 		c.observeAll()
 		c.act()
+		c.updateProxies()
 		if c.calm++; c.cared || c.st.Index() != index {
 			c.calm = 0
 		}
@@ -259,7 +263,10 @@ func (c *cluster) step() bool {
 		c.moved = c.now
 	}
 	index, failures := c.st.Index(), c.failures
+	was := c.master()
 	c.perform(step)
+	c.checkPromise(was)
+	c.updateProxies()
 	if c.failures > failures {
 		return false
 	}

@@ -261,7 +261,7 @@ func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 		From:      b.From.Proto(),
 		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID,
 		Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
-		DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: b.FirstReason,
+		DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: b.FirstReason, InSync: b.InSync,
 	}
 	for _, x := range b.Candidates {
 		c.Candidates = append(c.Candidates, x.Proto())

@@ -134,6 +134,10 @@ func (c *cluster) perform(step steps.Step) {
 		c.leads(c.node(step.To))
 	case steps.ReadLimits, steps.LimitWrites, steps.LiftFence, steps.PutBackLimits:
 		c.limit(step)
+	case steps.ChangeSyncSet:
+		c.changeSyncSet(step)
+	case steps.Admit:
+		c.admit(step)
 	default:
 		c.t.Fatalf("the cluster of the tests does not know how to do %#v", step)
 	}
@@ -172,7 +176,8 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 			c.stepDown(v, f, old, r)
 		}
 	}
-	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && r.keys < old.keys-old.written &&
+	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && !f.InSync &&
+		r.keys < old.keys-old.written &&
 		old.keysUnknownTo(&r.data, c.now) > old.written && !r.flushed {
 		c.t.Fatalf("%s has %d keys, and is to save the data of %s, which has loaded %d", r.addr, r.keys, old.addr,
 			old.keys-old.written)
@@ -316,6 +321,13 @@ func (c *cluster) end(e steps.End) {
 	lost := ""
 	if e.Outcome != raftfsm.OutcomeAborted {
 		lost = describeLoss(e.Loss)
+	}
+	switch c.master().Failover.Durability {
+	case raftfsm.DurabilityGuaranteed:
+		lost = "; no acknowledged write is lost"
+	case raftfsm.DurabilityNotGuaranteed:
+		lost = "; acknowledged writes may be lost"
+	case raftfsm.DurabilityUnspecified:
 	}
 	c.logf("the failover has %s: %s%s", outcomes[e.Outcome], e.Reason, lost)
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{

@@ -19,6 +19,7 @@ func Remember(v observed.View) observed.Memory {
 		Attempts:     rememberAttempts(v),
 		Roles:        rememberRoles(v, master.Absence),
 		Fence:        fence.Remember(v),
+		Sync:         fence.RememberAcks(v),
 		Move:         v.Memory.Move,
 		WritePause:   v.Memory.WritePause,
 		Follow:       rememberFollow(v),

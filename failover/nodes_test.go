@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/fence"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -40,8 +41,12 @@ func (n *node) forget(now time.Time) {
 }
 
 // infoEvery returns how often an instance of an idle group is read. A new master is read every
-// second for a minute, and a master with max-failover-loss-milliseconds always is.
+// second for a minute, and a master with max-failover-loss-milliseconds always is. The leader
+// keeps reading a master in synchronous mode.
 func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
+	if n == c.leader && a == c.master().Address && c.master().Sync != nil {
+		return fence.AckCheckInterval
+	}
 	if turned, ok := n.turned[a]; a == c.master().Address &&
 		(ok && c.now.Sub(turned) < time.Minute || c.master().Options.MaxFailoverLoss > 0) {
 		return time.Second

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -24,6 +25,7 @@ const (
 	BlockFeatureLevel     = "feature_level"     // the cluster's feature level is too low
 	BlockNoReplica        = "no_replica"        // the group has no replica
 	BlockNoGoodReplica    = "no_good_replica"   // no replica can be promoted
+	BlockNoSyncReplica    = "no_sync_replica"   // no member of the in-sync set can be promoted
 	BlockSaving           = "saving"            // a replica is eligible after its save
 	BlockSyncing          = "syncing"           // a replica is eligible after its resync
 	BlockHistory          = "lineage"           // all replicas have another history
@@ -119,6 +121,10 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 		}, true
 	case o.Info.Loading || o.Info.AsyncLoading:
 		return Blocker{BlockMasterLoading, fmt.Sprintf("master %s is loading its data", m.Address)}, true
+	case lineage.SyncMasterRestarted(v):
+		return Blocker{
+			BlockMasterDown, fmt.Sprintf("master %s was restarted, so it may be missing acknowledged writes", m.Address),
+		}, true
 	case o.Info.FailoverState != "" && o.Info.FailoverState != noFailover:
 		return Blocker{
 			BlockMasterBusy, fmt.Sprintf("master %s is running a FAILOVER command that sentineld did not send: %s",

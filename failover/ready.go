@@ -326,6 +326,9 @@ func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 		return nil, broken
 	}
 	blockers = noCandidateBlockers(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
+	if m.Sync != nil && len(blockers) > 0 {
+		blockers[0].Code = BlockNoSyncReplica
+	}
 	return append(blockers, slices.DeleteFunc(broken, func(b Blocker) bool {
 		// the first blocker already reports this
 		return len(blockers) > 0 && b.Code == BlockReplicaDown

@@ -200,7 +200,7 @@ func (r *redis) promote() {
 
 // follow is REPLICAOF.
 func (r *redis) follow(a raftfsm.Addr) {
-	if r.role == raftfsm.RoleReplica && r.of == a {
+	if r.role == raftfsm.RoleReplica && r.of == a && r.spelt == "" {
 		return
 	}
 	r.turns++
@@ -318,7 +318,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		}
 	}
 	for _, o := range all {
-		if o.role == raftfsm.RoleReplica && o.of == r.addr && (o.link || !o.copyUntil.IsZero()) {
+		if o.up && o.role == raftfsm.RoleReplica && o.of == r.addr && (o.link || !o.copyUntil.IsZero()) {
 			line := detector.ReplicaLine{
 				Addr: o.addr, State: "online", Offset: o.offset, Lag: now.Sub(o.heard).Truncate(time.Second),
 			}

@@ -1,6 +1,8 @@
 package failover
 
 import (
+	"slices"
+
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -16,7 +18,8 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 	failoverPending := m.Await != nil || m.Failover != nil
 	awaitsConfirmation := m.Enforce || (m.Restored || m.Unverified) && !m.PausedOrHeld()
 	pauseExpires := m.Pause != nil && m.Pause.UntilMs != 0
-	if m.Options.Fence || failureSuspected || failoverPending || awaitsConfirmation || pauseExpires {
+	requiresReplicas := m.Options.Fence || m.Sync != nil
+	if requiresReplicas || failureSuspected || failoverPending || awaitsConfirmation || pauseExpires {
 		return true
 	}
 	if m.PausedOrHeld() {
@@ -66,6 +69,8 @@ var rules = []func(observed.View) steps.Step{
 	topology.EndForeignMaintenance,
 	// This applies even during a pause, because the cluster itself demoted the master.
 	undoStepDown,
+	// Which replicas may replace a restarted master depends on whether a member is left.
+	fence.DropLostReplicas,
 	// A failover takes precedence over the repair of replicas.
 	beginIfDue,
 	// A master that the restart guard has not replaced may accept writes.
@@ -76,6 +81,10 @@ var rules = []func(observed.View) steps.Step{
 	compareRoles,
 	// Once the master is settled, this is the most urgent rule: a replica resyncs within seconds.
 	quarantine,
+	// In synchronous mode, the new master's first reply waits for these replicas.
+	repointSyncReplicas,
+	// Replies also wait until a failed member is removed.
+	fence.MaintainSyncSet,
 	// The fence is set up before a replica connects that it may have to count.
 	limitWrites,
 	// Once a restored or enforced group matches the state, the normal rules apply again.
@@ -130,6 +139,21 @@ func limitWrites(v observed.View) steps.Step {
 		return nil
 	}
 	return fence.LimitWrites(v)
+}
+
+// repointSyncReplicas is the rule that repoints the replicas of the in-sync set, ahead of the other
+// work after a switch.
+func repointSyncReplicas(v observed.View) steps.Step {
+	if v.Master.Sync == nil || v.Master.Failover == nil {
+		return nil
+	}
+	actions := slices.DeleteFunc(topology.Reconcile(v).Actions, func(f steps.Follow) bool {
+		return !v.Master.Sync.HasMember(f.Addr)
+	})
+	if len(actions) == 0 {
+		return nil
+	}
+	return steps.Repoint{Actions: actions}
 }
 
 // confirmState is the rule that ends the restored or enforced status of a group, once the committed

@@ -214,6 +214,10 @@ var events = []event{
 		w.redis(0).denied = []string{"replicaof"}
 	}},
 
+	{form("a client writes through proxy W"), func(c *cluster, w eventArgs) { c.writeThrough(w.text[0]) }},
+	{form("proxy W loses the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = true }},
+	{form("proxy W reaches the nodes again"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = false }},
+
 	{form("the leader dies"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
 	{form("the leader is to die once it has promoted a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
 	{form("the leader is to die once the old master has stepped down"), func(c *cluster, _ eventArgs) {
@@ -238,6 +242,11 @@ var events = []event{
 		c.leads(w.node(0))
 	}},
 	{form("node n cannot reach I"), func(_ *cluster, w eventArgs) { w.node(0).unreached[w.redis(1).addr] = true }},
+	{form("no node can reach I"), func(c *cluster, w eventArgs) {
+		for _, n := range c.nodes {
+			n.unreached[w.redis(0).addr] = true
+		}
+	}},
 	{form("node n reaches I again"), func(_ *cluster, w eventArgs) { delete(w.node(0).unreached, w.redis(1).addr) }},
 	{form("node n lags"), func(_ *cluster, w eventArgs) { w.node(0).lags = true }},
 	{form("node n has caught up"), func(_ *cluster, w eventArgs) { w.node(0).lags = false }},

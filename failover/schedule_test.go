@@ -30,7 +30,11 @@ var (
 // [cluster.lead], [cluster.promote], [cluster.converge], [cluster.rescue] and [cluster.predict]. A
 // schedule that violates one is minimized, and printed as a scenario for testdata. To play more
 // schedules, run `go test ./failover -run TestSchedules -schedules 10000`.
-func TestSchedules(t *testing.T) {
+func TestSchedules(t *testing.T) { playSchedules(t, random) }
+
+// playSchedules plays the schedules that generate returns for the selected seeds.
+func playSchedules(t *testing.T, generate func(seed uint64) schedule) {
+	name := t.Name()
 	var next atomic.Uint64
 	var mu sync.Mutex
 	flaws := map[string][]uint64{} // the seeds of each kind
@@ -42,7 +46,7 @@ func TestSchedules(t *testing.T) {
 				if n >= uint64(*schedules) {
 					return
 				}
-				s := random(*seed + n)
+				s := generate(*seed + n)
 				_, f := s.play()
 				if f == nil {
 					continue
@@ -54,8 +58,8 @@ func TestSchedules(t *testing.T) {
 				if first {
 					s = s.shorten(f.kind)
 					c, f := s.play()
-					t.Errorf("seed %d: %s\n\n%s\nrerun: go test ./failover -run TestSchedules -seed %[1]d -schedules 1",
-						*seed+n, f.what, c.scenario(s))
+					t.Errorf("seed %d: %s\n\n%s\nrerun: go test ./failover -run %s -seed %[1]d -schedules 1",
+						*seed+n, f.what, c.scenario(s), name)
 				}
 			}
 		})
@@ -283,6 +287,7 @@ func (s schedule) play() (c *cluster, f *violation) {
 	c.converge()
 	c.rescue()
 	c.predict()
+	c.checkAcknowledgedWrites()
 	return c, nil
 }
 
@@ -454,19 +459,26 @@ func (c *cluster) healthProblem() string {
 
 // unpromotable reports whether the cluster will promote no instance automatically. That is the case
 // if the master has resynced from a server outside the group. It is also the case if all instances,
-// or all with keys, are ineligible: they may never be the master, the fence does not count them,
-// they are permanently gone, or they have moved to a new address and never finished a resync there.
+// or all with keys, are ineligible: they may never be the master, the fence or the in-sync set does
+// not count them, they are permanently gone, or they have moved to a new address and never finished
+// a resync there.
 func (c *cluster) unpromotable() bool {
 	m := c.master()
 	head := c.server(m.Address)
 	if _, member := m.Instance(head.of); head.up && head.role == raftfsm.RoleReplica && !member && !head.lost.IsZero() {
 		return true
 	}
+	memberGone := slices.ContainsFunc(m.Sync.Members(), func(r raftfsm.SyncReplica) bool { return c.server(r.Addr).absent })
+	if memberGone && head.runID != m.Sync.MasterRunID {
+		return true // the restarted master waits for that member
+	}
 	lost, anyFit := false, false
 	for _, in := range m.Instances {
 		r := c.server(in.Addr)
 		able := r.priority > 0 && m.IsMember(in.Addr) && in.Quarantine == nil
 		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Includes(in.Addr))
+		member, _ := m.Sync.Replica(in.Addr)
+		fit = fit && (in.Addr == m.Address || m.Sync == nil || member.RunID == r.runID && !member.Joining)
 		if r.keys > 0 && fit {
 			return false
 		}

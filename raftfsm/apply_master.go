@@ -491,7 +491,6 @@ func (d *draft) installMaster(m *Master, from, to Addr) {
 	}
 	d.voidWaivers(m)
 	m.Address, m.Fence, m.Await = to, nil, nil
-	d.passSyncSetOn(m)
 	m.ODown, m.ODownAtMs = 0, 0
 	m.Enforce, m.Restored, m.Unverified = false, false, false
 	if in, _ := m.Instance(to); in.Maintenance != nil {
@@ -506,4 +505,5 @@ func (d *draft) installMaster(m *Master, from, to Addr) {
 	for _, in := range m.Replicas() {
 		d.emitOn(m, EventSlave, in.Addr, Event{})
 	}
+	d.passSyncSetOn(m)
 }

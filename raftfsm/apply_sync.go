@@ -55,8 +55,7 @@ func (d *draft) checkSyncSet(m *Master, c *raftlogv1.SyncSet) applyStatus {
 			return refuse(BadCandidate, "%s has not joined the in-sync set of master %s", r.Addr, m.Name)
 		}
 	}
-	dropsMember := slices.ContainsFunc(m.Sync.Members(), func(r SyncReplica) bool { return !next.HasMember(r.Addr) })
-	if dropsMember && !d.s.MayDropReplicas(m) {
+	if m.Sync.HasMemberOutside(next) && !d.s.MayDropReplicas(m) {
 		return d.refuseDrop(m, "in-sync set")
 	}
 	return accept()
@@ -88,7 +87,7 @@ func (d *draft) reconcileSyncSet(m *Master) {
 // passSyncSetOn gives the in-sync set to the master that has just been installed. If that master
 // was a member, the other members stay: they have every acknowledged write, and the new master's
 // first reply already waits for them. Otherwise their data may differ from the new master's, and
-// they must join again.
+// they must join again. A failover records its own durability, so only an adoption sets ResetAtMs.
 func (d *draft) passSyncSetOn(m *Master) {
 	if m.Sync == nil {
 		return
@@ -96,8 +95,10 @@ func (d *draft) passSyncSetOn(m *Master) {
 	next := SyncSet{Version: d.index, MasterRunID: m.InstanceRef(m.Address).RunID, ResetAtMs: m.Sync.ResetAtMs}
 	if r, _ := m.Sync.Replica(m.Address); m.Sync.HasMember(m.Address) && r.RunID == next.MasterRunID {
 		next.Replicas = slices.DeleteFunc(m.Sync.Members(), func(r SyncReplica) bool { return r.Addr == m.Address })
+	} else if m.Failover == nil && m.Sync.MasterRunID != "" {
+		next.ResetAtMs = d.header.GetProposedAtMs()
 	}
-	m.Sync = &next
+	d.replaceSyncSet(m, &next)
 }
 
 // replaceSyncSet stores a changed set, and emits an event if the change is visible to operators.
@@ -106,7 +107,7 @@ func (d *draft) replaceSyncSet(m *Master, next *SyncSet) {
 	m.Sync = next
 	detail := next.describe()
 	if next.ResetAtMs != was.ResetAtMs {
-		detail += "; the master restarted and no member kept its data, so acknowledged writes may be lost"
+		detail += "; the master has restarted or was not a member, so acknowledged writes may be lost"
 	}
 	if detail != was.describe() {
 		d.emitOn(m, EventSyncSet, m.Address, Event{Detail: detail})

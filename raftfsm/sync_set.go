@@ -36,7 +36,8 @@ type SyncSet struct {
 	// Replicas are in address order.
 	Replicas []SyncReplica
 	// ResetAtMs is when the master last continued after a restart that no member survived with its
-	// data, or 0. Acknowledged writes may have been lost then.
+	// data, or an instance outside the set was adopted as the master. It is 0 if neither has happened.
+	// Acknowledged writes may have been lost then.
 	ResetAtMs int64
 }
 
@@ -86,6 +87,11 @@ func (s *SyncSet) Members() []SyncReplica {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r SyncReplica) bool { return r.Joining })
+}
+
+// HasMemberOutside reports whether s has a member that is not a member of other.
+func (s *SyncSet) HasMemberOutside(other *SyncSet) bool {
+	return slices.ContainsFunc(s.Members(), func(r SyncReplica) bool { return !other.HasMember(r.Addr) })
 }
 
 // allowsPromotion reports whether the set permits an automatic failover to the replica at a. That

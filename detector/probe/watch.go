@@ -388,8 +388,9 @@ func (w *watch) publish() {
 		w.f.factReporter.mark(w.plan.group.Name)
 		w.f.factReporter.wake()
 	}
-	// With the fence option, the master may have lost its connection to this instance too.
-	fenceAffected := w.plan.group.Options.Fence && next.obs.Connected != was.obs.Connected
+	// If the master's writes depend on its replicas, it may have lost its connection to this one too.
+	requiresReplicas := w.plan.group.Options.Fence || w.plan.group.Options.Synchronous()
+	fenceAffected := requiresReplicas && next.obs.Connected != was.obs.Connected
 	if voteChanged || fenceAffected || newInfo && (w.infoAwaited || next.obs.Info.Differs(was.obs.Info)) {
 		w.f.notifyChange(w.plan.group.Name)
 	}

@@ -25,6 +25,9 @@ const ToleratedLag = 10 * time.Second
 // if this node has not observed enough to know. The replica's INFO must have been read.
 func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration, ok bool) {
 	r, _ := v.Observe(replica)
+	if lineage.HasAcknowledgedWrites(v, replica, r.Info) {
+		return 0, true
+	}
 	o, _ := v.Observe(v.Master.Address)
 	first, ok := o.Writes.OldestMissingWrite(r.Info.History(), r.InfoAt)
 	if !ok {

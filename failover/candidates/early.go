@@ -39,10 +39,13 @@ func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why
 		)
 }
 
-// isUpToDate reports whether a replica is in sync according to [lineage.InSync], or has a higher
-// offset in the same history than another replica that is in sync.
+// isUpToDate reports whether a replica has every acknowledged write, is in sync according to
+// [lineage.InSync], or has a higher offset in the same history than another replica that is in sync.
 func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	own, _ := v.Info(a)
+	if lineage.HasAcknowledgedWrites(v, a, own) {
+		return true
+	}
 	return lineage.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		other, fresh := v.Info(in.Addr)
 		return fresh && other.History().SameHistory(own.History()) && other.Offset < own.Offset &&

@@ -136,6 +136,26 @@ func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 		m.Address)
 }
 
+// syncObstacle returns why synchronous mode forbids an automatic failover to the replica at a, or ""
+// if it does not. i is the replica's INFO. Any replica may be promoted if no member is left and the
+// master has lost its data or its role, because no instance is then known to be better.
+func syncObstacle(v observed.View, a raftfsm.Addr, i *detector.Info) string {
+	m := v.Master
+	if m.Sync == nil || lineage.HasAcknowledgedWrites(v, a, i) {
+		return ""
+	}
+	masterGone := v.MasterRecord().Role == raftfsm.RoleReplica || !m.IsODown() && lineage.GuardReplacesMaster(v)
+	switch r, inSet := m.Sync.Replica(a); {
+	case masterGone && len(m.Sync.Members()) == 0:
+		return ""
+	case !inSet:
+		return "it is not in the in-sync set, so it may be missing acknowledged writes"
+	case r.Joining:
+		return "it is still joining the in-sync set, so it may be missing acknowledged writes"
+	}
+	return "it has restarted or resynced since it joined the in-sync set, so it may be missing acknowledged writes"
+}
+
 // AwaitsFullResync reports whether the master lists a replica as waiting for, or receiving, a full
 // resync. Until the transfer begins, the replica itself only reports a link that is down. That can
 // last for repl-diskless-sync-delay, or until another resync has finished.

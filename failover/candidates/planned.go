@@ -100,6 +100,9 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 	if !member {
 		return false, "it does not belong to this group"
 	}
+	if lineage.SyncCandidateRestarted(v, i) {
+		return false, "it has restarted, so it may be missing acknowledged writes"
+	}
 	if i.Role == raftfsm.RoleMaster && lineage.PromotedFromGroup(v, in, i) {
 		return true, ""
 	}
@@ -111,5 +114,8 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 		return false, why
 	}
 	_, why = checkInfo(v, in, i)
+	if f := v.Master.Failover; why == "" && f != nil && f.Kind == raftfsm.KindAutomatic {
+		why = syncObstacle(v, a, i)
+	}
 	return false, why
 }

@@ -22,6 +22,7 @@ const (
 	RejectLoopback    = "loopback"     // it or the master, but not both, is on loopback
 	RejectPriority    = "priority"     // its replica-priority is 0
 	RejectFence       = "fence"        // the master may accept writes without it
+	RejectNotInSync   = "not-in-sync"  // it may be missing acknowledged writes (synchronous mode)
 	RejectNotAsked    = "not-asked"    // the operator named another replica
 	RejectOutranked   = "outranked"    // it could be promoted, but another one is better
 	RejectLink        = "link-down"    // switchover only: its link to the master is down

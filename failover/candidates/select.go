@@ -50,12 +50,15 @@ type contender struct {
 	missingModules []string
 	// upToDate is set if it is in sync, or ahead of a replica that is.
 	upToDate bool
+	// syncMember is set if it is a member of the in-sync set and still has its data.
+	syncMember bool
 }
 
 // Select chooses the replica for an automatic failover, and explains why each other replica is not
 // chosen. If to is not zero, only that replica may be chosen.
 //
 // The ranking is a total order, so the order of the instances does not matter. Its keys are:
+//   - membership of the in-sync set
 //   - the period of missing writes, if it exceeds [ToleratedLag]
 //   - the relation of the replica's data to the master's
 //   - whether its link broke long before the links of the others
@@ -74,11 +77,17 @@ func Select(v observed.View, to raftfsm.Addr) Selection {
 
 // CheckAutomatic returns the rejection code and the explanation if an automatic failover cannot
 // promote a replica. The code is "" if it can. In addition to the checks of every failover, the
-// fence must count the replica, and the restart guard must not have skipped it.
+// fence and the in-sync set must count the replica, and the restart guard must not have skipped it.
 func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	code, detail = checkReplica(v, in, o)
 	if (code == "" || code == RejectStale) && slices.Contains(lineage.FindRestartLoss(v).Skipped, in.Addr) {
 		return RejectDown, "it has not responded since the master restarted without its data"
+	}
+	// A failover does not wait for a fresh INFO from a replica outside the in-sync set.
+	if code == "" || code == RejectStale && !v.Master.Sync.HasMember(in.Addr) {
+		if why := syncObstacle(v, in.Addr, o.Info); why != "" {
+			return RejectNotInSync, why
+		}
 	}
 	if code != "" {
 		return code, detail
@@ -90,7 +99,7 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 }
 
 // SelectManual is [Select] for a failover that an operator requests. It may choose a replica that
-// the fence does not count.
+// the fence or the in-sync set does not count.
 func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
 // SelectWith is [Select] with a custom eligibility check, which returns a rejection code or "".
@@ -130,7 +139,7 @@ func SelectWith(
 			missingWrites: missing.Truncate(time.Second),
 			Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
 			votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
-			upToDate: isUpToDate(v, in.Addr),
+			upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
 		})
 		if last := &eligible[len(eligible)-1]; last.Relation == lineage.Older {
 			last.keys = o.Info.Keys
@@ -198,6 +207,7 @@ func rank(eligible []contender, o raftfsm.Options) {
 // the same keys in the same order.
 func compareContenders(a, b contender) int {
 	return cmp.Or(
+		compareBool(b.syncMember, a.syncMember),
 		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.longDisconnected, b.longDisconnected),
@@ -230,6 +240,8 @@ func compareBool(a, b bool) int {
 // outrankedReason explains the first ranking key in which c is worse than best.
 func outrankedReason(best, c contender) string {
 	switch {
+	case c.syncMember != best.syncMember:
+		return fmt.Sprintf("it is not a member of the in-sync set, but %s is", best.Addr)
 	case c.missingWrites != best.missingWrites:
 		return fmt.Sprintf("it is missing the last %v of writes", c.missingWrites)
 	case c.Relation != best.Relation:

@@ -122,6 +122,9 @@ type Options struct {
 	// Keep atomically creates a file from the output of write, and returns its path or the error
 	// from write. If it is nil, lost writes are not saved.
 	Keep func(name string, write func(io.Writer) error) (path string, err error)
+	// MajorityReaches reports whether a majority of the voters reaches the named master now. If it is
+	// nil, only down votes keep a member in the in-sync set.
+	MajorityReaches func(ctx context.Context, master string) bool
 	// Parallel is the maximum number of groups that are worked on concurrently. The default is 256.
 	Parallel int
 	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The

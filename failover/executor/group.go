@@ -94,6 +94,7 @@ func (d *duties) decide(s *group) steps.Step {
 	v.Memory = s.memory
 	d.e.saveInputs(s.name, v, d.observer(s))
 	s.clearCorrected(v)
+	defer d.watchAcks(s, m)
 	step := failover.Next(v)
 	switch step := step.(type) {
 	case steps.Rest:

@@ -62,6 +62,10 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return d.commitLimits(ctx, m, nil, nil, nil)
 	case steps.PutBackLimits:
 		return d.putBackLimits(ctx, s, m, step.Instances)
+	case steps.ChangeSyncSet:
+		return d.changeSyncSet(ctx, s, m, step)
+	case steps.Admit:
+		return d.admit(ctx, s, m, step)
 	case steps.Record:
 		return d.recordFollowing(ctx, s, m, step.Following)
 	case steps.End:
@@ -198,6 +202,7 @@ func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Com
 		Replaces:  b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: sanitize(b.Reason), OldOffset: b.OldOffset,
 		OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: sanitize(b.OldReplID),
 		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: sanitize(b.FirstReason),
+		InSync: b.InSync,
 	}
 	for _, x := range b.Candidates {
 		x.Detail, x.RunID = sanitize(x.Detail), sanitize(x.RunID)

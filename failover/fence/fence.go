@@ -1,15 +1,3 @@
-// Package fence implements the option fence, which uses the min-replicas settings of Redis to make
-// a partitioned master reject writes.
-//
-// A partitioned master normally keeps accepting writes, which are lost once a replica has replaced
-// it. With the fence, its writes depend on all of its in-sync replicas, so Redis rejects writes as
-// soon as one is missing, and a promoted replica is always missing. Replicas that can never be
-// promoted are counted too, because Redis would accept their acknowledgements in place of another
-// replica's.
-//
-// If a replica is lost while most nodes still reach the master, the fence stops counting it. That
-// change is committed before the master's settings are lowered. The replica is not promoted
-// automatically until it is in sync and counted again.
 package fence
 
 import (
@@ -199,7 +187,7 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	case m.Fence == nil || len(kept) == len(m.Fence.Replicas):
 		slices.SortFunc(all, raftfsm.Addr.Compare)
 		return all
-	case 2*v.State.DownVotes(m, m.Address) >= v.State.Voters():
+	case !v.State.MayDropReplicas(m):
 		return m.Fence.Replicas
 	}
 	return kept
@@ -213,10 +201,7 @@ func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, la
 	if in.Maintenance != nil || !v.Master.IsMember(in.Addr) || o.Info == nil {
 		return false
 	}
-	line, listed := observed.ReplicaLine(master, in.Addr)
-	if ip, err := raftfsm.NewAddr(in.IP, int(in.Addr.Port)); !listed && err == nil {
-		line, listed = observed.ReplicaLine(master, ip)
-	}
+	line, listed := listing(v, master, in)
 	// the master lists it under another address
 	if !listed && slices.ContainsFunc(v.Master.Conflicts, func(c raftfsm.Conflict) bool {
 		return c.Other == v.Master.Name
@@ -224,6 +209,26 @@ func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, la
 		return o.Connected && !o.Down && topology.Follows(v, in.Addr, o.Info, master)
 	}
 	return listed && line.State == observed.Online && line.Lag >= 0 && line.Lag <= lag
+}
+
+// listing returns the master's line for a replica. The master may list the replica under its
+// address, its IP address, or a second address that the state records.
+func listing(v observed.View, master *detector.Info, in raftfsm.Instance) (detector.ReplicaLine, bool) {
+	names := []raftfsm.Addr{in.Addr}
+	if ip, err := raftfsm.NewAddr(in.IP, int(in.Addr.Port)); err == nil {
+		names = append(names, ip)
+	}
+	for _, c := range v.Master.Conflicts {
+		if c.Of == in.Addr {
+			names = append(names, c.Addr)
+		}
+	}
+	for _, name := range names {
+		if line, listed := observed.ReplicaLine(master, name); listed {
+			return line, true
+		}
+	}
+	return detector.ReplicaLine{}, false
 }
 
 // hasDisconnectedReplica reports whether this node has lost its connection to a replica that the

@@ -37,8 +37,12 @@ type RestartLoss struct {
 
 // FindRestartLoss checks whether the committed master restarted without data that a replica still
 // has. If not, the result has no RunID, but may still list stale replicas that could reveal such a
-// loss. The result is zero if the guard is disabled or [inGuardWindow] is false for another reason.
-func FindRestartLoss(v observed.View) RestartLoss {
+// loss. Stricter rules apply in synchronous mode: see [withSyncRestart].
+func FindRestartLoss(v observed.View) RestartLoss { return withSyncRestart(v, findGuardedLoss(v)) }
+
+// findGuardedLoss is [FindRestartLoss] by the evidence of the restart guard. The result is zero if
+// the guard is disabled or [inGuardWindow] is false for another reason.
+func findGuardedLoss(v observed.View) RestartLoss {
 	if !inGuardWindow(v) {
 		return RestartLoss{}
 	}
@@ -234,6 +238,9 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	candidate, _ := v.Info(f.To)
 	if master == nil || CameBackEmpty(v, master) {
 		return master != nil
+	}
+	if SyncMasterRestarted(v) && HasAcknowledgedWrites(v, f.To, candidate) {
+		return true
 	}
 	in, _ := v.Master.Instance(f.To)
 	restarted := master.Role == raftfsm.RoleMaster && !master.Loading && master.ReplID != f.OldReplID

@@ -25,6 +25,7 @@ type Memory struct {
 	WritePause   WritePause   // pauseUntilChecked
 	Roles        Roles        // compareRoles and confirmState
 	Fence        Fence        // limitWrites
+	Sync         Sync         // fence.MaintainSyncSet and fence.DropLostReplicas
 	Move         Move         // moveClients
 	Follow       Follow       // reconcileReplicas
 	LastFailover LastFailover // recheckAfterAbort
@@ -136,6 +137,30 @@ type Fence struct {
 	ConnChangedAt time.Time
 	// LagSince is when the master was first seen to report a high lag for such a replica.
 	LagSince time.Time
+}
+
+// Sync is what the leader remembers about a master in synchronous mode.
+type Sync struct {
+	// Since is when this leader first saw the given version of the in-sync set.
+	Version uint64
+	Since   time.Time
+	// Acks tracks each replica's acknowledgements to the process MasterRunID, as of the reading at
+	// ReadAt.
+	Acks        map[raftfsm.Addr]Ack
+	MasterRunID string
+	ReadAt      time.Time
+	// RetryAt is the earliest time for another change of the set, and AdmitAt for another attempt to
+	// admit joining replicas.
+	RetryAt, AdmitAt time.Time
+}
+
+// Ack is the offset that a replica must acknowledge next.
+type Ack struct {
+	// Target is the offset that the master had at Since.
+	Target int64
+	Since  time.Time
+	// Timely is set if the replica acknowledged the previous target in time.
+	Timely bool
 }
 
 // Search is the result of the last search for the master of an unverified group.

@@ -75,6 +75,8 @@ type Begin struct {
 	NoData bool
 	// FirstReason is the reason of the first failover in the chain, if this one replaces another.
 	FirstReason string
+	// InSync is set if the candidate is a member of the in-sync set and still has its data.
+	InSync bool
 }
 
 func (Begin) step() {}
@@ -190,6 +192,28 @@ func (LiftFence) step() {}
 type PutBackLimits struct{ Instances []raftfsm.Addr }
 
 func (PutBackLimits) step() {}
+
+// ChangeSyncSet replaces the in-sync set Base. It may remove replicas, add joining ones, or accept a
+// new process of the master.
+type ChangeSyncSet struct {
+	Base        *raftfsm.SyncSet
+	MasterRunID string
+	Replicas    []raftfsm.SyncReplica
+}
+
+func (ChangeSyncSet) step() {}
+
+// Admit makes joining replicas members of the in-sync set, once no proxy can release a reply
+// without them and they have everything that was released before.
+type Admit struct {
+	Set      *raftfsm.SyncSet
+	Replicas []raftfsm.SyncReplica
+	// LockOut is set if the barrier connections of proxies with an earlier version of the set must be
+	// closed. Otherwise the step waits for those proxies.
+	LockOut bool
+}
+
+func (Admit) step() {}
 
 // Record notes in the open failover that the instances now replicate from the new master.
 type Record struct{ Following []raftfsm.Addr }

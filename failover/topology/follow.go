@@ -64,7 +64,7 @@ func Reconcile(v observed.View) Plan {
 		}
 		switch {
 		case act == nil:
-		case act.Demote:
+		case act.Demote, m.Sync.HasMember(in.Addr): // replies wait for a member, and it needs no full resync
 			r.Actions = append(r.Actions, *act)
 		default:
 			replicas = append(replicas, *act)
@@ -193,11 +193,18 @@ func IgnoredForMaintenance(in raftfsm.Instance, i *detector.Info) bool {
 
 // Follows reports whether an instance replicates directly from the master: its link is up and it
 // has the master's history, under whatever name it knows the master. A replica of another replica
-// does not count, because it would stall together with that replica.
+// does not count, because it would stall together with that replica. See also [mayUseProxy].
 func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
 	connected := i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress
 	return connected && i.History().SameHistory(master.History()) &&
-		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master)
+		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master) && !mayUseProxy(v, i)
+}
+
+// mayUseProxy reports whether a promotable replica of a master in synchronous mode is configured
+// with an address that may belong to a proxy. It cannot join the in-sync set, because the proxy would
+// hold the replication stream until the replica acknowledged it.
+func mayUseProxy(v observed.View, i *detector.Info) bool {
+	return v.Master.Sync != nil && i.Priority > 0 && !lineage.NamesMaster(v, i)
 }
 
 // listedElsewhere reports whether the instance at address a is missing from the master's list of
@@ -247,6 +254,9 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 		return fmt.Sprintf("it was replicating from %s, which is not the master", at), true
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && listedElsewhere(v, a, master):
 		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
+	case i.MasterLinkUp && i.History().SameHistory(master.History()) && mayUseProxy(v, i):
+		return fmt.Sprintf("it was replicating from %s:%d, but synchronous mode needs the master's own address",
+			i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:
 		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost,
 			i.MasterPort), true

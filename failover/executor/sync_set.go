@@ -1,0 +1,199 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/fence"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+const (
+	// barrierWait is how long one step waits for proxies to rename or close their barrier
+	// connections, or for a joining replica to catch up. Each normally takes a few milliseconds.
+	barrierWait = 100 * time.Millisecond
+	// barrierPollInterval is the interval between two readings during that wait.
+	barrierPollInterval = time.Millisecond
+)
+
+// watchAcks keeps reading a master in synchronous mode, whatever else the group is waiting for,
+// because all replies stop until a failed member is noticed.
+func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
+	o, probed := d.e.o.Fleet.Observe(m.Address)
+	if m.Sync == nil || !probed || o.Down {
+		return
+	}
+	now := time.Now()
+	next := s.refreshedAt[m.Address].Add(fence.AckCheckInterval)
+	if !now.Before(next) {
+		s.refreshedAt[m.Address], next = now, now.Add(fence.AckCheckInterval)
+		d.e.o.Fleet.Refresh(m.Address)
+	}
+	if s.wakeAt.IsZero() || next.Before(s.wakeAt) {
+		s.wakeAt = next
+	}
+}
+
+// changeSyncSet commits a new in-sync set. Down votes take down-after to appear, so before it
+// removes a member, it asks the nodes whether a majority reaches the master now. If not, the member
+// may be on their side of a partition, and must stay promotable.
+func (d *duties) changeSyncSet(ctx context.Context, s *group, m *raftfsm.Master, step steps.ChangeSyncSet) error {
+	next := raftfsm.SyncSet{Replicas: step.Replicas}
+	if step.Base.HasMemberOutside(&next) && d.e.o.MajorityReaches != nil && !d.e.o.MajorityReaches(ctx, m.Name) {
+		s.memory.Sync.RetryAt = time.Now().Add(fence.AckCheckInterval)
+		d.e.o.Log.Debug("the in-sync set keeps its members, because most nodes cannot reach the master",
+			"master", m.Name)
+		return nil
+	}
+	return d.commitSyncSet(ctx, m, step)
+}
+
+// commitSyncSet proposes a change of the in-sync set. The change is refused if the set is no longer
+// the one that it was based on.
+func (d *duties) commitSyncSet(ctx context.Context, m *raftfsm.Master, change steps.ChangeSyncSet) error {
+	if m.Sync != change.Base {
+		return errChanged
+	}
+	c := &raftlogv1.SyncSet{
+		Master: m.Name, Generation: m.Generation, Version: change.Base.Version,
+		MasterRunId: sanitize(change.MasterRunID),
+	}
+	for _, r := range change.Replicas {
+		c.Replicas = append(c.Replicas, r.Proto())
+	}
+	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SyncSet{SyncSet: c}})
+	return err
+}
+
+// admit makes joining replicas members of the in-sync set. The order is what makes this safe:
+//
+//  1. No barrier connection of an earlier version of the set is left on the master. From then on,
+//     no proxy can release a reply without the replica.
+//  2. The master's offset is read. It covers every reply that was released without the replica.
+//  3. The replica reaches that offset.
+//
+// If a condition is not met yet, admit returns nil and the step is repeated later.
+func (d *duties) admit(ctx context.Context, s *group, m *raftfsm.Master, step steps.Admit) error {
+	s.memory.Sync.AdmitAt = time.Now().Add(fence.AckCheckInterval)
+	master, err := d.lockOutProxies(ctx, s, m, step)
+	if err != nil {
+		s.memory.Sync.AdmitAt = time.Now().Add(limitsRetry)
+		return fmt.Errorf("lock outdated proxies out of %s: %w", m.Address, err)
+	}
+	if master == nil || master.RunID != step.Set.MasterRunID || master.Role != raftfsm.RoleMaster {
+		return nil
+	}
+	replicas := slices.Clone(step.Set.Replicas)
+	for i, r := range replicas {
+		if slices.Contains(step.Replicas, r) && d.awaitOffset(ctx, s, m, r, master) {
+			replicas[i].Joining = false
+		}
+	}
+	if slices.Equal(replicas, step.Set.Replicas) {
+		return nil
+	}
+	return d.commitSyncSet(ctx, m, steps.ChangeSyncSet{Base: step.Set, MasterRunID: master.RunID, Replicas: replicas})
+}
+
+// lockOutProxies makes sure that every barrier connection on the master uses the step's version of
+// the in-sync set, and returns an INFO that was read afterwards. It closes the other barrier
+// connections if the step says so, which disconnects the clients of their proxies. Otherwise it
+// returns nil while there are any.
+func (d *duties) lockOutProxies(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	step steps.Admit,
+) (*detector.Info, error) {
+	c, _, err := d.openControl(ctx, s, m, m.Address)
+	if err != nil {
+		return nil, err
+	}
+	defer s.keepConn(m.Address, c)
+	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	defer cancel()
+	outdated, err := awaitBarriersGone(ctx, c, func(name string) bool {
+		return !redisconn.IsBarrierOf(name, step.Set.Version)
+	})
+	if err != nil || len(outdated) > 0 && !step.LockOut {
+		return nil, err
+	}
+	for id, name := range outdated {
+		if err := c.KillClient(ctx, id); err != nil {
+			return nil, err
+		}
+		d.e.o.Log.Warn("closed the barrier connection of a proxy with an outdated in-sync set", "master", m.Name,
+			"client", name)
+	}
+	return c.Info(ctx)
+}
+
+// awaitBarriersGone waits up to [barrierWait] until the instance behind c has no barrier connection
+// whose name matches. It returns the names of those that are left, by client ID.
+func awaitBarriersGone(ctx context.Context, c Conn, matches func(name string) bool) (map[int64]string, error) {
+	until := time.Now().Add(barrierWait)
+	for {
+		began := time.Now()
+		left, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
+		maps.DeleteFunc(left, func(_ int64, name string) bool { return !matches(name) })
+		if err != nil || len(left) == 0 || !time.Now().Before(until) {
+			return left, err
+		}
+		// CLIENT LIST blocks a master with many clients, so leave it at least half of the time.
+		time.Sleep(max(barrierPollInterval, time.Since(began)))
+	}
+}
+
+// awaitOffset reports whether the process that r describes reaches the offset of the given INFO of
+// the master within [barrierWait].
+func (d *duties) awaitOffset(
+	ctx context.Context,
+	s *group,
+	m *raftfsm.Master,
+	r raftfsm.SyncReplica,
+	master *detector.Info,
+) bool {
+	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	defer cancel()
+	c, info, err := d.openControl(ctx, s, m, r.Addr)
+	if err != nil {
+		return false
+	}
+	defer s.keepConn(r.Addr, c)
+	until := time.Now().Add(barrierWait)
+	for err == nil && info.RunID == r.RunID && info.InSync() {
+		if candidates.CaughtUp(master, info) {
+			return true
+		}
+		if !time.Now().Before(until) {
+			break
+		}
+		time.Sleep(barrierPollInterval)
+		info, err = c.Info(ctx)
+	}
+	return false
+}
+
+// awaitProxies gives the proxies of a master in synchronous mode time to release the replies that
+// they hold, because a write pause would block their barriers. A proxy closes its barrier connection
+// when it is done. The handover is safe whether or not they finish.
+func (h *handover) awaitProxies(ctx context.Context) {
+	if h.m.Sync == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, barrierWait+exchangeTimeout)
+	defer cancel()
+	left, err := awaitBarriersGone(ctx, h.old, func(string) bool { return true })
+	if err != nil || len(left) > 0 {
+		h.d.e.o.Log.Warn("some proxies may not have released their replies before the handover", "master", h.m.Name,
+			"clients", slices.Sorted(maps.Values(left)), "error", err)
+	}
+}

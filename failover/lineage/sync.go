@@ -1,0 +1,100 @@
+package lineage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// In synchronous mode, the in-sync set names the processes that have every acknowledged write. The
+// functions here check by run ID and replication ID that an instance is still such a process. They
+// use no estimates.
+
+// KeepsSyncedData reports whether the INFO i comes from the process that r describes, and that
+// process has not replaced its data with another master's.
+func KeepsSyncedData(v observed.View, r raftfsm.SyncReplica, i *detector.Info) bool {
+	master := v.MasterRecord()
+	followedMaster := master.RunID == v.Master.Sync.MasterRunID && i.History().Continues(master.ReplID)
+	return i.RunID == r.RunID && !i.Loading && (i.History().Continues(r.ReplID) || followedMaster)
+}
+
+// HasAcknowledgedWrites reports whether the instance at a is a member of the in-sync set and,
+// according to its INFO i, still has its data. i may be nil.
+func HasAcknowledgedWrites(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	r, inSet := v.Master.Sync.Replica(a)
+	return inSet && !r.Joining && i != nil && KeepsSyncedData(v, r, i)
+}
+
+// SyncMasterRestarted reports whether the master is in synchronous mode, and is no longer the
+// process whose replies the proxies have released.
+func SyncMasterRestarted(v observed.View) bool {
+	set := v.Master.Sync
+	if set == nil || set.MasterRunID == "" {
+		return false
+	}
+	o, _ := v.Observe(v.Master.Address)
+	return o.Info != nil && o.Info.RunID != set.MasterRunID
+}
+
+// SyncCandidateRestarted reports whether the candidate of the open failover was chosen as a member
+// of the in-sync set, and its INFO i comes from another process. If that process started as a
+// master, it looks promoted, but it may be missing acknowledged writes. A forced failover accepts
+// that. i may be nil.
+func SyncCandidateRestarted(v observed.View, i *detector.Info) bool {
+	f := v.Master.Failover
+	if f == nil || !f.InSync || f.Kind == raftfsm.KindForced || i == nil {
+		return false
+	}
+	r, inSet := v.Master.Sync.Replica(f.To)
+	return inSet && r.RunID != i.RunID
+}
+
+// withSyncRestart extends the restart guard's result for a master in synchronous mode. While the
+// set has a member, every restart counts as a loss, without a time limit and whatever the master has
+// loaded. The exception is a member's partial resync from the new process, which proves that the
+// master has all of the member's data.
+func withSyncRestart(v observed.View, guard RestartLoss) RestartLoss {
+	m := v.Master
+	master, _ := v.Info(m.Address)
+	if master == nil || !SyncMasterRestarted(v) || len(m.Sync.Members()) == 0 {
+		return guard
+	}
+	if !v.ReadUnderCurrentMaster(m.Address) { // the INFO may be older than the set
+		return RestartLoss{Stale: []raftfsm.Addr{m.Address}}
+	}
+	o, _ := v.Observe(m.Address)
+	out := RestartLoss{
+		RunID: master.RunID, At: o.Start.At,
+		Reason: fmt.Sprintf("%s was restarted, so it may be missing acknowledged writes", m.Address),
+		// Replicas outside the set cannot be promoted, but their data may need a quarantine.
+		Holders: slices.DeleteFunc(guard.Holders, m.Sync.HasMember),
+	}
+	for _, r := range m.Sync.Members() {
+		member, _ := v.Observe(r.Addr)
+		i, _ := v.Info(r.Addr)
+		switch {
+		case !v.Responds(r.Addr):
+		case !readSinceRestart(v, r.Addr) && replyOverdue(v, member):
+			out.Skipped = append(out.Skipped, r.Addr)
+		case !readSinceRestart(v, r.Addr):
+			out.Stale = append(out.Stale, r.Addr)
+		case !KeepsSyncedData(v, r, i):
+		case master.Role == raftfsm.RoleMaster && i.ReplID == master.ReplID && i.ReplID2 == r.ReplID:
+			return RestartLoss{}
+		default:
+			out.Holders = append(out.Holders, r.Addr)
+		}
+	}
+	return out
+}
+
+// NamesMaster reports whether a replica is configured with the master's address or its committed IP
+// address. Any other address may lead through a proxy.
+func NamesMaster(v observed.View, i *detector.Info) bool {
+	master := v.MasterRecord()
+	return TargetsMaster(v.Master, i) ||
+		master.IP != "" && i.MasterHost == master.IP && i.MasterPort == int(master.Addr.Port)
+}
