@@ -28,6 +28,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{
 		15, 12, 0, 0, 1, 0, 1, 2, 28, 20, 28, 32, 28, 42, 28, 44, 11, 0, 28, 64, 24, 0, 7, 202, 8, 0, 28, 40, 28, 70,
 	})
+	f.Add([]byte{15, 12, 0, 0, 1, 2, 29, 202, 29, 2, 29, 102, 23, 4, 7, 132, 8, 0, 24, 0, 24, 1, 30, 0, 29, 204})
 	f.Add(
 		bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8),
 	)
@@ -60,7 +61,7 @@ func FuzzApply(f *testing.F) {
 }
 
 // verbs counts the commands of [log.verb], plus the recovery of a lost cluster.
-const verbs = 30
+const verbs = 31
 
 // verb returns a plausible command. kind selects the command, and x its target and arguments.
 func (l *log) verb(kind, x byte) *raftlogv1.Command {
@@ -197,6 +198,14 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		c.GetFence().On = x%3 != 0
 		c.GetFence().Found = []*raftlogv1.WriteLimits{{Instance: addr(port), ToWrite: uint32(x % 2)}}
 		return c
+	case 29:
+		if x > 200 {
+			return set(name, raftfsm.SyncOption, []string{"off", "on", "strict"}[x%3])
+		}
+		if x > 100 {
+			return l.syncSet(name, []int{port}, []int{port + 1})
+		}
+		return l.syncSet(name, nil, []int{port, port + 1})
 	case 21:
 		return &raftlogv1.Command{
 			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: name, Adopt: addr(port), Enforce: x > 128}},
@@ -268,6 +277,7 @@ func (l *log) check(before *raftfsm.State) {
 		if f := m.Fence; f != nil && (f.Includes(m.Address) || l.state.FeatureLevel() < 7) {
 			l.t.Fatalf("%s at %s is fenced by %v at level %d", m.Name, m.Address, f.Replicas, l.state.FeatureLevel())
 		}
+		l.checkSyncSet(m)
 		for _, in := range m.Instances {
 			if in.Quarantine != nil &&
 				(in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < raftfsm.QuarantineLevel) {
@@ -301,6 +311,23 @@ func (l *log) check(before *raftfsm.State) {
 		if old, ok := before.Master(m.Name); ok && old.Failover != nil && m.Failover != nil &&
 			old.Failover.Epoch == m.Failover.Epoch && old.Failover.To != m.Failover.To {
 			l.t.Fatalf("epoch %d has two candidates: %s, %s", m.Failover.Epoch, old.Failover.To, m.Failover.To)
+		}
+	}
+}
+
+// checkSyncSet checks that a group has an in-sync set exactly in synchronous mode, and that the set
+// has only replicas that are in service.
+func (l *log) checkSyncSet(m *raftfsm.Master) {
+	l.t.Helper()
+	if (m.Sync != nil) != m.Options.Synchronous() {
+		l.t.Fatalf("%s has the in-sync set %+v with the option %s", m.Name, m.Sync, m.Options.SyncReplication)
+	}
+	if m.Sync == nil {
+		return
+	}
+	for _, r := range m.Sync.Replicas {
+		if m.InstanceRef(r.Addr) == nil || r.Addr == m.Address || m.InMaintenance(r.Addr) {
+			l.t.Fatalf("%s must not be in the in-sync set: %+v", r.Addr, m)
 		}
 	}
 }

@@ -172,4 +172,12 @@ func scenario(l *log) {
 	l.ok(l.quarantine("z", 231, raftfsm.QuarantineMoreKeys))
 	l.ok(l.quarantine("z", 232, raftfsm.QuarantineMoreKeys))
 	l.ok(l.endQuarantine("z", 232, raftfsm.EndDiscarded))
+
+	l.ok(monitor("sync", 240, raftfsm.SyncOption, raftfsm.SyncStrict, "announce-proxy", "lb.example.com:6379"))
+	l.ok(l.facts("sync", 241, 242))
+	l.ok(l.syncSet("sync", nil, []int{241, 242}))
+	l.ok(l.syncSet("sync", []int{241, 242}, nil))
+	epoch := l.ok(l.begin("sync", 241, inSync, func(b *raftlogv1.BeginFailover) { b.LostRunId = "run" })).Epoch
+	l.ok(switchTo("sync", epoch, 240, 241))
+	l.ok(l.syncSet("sync", []int{242}, []int{240}))
 }

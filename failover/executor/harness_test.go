@@ -208,7 +208,7 @@ func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, conte
 	e, err := New(Options{
 		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline,
 		Parallel:   parallel,
-		LookupHost: w.lookUp,
+		LookupHost: w.lookUp, MajorityReaches: w.majorityReaches,
 		Dial: func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (Conn, error) {
 			w.mu.Lock()
 			dialling := w.dialling
@@ -241,6 +241,12 @@ func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, conte
 		}
 	})
 	return o, cancel
+}
+
+// majorityReaches reports whether the network connects most nodes to the master.
+func (w *harness) majorityReaches(context.Context, string) bool {
+	unreached := func(id string) bool { return !w.net.Reaches(id, w.master().Address) }
+	return len(slices.DeleteFunc([]string{"a", "b", "c"}, unreached)) >= 2
 }
 
 func (w *harness) apply(proposer string, c *raftlogv1.Command) raftfsm.Result {

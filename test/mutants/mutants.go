@@ -136,4 +136,17 @@ var mutants = []mutant{
 		"failover/executor/switchover.go",
 		"h.waitForCatchUp(ctx, finalCheckTimeout)", "h.readBoth(ctx)",
 	},
+
+	{
+		"a replica joins the in-sync set without the lock-out of outdated proxies", "failover/executor/sync_set.go",
+		"return !redisconn.IsBarrierOf(name, step.Set.Version)", "return false",
+	},
+	{
+		"a replica becomes a member before it has the master's offset", "failover/executor/sync_set.go",
+		"if candidates.CaughtUp(master, info) {", "if candidates.CaughtUp(info, info) {",
+	},
+	{
+		"a member that has restarted counts as having every acknowledged write", "failover/lineage/sync.go",
+		"return i.RunID == r.RunID && !i.Loading", "return !i.Loading",
+	},
 }
