@@ -206,6 +206,11 @@ func (r *reader) readBulkInPlace(length string) ([]byte, error) {
 	if err != nil || n < 0 {
 		return nil, err
 	}
+	return r.readBulkBody(n)
+}
+
+// readBulkBody reads n bytes and the CRLF after them, and returns the bytes as a slice of the buffer.
+func (r *reader) readBulkBody(n int) ([]byte, error) {
 	for len(r.buf)-r.pos < n+2 {
 		if err := r.fill(); err != nil {
 			return nil, err

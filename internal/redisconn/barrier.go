@@ -1,0 +1,244 @@
+package redisconn
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+const (
+	// busyRetryDelay is the delay before commands are sent again to a master that runs a long script.
+	busyRetryDelay = 10 * time.Millisecond
+	// wakeDelay is how long after its timeout WAIT may be overdue before the master is woken.
+	wakeDelay = 2 * time.Millisecond
+)
+
+var errNotMaster = errors.New("it is not a master")
+
+// Ack is the replication offset that one replica has acknowledged. Addr is the HOST:PORT under which
+// the master lists the replica. Ack is an alias, so that [Barrier] satisfies interfaces of packages
+// that do not import this one.
+type Ack = struct {
+	Addr   string
+	Offset int64
+}
+
+// Barrier is the connection on which a proxy finds out which replicas have acknowledged a master's
+// writes. Its methods have no timeout, and retry while the master replies BUSY. Only Close may be
+// called concurrently, and it interrupts the other methods. After an error, the Barrier is unusable.
+// A returned slice is valid until the next call.
+type Barrier struct {
+	conn    *Conn
+	proxy   string
+	runID   string
+	version uint64
+	// role and publish are the encoded commands. publish is empty if the server does not need it.
+	role, publish []byte
+	waitName      string
+	// wakeAfter is the time until the master is woken again, while a WAIT is outstanding.
+	wakeAfter time.Duration
+	acks      []Ack
+	scratch   []byte
+}
+
+// DialBarrier connects to a master, names the connection with [BarrierName], and then reads the
+// master's run ID. It fails if the name is rejected or the instance is not a master.
+func (d *Dialer) DialBarrier(ctx context.Context, t Target, version uint64, proxy string) (*Barrier, error) {
+	conn, err := d.Dial(ctx, t, "")
+	if err != nil {
+		return nil, err
+	}
+	b := &Barrier{conn: conn, proxy: proxy, version: version, waitName: conn.commandName("WAIT")}
+	if err := retryWhileBusy(func() error { return b.identify(ctx) }); err != nil {
+		_ = b.Close()
+		return nil, err
+	}
+	b.role = appendCommand(nil, conn.commandName("ROLE"), nil)
+	conn.in.src = wakingReader{b}
+	return b, nil
+}
+
+// identify names the connection, and then reads the master's run ID and version.
+func (b *Barrier) identify(ctx context.Context) error {
+	if err := b.conn.SetName(ctx, BarrierName(b.version, b.proxy)); err != nil {
+		return b.nameRefusal("CLIENT SETNAME", err)
+	}
+	info, err := b.conn.Info(ctx)
+	if err != nil {
+		return b.nameRefusal("INFO", err)
+	}
+	if info.Role != raftfsm.RoleMaster {
+		return fmt.Errorf("instance %s: %w", b.conn.addr, errNotMaster)
+	}
+	b.runID = info.RunID
+	if waitNeedsOwnWrite(info.Version) {
+		b.publish = appendCommand(nil, b.conn.commandName("SPUBLISH"), []string{"__sentineld__:barrier", ""})
+	}
+	return nil
+}
+
+// waitNeedsOwnWrite reports whether WAIT only waits for the writes of its own connection, as it does
+// since Redis 7.2. Valkey reports that version.
+func waitNeedsOwnWrite(version string) bool {
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
+	return major > 7 || major == 7 && minor >= 2
+}
+
+// RunID returns the run ID of the master's process.
+func (b *Barrier) RunID() string { return b.runID }
+
+// RemoteAddr returns the master's network address.
+func (b *Barrier) RemoteAddr() net.Addr { return b.conn.net.RemoteAddr() }
+
+// Close closes the connection without a TLS shutdown, which could block.
+func (b *Barrier) Close() error {
+	if secure, ok := b.conn.net.(*tls.Conn); ok {
+		return secure.NetConn().Close()
+	}
+	return b.conn.net.Close()
+}
+
+// SetVersion renames the connection for another version of the in-sync set. It sends nothing if the
+// version is unchanged.
+func (b *Barrier) SetVersion(version uint64) error {
+	if version == b.version {
+		return nil
+	}
+	b.version = version
+	return retryWhileBusy(func() error {
+		return b.nameRefusal("CLIENT SETNAME", b.conn.SetName(context.Background(), BarrierName(version, b.proxy)))
+	})
+}
+
+// Offsets sends ROLE, and returns the master's replication offset and the replicas' acknowledgements.
+func (b *Barrier) Offsets() (offset int64, acks []Ack, err error) {
+	b.conn.out = append(b.conn.out[:0], b.role...)
+	err = b.exchange(0, func() (err error) {
+		offset, err = b.readRole()
+		return err
+	})
+	return offset, b.acks, err
+}
+
+// Begin returns the master's current offset, and the acknowledgements after n replicas have reached
+// that offset or the timeout has expired. It sends ROLE, SPUBLISH if necessary, WAIT and ROLE in one
+// write.
+func (b *Barrier) Begin(n int, timeout time.Duration) (offset int64, acks []Ack, err error) {
+	b.conn.out = append(append(b.conn.out[:0], b.role...), b.publish...)
+	b.appendWait(n, timeout)
+	err = b.exchange(timeout, func() (err error) {
+		if offset, err = b.readRole(); err != nil && !isBusy(err) {
+			return err
+		}
+		if b.publish != nil {
+			if err = worseError(err, b.readCount("SPUBLISH")); err != nil && !isBusy(err) {
+				return err
+			}
+		}
+		return worseError(err, b.readWait())
+	})
+	return offset, b.acks, err
+}
+
+// Wait continues after [Barrier.Begin]. It returns the acknowledgements after n replicas have caught
+// up or the timeout has expired. A WAIT that blocks asks all replicas to acknowledge, including
+// those that have connected in the meantime.
+func (b *Barrier) Wait(n int, timeout time.Duration) ([]Ack, error) {
+	b.conn.out = b.conn.out[:0]
+	b.appendWait(n, timeout)
+	err := b.exchange(timeout, b.readWait)
+	return b.acks, err
+}
+
+// appendWait appends WAIT and ROLE to the output buffer. The timeout must be at least a millisecond.
+func (b *Barrier) appendWait(n int, timeout time.Duration) {
+	args := []string{strconv.Itoa(n), strconv.FormatInt(timeout.Milliseconds(), 10)}
+	b.conn.out = append(appendCommand(b.conn.out, b.waitName, args), b.role...)
+}
+
+// exchange sends the output buffer, and calls read to consume the replies. waitTimeout is the
+// timeout of the WAIT among the commands, or 0 if there is none.
+func (b *Barrier) exchange(waitTimeout time.Duration, read func() error) error {
+	c := b.conn
+	return retryWhileBusy(func() error {
+		var wakeAt time.Time
+		if waitTimeout > 0 {
+			b.wakeAfter, wakeAt = waitTimeout, time.Now().Add(waitTimeout+wakeDelay)
+		}
+		c.in.limit = maxReply
+		if err := errors.Join(c.in.begin(), c.net.SetDeadline(time.Time{})); err != nil {
+			return err
+		}
+		if _, err := c.net.Write(c.out); err != nil {
+			return err
+		}
+		if err := c.net.SetReadDeadline(wakeAt); err != nil {
+			return err
+		}
+		return read()
+	})
+}
+
+// wakingReader reads from a barrier connection, and wakes the master if a WAIT is overdue. An idle
+// Redis notices an expired timeout only at its next timer tick, up to 100 ms later. An empty line
+// wakes its event loop and gets no reply.
+type wakingReader struct{ *Barrier }
+
+func (r wakingReader) Read(p []byte) (int, error) {
+	conn := r.conn.net
+	for {
+		n, err := conn.Read(p)
+		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+			return n, err
+		}
+		if _, err := conn.Write([]byte("\r\n")); err != nil {
+			return 0, err
+		}
+		if err := conn.SetReadDeadline(time.Now().Add(r.wakeAfter)); err != nil {
+			return 0, err
+		}
+		r.wakeAfter *= 2
+	}
+}
+
+// retryWhileBusy calls try until it returns anything other than a BUSY reply.
+func retryWhileBusy(try func() error) error {
+	for {
+		if err := try(); !isBusy(err) {
+			return err
+		}
+		time.Sleep(busyRetryDelay)
+	}
+}
+
+// isBusy reports whether err is the reply of an instance that runs a long script.
+func isBusy(err error) bool {
+	refused, ok := errors.AsType[ReplyError](err)
+	return ok && detector.ClassifyReply(refused.Text) == detector.ReplyBusy
+}
+
+// worseError combines the results of two replies in a pipeline. first must be nil or BUSY, which
+// any error in the second reply replaces.
+func worseError(first, second error) error {
+	if second != nil {
+		return second
+	}
+	return first
+}
+
+// nameRefusal adds the instance and the command to an error reply. It returns other errors unchanged.
+func (b *Barrier) nameRefusal(command string, err error) error {
+	if _, refused := errors.AsType[ReplyError](err); refused {
+		return fmt.Errorf("instance %s rejected %s: %w", b.conn.addr, command, err)
+	}
+	return err
+}
