@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 )
 
-// Options configures a Proxy. All fields except Dial are required.
+// Options configures a Proxy. Source, Listen, Limit and Log are required.
 type Options struct {
 	Source Source
 	// Listen opens the port of a service.
@@ -18,6 +18,12 @@ type Options struct {
 	// Dial connects to an instance, and defaults to plain TCP. secure is true if the proxy
 	// terminates TLS for its clients and the instance also uses TLS.
 	Dial func(ctx context.Context, addr string, secure bool) (net.Conn, error)
+	// DialBarrier opens a barrier connection to the master of the named group. The connection must
+	// show the given version of the in-sync set before DialBarrier returns.
+	DialBarrier func(ctx context.Context, name string, master Backend, version uint64) (BarrierConn, error)
+	// Confirm returns the named group with every change that was committed before the call. Without
+	// DialBarrier and Confirm, a master in synchronous mode is not served.
+	Confirm func(ctx context.Context, name string) (Group, error)
 	// Limit returns the current maximum number of clients, for all services together.
 	Limit func() int
 	Log   *slog.Logger
@@ -32,6 +38,7 @@ type Proxy struct {
 
 	mu       sync.Mutex
 	services map[Service]*service
+	gates    map[string]*gate // by master name
 }
 
 // New checks that the required options are set, and returns a Proxy. The settings are not
@@ -45,8 +52,15 @@ func New(o Options, s Settings) (*Proxy, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
+	if o.DialBarrier == nil || o.Confirm == nil {
+		o.DialBarrier = func(context.Context, string, Backend, uint64) (BarrierConn, error) {
+			return nil, errors.New("this proxy does not support synchronous mode")
+		}
+	}
 	o.Log = o.Log.With("component", "proxy")
-	p := &Proxy{options: o, changed: make(chan struct{}, 1), services: map[Service]*service{}}
+	p := &Proxy{
+		options: o, changed: make(chan struct{}, 1), services: map[Service]*service{}, gates: map[string]*gate{},
+	}
 	p.Set(s)
 	return p, nil
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -25,10 +26,10 @@ func (a target) acceptsNew(g Group) bool {
 
 // isObsolete reports whether established connections to the target must be closed. That is the case
 // for a master that has been or is being replaced, and for a replica that has been promoted. If the
-// master is unknown, no target is obsolete.
+// master is unknown, no target is obsolete. In synchronous mode, the gate drains a leaving master.
 func (a target) isObsolete(g Group) bool {
 	if a.isMaster {
-		return g.Master.Addr != "" && (g.Master.Addr != a.Addr || g.Leaving)
+		return g.Master.Addr != "" && (g.Master.Addr != a.Addr || g.Leaving && g.Sync == nil)
 	}
 	return g.Master.Addr == a.Addr
 }
@@ -39,11 +40,17 @@ type link struct {
 	// cancel aborts the dial.
 	cancel         context.CancelFunc
 	client, server net.Conn // nil until attach
+	// gate is nil for a link to a replica.
+	gate *gate
+	// barrier must release each reply. It is nil outside synchronous mode.
+	barrier          atomic.Pointer[barrier]
+	closed, draining atomic.Bool
 }
 
 // close aborts the dial and closes both connections, even if data is in flight.
 func (l *link) close() {
 	l.cancel()
+	l.closed.Store(true)
 	if l.client != nil {
 		_ = underlyingConn(l.client).Close()
 		_ = underlyingConn(l.server).Close()
@@ -67,6 +74,8 @@ func underlyingConn(c net.Conn) net.Conn {
 type registry struct {
 	group func() Group
 	role  Role
+	// gate is nil if the role never routes to the master.
+	gate *gate
 
 	mu      sync.Mutex
 	links   map[target]map[*link]struct{}
@@ -83,12 +92,27 @@ func newRegistry(to Role, ask func() Group) *registry {
 func (r *registry) refresh() Group {
 	g := r.group()
 	if l := r.last; g.Master != l.Master || g.Unavailable != l.Unavailable || g.Leaving != l.Leaving ||
-		!slices.Equal(g.Replicas, l.Replicas) {
+		(g.Sync == nil) != (l.Sync == nil) || !slices.Equal(g.Replicas, l.Replicas) {
 		r.last = g
-		close(r.changed)
-		r.changed = make(chan struct{})
+		r.signal()
+	}
+	if r.gate != nil {
+		r.gate.observe(g)
 	}
 	return g
+}
+
+// signal wakes the waiting clients. The caller must hold mu.
+func (r *registry) signal() {
+	close(r.changed)
+	r.changed = make(chan struct{})
+}
+
+// wake wakes the waiting clients after a change of the gate.
+func (r *registry) wake() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.signal()
 }
 
 // reserve chooses a target for a new client and registers a link to it. It skips the addresses in
@@ -102,12 +126,21 @@ func (r *registry) reserve(
 ) (l *link, dialCtx context.Context, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at, ok := r.choose(r.refresh(), func(b Backend) bool { return !time.Now().Before(failed[b.Addr]) })
+	g := r.refresh()
+	at, ok := r.choose(g, func(b Backend) bool { return !time.Now().Before(failed[b.Addr]) })
+	var admitted *barrier
+	if ok && at.isMaster {
+		admitted, ok = r.gate.admit(g)
+	}
 	if !ok {
 		return nil, nil, r.changed
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	l = &link{target: at, cancel: cancel}
+	if at.isMaster {
+		l.gate = r.gate
+		l.barrier.Store(admitted)
+	}
 	if r.links[at] == nil {
 		r.links[at] = map[*link]struct{}{}
 	}
@@ -136,16 +169,16 @@ func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
 
 func anyBackend(Backend) bool { return true }
 
-// hasTarget reports whether an instance is available for new clients.
-func (r *registry) hasTarget() bool {
+// hasTarget reports whether g has an instance for new clients.
+func (r *registry) hasTarget(g Group) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, ok := r.choose(r.group(), anyBackend)
+	_, ok := r.choose(g, anyBackend)
 	return ok
 }
 
-// attach stores the two connections in a reserved link. It returns false if the link was closed or
-// its target lost its role during the dial.
+// attach stores the two connections in a reserved link. It returns false if the link was closed,
+// its target lost its role or its barrier ended during the dial.
 func (r *registry) attach(l *link, client, server net.Conn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -153,6 +186,10 @@ func (r *registry) attach(l *link, client, server net.Conn) bool {
 		return false
 	}
 	l.client, l.server = client, server
+	if l.gate != nil && !l.gate.join(l) {
+		l.client, l.server = nil, nil
+		return false
+	}
 	return true
 }
 
@@ -203,11 +240,12 @@ func (r *registry) removeLinks(which func(target) bool) []map[*link]struct{} {
 	return out
 }
 
-// closeLinks closes the links and returns how many of them had a client attached.
+// closeLinks closes the links and returns how many of them had a client attached. Drained
+// links are counted by their service instead.
 func closeLinks(ended []map[*link]struct{}) (clients int) {
 	for _, links := range ended {
 		for l := range links {
-			if l.client != nil {
+			if l.client != nil && !l.draining.Load() {
 				clients++
 			}
 			l.close()

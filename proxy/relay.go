@@ -26,19 +26,30 @@ var buffers = sync.Pool{New: func() any { return new(buffer) }}
 // client's bytes to sent and the server's to received. A client that half-closes its connection
 // still gets its replies. After the server closes, the client has lingerTimeout to close too. The
 // caller must close both connections afterwards.
-func relay(client, server net.Conn, sent, received *atomic.Int64) {
+func (l *link) relay(sent, received *atomic.Int64) {
+	client, server := l.client, l.server
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if forward(client, server, received) != nil {
+		err := forward(client, server, received, l)
+		if l.gate != nil {
+			l.gate.leave(l)
+		}
+		if err != nil || closeWrite(client) != nil {
 			closeBoth(client, server)
 			return
 		}
 		// Redis never half-closes, so the server is gone.
 		_ = client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	}()
-	if forward(server, client, sent) != nil {
+	switch {
+	case forward(server, client, sent, nil) == nil && closeWrite(server) == nil:
+	case l.barrier.Load() == nil:
 		closeBoth(client, server)
+	default:
+		// Replies may still be held. Closing a socket with unread commands could discard them too.
+		_ = closeWrite(underlyingConn(server))
+		_, _ = io.Copy(io.Discard, client)
 	}
 	<-done
 }
@@ -49,20 +60,37 @@ func closeBoth(client, server net.Conn) {
 	_ = underlyingConn(server).Close()
 }
 
-// forward copies one direction until EOF or an error, and adds the number of bytes to count. At
-// EOF, it half-closes the destination, and returns nil if that succeeds.
-func forward(to, from net.Conn, count *atomic.Int64) error {
+// forward copies one direction until EOF or an error, and adds the number of bytes to count. It
+// returns nil at EOF. replies is the link if its replies are copied, and nil for its commands.
+func forward(to, from net.Conn, count *atomic.Int64, replies *link) error {
 	write := writerTo(to)
 	r, err := newReader(from)
 	for err == nil {
-		if err = r.read(); err == nil {
+		err = r.read()
+		if err == nil && replies != nil {
+			if b := replies.barrier.Load(); b != nil {
+				err = replies.awaitRelease(b, r)
+			}
+		}
+		if err == nil {
 			_, err = write(r.data)
 			count.Add(int64(len(r.data)))
 		}
 		r.release()
 	}
 	if errors.Is(err, io.EOF) {
-		return closeWrite(to)
+		return nil
+	}
+	return err
+}
+
+// awaitRelease holds the bytes in r until the barrier releases them. Nothing more is read in the
+// meantime, which limits the memory and keeps EOF behind the held bytes.
+func (l *link) awaitRelease(b *barrier, r *reader) error {
+	r.gather()
+	err := b.queue.hold(l, l.gate.proxy.settings.Load().Wait)
+	if l.draining.Load() {
+		l.limitWrite()
 	}
 	return err
 }
@@ -106,6 +134,7 @@ type reader struct {
 	raw         syscall.RawConn
 	receiveFunc func(fd uintptr) bool
 	buf         *buffer
+	large       *largeBuffer // set by gather
 	err         error
 	// ownBuf is a permanent buffer for connections such as TLS, which cannot signal that data is
 	// ready.
@@ -167,8 +196,12 @@ func (r *reader) receive(fd uintptr) bool {
 	}
 }
 
-// release puts the reader's pooled buffer, if any, back into the pool.
+// release puts the reader's pooled buffers, if any, back into their pools.
 func (r *reader) release() {
+	if r.large != nil {
+		largeBuffers.Put(r.large)
+		r.large, r.data = nil, nil
+	}
 	if r.buf != nil {
 		buffers.Put(r.buf)
 		r.buf, r.data = nil, nil

@@ -27,7 +27,10 @@ const (
 	warnInterval = time.Minute
 )
 
-var errNotOpen = errors.New("the port is not open yet")
+var (
+	errNotOpen      = errors.New("the port is not open yet")
+	errOtherAddress = errors.New("the master's host name resolved to another IP address than for the barrier connection")
+)
 
 // maxClientsReply is the error that Redis sends when it is at maxclients.
 const maxClientsReply = "-ERR max number of clients reached\r\n"
@@ -50,12 +53,15 @@ type service struct {
 	listenErr error
 }
 
-// newService returns a service whose port is not open yet. run opens it.
+// newService returns a service whose port is not open yet. run opens it. The caller must hold p.mu.
 func newService(p *Proxy, spec Service) *service {
 	s := &service{
 		Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.Address(), "to", spec.To),
 	}
 	s.registry = newRegistry(spec.To, func() Group { return p.options.Source.Group(spec.Name) })
+	if spec.To != Replicas {
+		s.registry.gate = p.acquireGate(spec.Name, s.registry)
+	}
 	s.serving, s.stopServing = context.WithCancel(context.Background())
 	s.listenErr = errNotOpen
 	return s
@@ -89,6 +95,9 @@ func (s *service) run(ctx context.Context) {
 	grace.Stop()
 	cancel()
 	watching.Wait()
+	if g := s.registry.gate; g != nil {
+		s.proxy.releaseGate(g, s.registry)
+	}
 }
 
 // watchSource closes the obsolete connections after every change of the source, until ctx is done.
@@ -219,8 +228,11 @@ func (s *service) serve(client net.Conn) {
 		return
 	}
 	defer s.registry.release(l)
-	relay(l.client, l.server, &s.count.sent, &s.count.received)
+	l.relay(&s.count.sent, &s.count.received)
 	_ = underlyingConn(l.server).Close()
+	if l.draining.Load() {
+		s.count.switched.Add(1)
+	}
 }
 
 // handshake performs the TLS handshake with a client, and returns the TLS connection. It gives up
@@ -252,7 +264,7 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 			stop()
 			continue
 		}
-		server, err := s.dial(dialCtx, l.target, settings.TLS != nil)
+		server, err := s.dial(dialCtx, l, settings.TLS != nil)
 		late := time.Since(began) >= halfCloseWindow && hasDisconnected(client)
 		if err == nil && !late && s.registry.attach(l, client, server) {
 			return l
@@ -293,9 +305,15 @@ func nextRetryDelay(failed map[string]time.Time, longest time.Duration) time.Dur
 }
 
 // dial makes one attempt, limited to dialTimeout, to connect to an instance. It requests TLS only
-// if secure is set and the instance requires TLS.
-func (s *service) dial(ctx context.Context, at target, secure bool) (net.Conn, error) {
+// if secure is set and the instance requires TLS. In synchronous mode, the connection must reach
+// the same host as the barrier connection.
+func (s *service) dial(ctx context.Context, l *link, secure bool) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	return s.proxy.options.Dial(ctx, at.Addr, secure && at.TLS)
+	server, err := s.proxy.options.Dial(ctx, l.target.Addr, secure && l.target.TLS)
+	if b := l.barrier.Load(); err == nil && b != nil && !b.covers(l.target, server) {
+		_ = underlyingConn(server).Close()
+		return nil, errOtherAddress
+	}
+	return server, err
 }

@@ -17,13 +17,20 @@ type Group struct {
 	// successor. Established connections stay open.
 	Unavailable bool
 	// Leaving is set if the master is about to be replaced. New connections wait for the successor.
-	// Established connections are closed, because the master may now reject or lose writes.
+	// Established connections are closed, because the master may now reject or lose writes. In
+	// synchronous mode, they are drained first.
 	Leaving bool
 	// Replicas are the replicas that can serve reads.
 	Replicas []Backend
 	// Unresponsive holds the addresses of unresponsive replicas. Their connections are closed if
 	// another instance can take the clients.
 	Unresponsive []string
+	// Sync is nil unless the master is in synchronous mode.
+	Sync *SyncSet
+	// Revision increases with every change of Master or Sync. Revisions are comparable only if
+	// Cluster is the same.
+	Revision uint64
+	Cluster  string
 }
 
 // Backend is an instance that connections are forwarded to.

@@ -36,6 +36,11 @@ type Status struct {
 	SyncVersion uint64
 	// SyncError is the reason why the master's replies cannot be released now, or "" if they can.
 	SyncError string
+	// HeldReplies is the current number of connections whose replies wait for a barrier. Barriers
+	// counts the barriers that passed, and Stalls the periods in which none could. All ports that can
+	// route to the same master report the same values. A port for replicas only has no barrier, so
+	// these fields, SyncVersion and SyncError are zero.
+	HeldReplies, Barriers, Stalls int64
 }
 
 // Status returns the status of every service, sorted by master name and listen address.
@@ -45,10 +50,14 @@ func (p *Proxy) Status() []Status {
 	out := make([]Status, 0, len(p.services))
 	for _, s := range p.services {
 		c := &s.count
+		group := s.registry.group()
 		st := Status{
-			Service: s.Service, HasTarget: s.registry.hasTarget(), Open: c.open.Load(), Waiting: c.waiting.Load(),
+			Service: s.Service, HasTarget: s.registry.hasTarget(group), Open: c.open.Load(), Waiting: c.waiting.Load(),
 			Accepted: c.accepted.Load(), Refused: c.refused.Load(),
 			Unserved: c.unserved.Load(), Switched: c.switched.Load(), Sent: c.sent.Load(), Received: c.received.Load(),
+		}
+		if g := s.registry.gate; g != nil {
+			g.report(group, &st)
 		}
 		s.mu.Lock()
 		if s.listenErr != nil {

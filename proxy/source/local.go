@@ -18,6 +18,7 @@ const pollInterval = time.Second
 // Node is the local member of the cluster.
 type Node interface {
 	Local() (*raftfsm.State, time.Duration, error)
+	Read(ctx context.Context) (*raftfsm.State, error)
 	Changed() <-chan struct{}
 }
 
@@ -52,12 +53,10 @@ func (s *Local) Group(name string) proxy.Group {
 		return proxy.Group{}
 	}
 	config := s.config()
-	secure := usesTLS(m.Options.TLS, config)
-	g := proxy.Group{
-		Master: proxy.Backend{Addr: m.Address.String(), TLS: secure}, Unavailable: s.masterUnavailable(m, age),
-		// Without a leader, the node would never learn how the failover ended.
-		Leaving: m.Failover != nil && !m.Failover.Switched && !isPartitioned(age),
-	}
+	g := committedGroup(st, m, config)
+	g.Unavailable = s.masterUnavailable(m, age)
+	// Without a leader, the node would never learn how the failover ended.
+	g.Leaving = m.Failover != nil && !m.Failover.Switched && !isPartitioned(age)
 	maxLag := config.Proxy.MaxLag
 	if maxLag == 0 {
 		maxLag = -1
@@ -67,9 +66,42 @@ func (s *Local) Group(name string) proxy.Group {
 			continue
 		}
 		if api.CheckReadable(s.fleet, st, m, in, maxLag, time.Now()) == nil {
-			g.Replicas = append(g.Replicas, proxy.Backend{Addr: in.Addr.String(), TLS: secure})
+			g.Replicas = append(g.Replicas, proxy.Backend{Addr: in.Addr.String(), TLS: g.Master.TLS})
 		} else if o, _ := s.fleet.Observe(in.Addr); o.Down && raftfsm.CountsAsDown(o.Cause) {
 			g.Unresponsive = append(g.Unresponsive, in.Addr.String())
+		}
+	}
+	return g
+}
+
+// Confirm returns the master and the in-sync set of a group after a linearizable read. It returns
+// the zero Group if the name is unknown.
+func (s *Local) Confirm(ctx context.Context, name string) (proxy.Group, error) {
+	st, err := s.node.Read(ctx)
+	if err != nil {
+		return proxy.Group{}, err
+	}
+	m, ok := st.Master(name)
+	if !ok {
+		return proxy.Group{}, nil
+	}
+	return committedGroup(st, m, s.config()), nil
+}
+
+// committedGroup returns the master and the in-sync set of m.
+func committedGroup(st *raftfsm.State, m *raftfsm.Master, config *conf.Config) proxy.Group {
+	g := proxy.Group{
+		Master:   proxy.Backend{Addr: m.Address.String(), TLS: usesTLS(m.Options.TLS, config)},
+		Revision: m.Revision, Cluster: st.Cluster().PublicID,
+	}
+	if set := m.Sync; set != nil {
+		strict := m.Options.SyncReplication == raftfsm.SyncStrict
+		g.Sync = &proxy.SyncSet{
+			Version: set.Version, MasterRunID: set.MasterRunID,
+			Blocked: set.MasterRunID == "" || strict && len(set.Members()) == 0,
+		}
+		for _, r := range set.Replicas {
+			g.Sync.Replicas = append(g.Sync.Replicas, r.Listed.String())
 		}
 	}
 	return g

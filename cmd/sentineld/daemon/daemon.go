@@ -345,7 +345,7 @@ func (d *Daemon) wire(o Options) error {
 	if err := d.setWebhooks(d.config); err != nil {
 		return err
 	}
-	if err := d.newProxy(); err != nil {
+	if err := d.newProxy(&o.Dialer); err != nil {
 		return err
 	}
 	d.web, err = web.New(d.webOptions(self))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/proxy/source"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -19,13 +20,39 @@ const portCheckInterval = time.Second
 
 // newProxy sets d.proxy and d.proxySource, without starting them. The proxy serves both the
 // configuration file's and the cluster's proxy ports.
-func (d *Daemon) newProxy() (err error) {
+func (d *Daemon) newProxy(dialer *redisconn.Dialer) (err error) {
 	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
 		Source: d.proxySource, Listen: d.listenProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
+		DialBarrier: barrierDialer{d, dialer}.dial, Confirm: d.proxySource.Confirm,
 		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
+}
+
+// barrierDialer opens the barrier connections of a node's proxy.
+type barrierDialer struct {
+	daemon *Daemon
+	dialer *redisconn.Dialer
+}
+
+// dial connects to the master of the named group, with the group's credentials and options.
+func (b barrierDialer) dial(
+	ctx context.Context,
+	name string,
+	master proxy.Backend,
+	version uint64,
+) (proxy.BarrierConn, error) {
+	st := b.daemon.node.State()
+	m, ok := st.Master(name)
+	if !ok || m.Address.String() != master.Addr {
+		return nil, fmt.Errorf("%s is no longer the master", master.Addr)
+	}
+	conn, err := b.dialer.DialBarrier(ctx, redisconn.TargetOf(m, m.Address), version, b.daemon.config.NodeID)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
 }
 
 // syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also
