@@ -106,6 +106,13 @@ func (b *barrier) offer(group Group) error {
 	return nil
 }
 
+// knowsNewerThan reports whether the barrier has been offered a later state of the group.
+func (b *barrier) knowsNewerThan(group Group) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return group.Cluster == b.cluster && group.Revision < b.revision
+}
+
 // run opens the barrier connection, and runs rounds until the connection fails or ctx is done.
 func (b *barrier) run(ctx context.Context) error {
 	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)

@@ -184,7 +184,7 @@ func (g *gate) report(group Group, st *Status) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := g.barrier
-	if b == nil && group.Sync == nil {
+	if g.stop == nil && group.Sync == nil {
 		return
 	}
 	if err := g.whyHeld(); err != nil {

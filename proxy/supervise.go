@@ -35,7 +35,7 @@ func (g *gate) run(ctx context.Context) {
 			lastWarned = time.Now()
 			g.log.Warn("proxy cannot serve a master in synchronous mode; its clients were disconnected", "error", err)
 		}
-		g.awaitRetry(ctx, group, delay)
+		g.awaitRetry(ctx, b, group.Revision, delay)
 	}
 }
 
@@ -131,14 +131,18 @@ func (g *gate) logStall(state barrierState, was bool) bool {
 	return stalled
 }
 
-// awaitRetry returns after the delay, or earlier if the group has changed since the last barrier was
-// created. It does not return during a failover, because the leader waits for the barrier
-// connections to close.
-func (g *gate) awaitRetry(ctx context.Context, tried Group, delay time.Duration) {
+// awaitRetry returns after the delay, or earlier if the group no longer has the revision with which
+// the last barrier was created. It does not return during a failover, because the leader waits for
+// the barrier connections to close. If synchronous mode is off, it returns immediately, unless the
+// last barrier knew a newer state.
+func (g *gate) awaitRetry(ctx context.Context, last *barrier, tried uint64, delay time.Duration) {
 	expired := time.After(delay)
 	for due := false; ctx.Err() == nil; {
 		changed, group := g.proxy.options.Source.Changed(), g.proxy.options.Source.Group(g.name)
-		if group.Sync == nil || !group.Leaving && (due || group.Revision != tried.Revision) {
+		if group.Sync == nil && !last.knowsNewerThan(group) {
+			return
+		}
+		if group.Sync != nil && !group.Leaving && (due || group.Revision != tried) {
 			return
 		}
 		select {

@@ -62,15 +62,26 @@ func newSyncSite(t *testing.T, replicaConfigs ...string) *syncSite {
 			return new(redisconn.Dialer).DialBarrier(ctx, targetAt(master.Addr), version, "test")
 		},
 	}
-	s.master = s.startRedis(harness.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
-	for _, line := range replicaConfigs {
+	s.master = s.startMaster()
+	s.addReplicas(replicaConfigs...)
+	return s
+}
+
+func (s *syncSite) startMaster(config ...string) *harness.Redis {
+	s.t.Helper()
+	return s.startRedis(harness.RedisOptions{Config: append(config, "repl-diskless-sync-delay 0")})
+}
+
+// addReplicas starts one replica for each line of configuration, and waits until all are online.
+func (s *syncSite) addReplicas(configs ...string) {
+	s.t.Helper()
+	for _, line := range configs {
 		s.replicas = append(s.replicas,
 			s.startRedis(harness.RedisOptions{ReplicaOf: s.master.Addr(), Config: []string{line}}))
 	}
-	poll.True(t, "the replicas to be online", func() bool {
-		return strings.Count(s.direct("INFO", "replication"), "state=online") == len(replicaConfigs)
+	poll.True(s.t, "the replicas to be online", func() bool {
+		return strings.Count(s.direct("INFO", "replication"), "state=online") == len(s.replicas)
 	})
-	return s
 }
 
 func must(t *testing.T, err error) {
@@ -190,6 +201,12 @@ func (s *syncSite) barriers() (lines []string) {
 		}
 	}
 	return lines
+}
+
+// killBarrier closes the barrier connection at the master, as the leader does.
+func (s *syncSite) killBarrier() {
+	id, _, _ := strings.Cut(strings.TrimPrefix(s.barriers()[0], "id="), " ")
+	s.direct("CLIENT", "KILL", "ID", id)
 }
 
 // untilNamed waits until the only barrier connection shows the version.

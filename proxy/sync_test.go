@@ -127,6 +127,13 @@ func TestSyncUsesConfirmedSet(t *testing.T) {
 	outdated.Sync = nil
 	s.source.set(outdated)
 	c.expectHeld()
+
+	// The outdated state does not apply after the barrier has ended either.
+	s.killBarrier()
+	c.expectClosed()
+	s.wrap(dial(t, s.addr)).send("PING")
+	s.untilError("the barrier connection failed")
+	s.until("a waiting client", func(st Status) bool { return st.Waiting == 1 })
 }
 
 func TestSyncKilledBarrierClosesClients(t *testing.T) {
@@ -135,8 +142,7 @@ func TestSyncKilledBarrierClosesClients(t *testing.T) {
 			s := newSyncSite(t, "")
 			s.serve(s.replicas[:members]...)
 			writer, idle := s.client(), s.client()
-			id, _, _ := strings.Cut(strings.TrimPrefix(s.barriers()[0], "id="), " ")
-			s.direct("CLIENT", "KILL", "ID", id)
+			s.killBarrier()
 			_, _ = writer.Write([]byte("SET k v\r\n"))
 			writer.expectClosed()
 			idle.expectClosed()

@@ -57,7 +57,11 @@ func (d *Dialer) DialBarrier(ctx context.Context, t Target, version uint64, prox
 		return nil, err
 	}
 	b := &Barrier{conn: conn, proxy: proxy, version: version, waitName: conn.commandName("WAIT")}
-	if err := retryWhileBusy(func() error { return b.identify(ctx) }); err != nil {
+	err = retryWhileBusy(func() error { return b.identify(ctx) })
+	if err == nil {
+		err = conn.net.SetDeadline(time.Time{}) // The deadline of ctx no longer applies.
+	}
+	if err != nil {
 		_ = b.Close()
 		return nil, err
 	}
@@ -175,7 +179,7 @@ func (b *Barrier) exchange(waitTimeout time.Duration, read func() error) error {
 			b.wakeAfter, wakeAt = waitTimeout, time.Now().Add(waitTimeout+wakeDelay)
 		}
 		c.in.limit = maxReply
-		if err := errors.Join(c.in.begin(), c.net.SetDeadline(time.Time{})); err != nil {
+		if err := c.in.begin(); err != nil {
 			return err
 		}
 		if _, err := c.net.Write(c.out); err != nil {
