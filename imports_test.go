@@ -28,7 +28,8 @@ var allowed = map[string][]string{
 	"cmd/sentineld/setup": {"api/notify", "internal/certs", "internal/conf", "proxy", "raftfsm"},
 	"cmd/sentineld/standalone": {
 		"api/access", "api/client", "api/web", "cmd/sentineld/logging", "cmd/sentineld/ports", "cmd/sentineld/setup",
-		"internal/certs", "internal/conf", "internal/dnscache", "internal/version", "proxy", "proxy/source",
+		"internal/certs", "internal/conf", "internal/dnscache", "internal/redisconn", "internal/version", "proxy",
+		"proxy/source", "raftfsm",
 	},
 	"cmd/sentineld/systemd": {"internal/text"},
 	"internal/diskusage":    {"doctor"},

@@ -47,6 +47,8 @@ type Master struct {
 	Leaving bool
 	// TLS is the master's tls option: "yes", "no", or "" for the nodes' default.
 	TLS string
+	// Sync is nil unless the master is in synchronous mode.
+	Sync *Sync
 	// Stale is true if no leader has confirmed this value. It is the latest value known to one
 	// node, and a failover may have happened since.
 	Stale bool
@@ -64,6 +66,7 @@ func masterOf(m *sentinelv1.Master, cluster string) Master {
 		TLS: map[sentinelv1.TlsMode]string{
 			sentinelv1.TlsMode_TLS_MODE_YES: "yes", sentinelv1.TlsMode_TLS_MODE_NO: "no",
 		}[m.GetOptions().GetTls()],
+		Sync: syncOf(m),
 	}
 }
 

@@ -97,7 +97,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 // proxyz reports whether load balancers can send clients to this node's proxies. The node must be
 // alive, have a state that it can serve, and have at least one proxy; all proxies must be
 // listening. It requires a leader only if no proxy has a target, because the last known master may
-// be healthy even when the cluster has no majority.
+// be healthy even when the cluster has no majority. In synchronous mode, the proxies must also be
+// able to release replies, unless the master is unavailable and the leader will replace it.
 func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	found := s.runLivenessChecks()
 	var all []proxy.Status
@@ -115,8 +116,26 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 		if !slices.ContainsFunc(all, func(p proxy.Status) bool { return p.HasTarget }) {
 			found = append(found, checkResult{"leader", CheckLeaderContact(s.o.Node.Status())})
 		}
+		if CheckLeaderContact(s.o.Node.Status()) == nil {
+			// Every node waits for the failover, so a load balancer has no better choice.
+			all = slices.DeleteFunc(slices.Clone(all), func(p proxy.Status) bool { return !p.HasTarget })
+		}
+		found = append(found, checkResult{"replies", checkRepliesReleased(all)})
 	}
 	writeCheckResults(w, r, found)
+}
+
+// checkRepliesReleased returns an error that lists the proxies that cannot release the replies of a
+// master in synchronous mode, or nil if there are none.
+func checkRepliesReleased(all []proxy.Status) error {
+	var errs []error
+	for _, p := range all {
+		if p.SyncError != "" {
+			errs = append(errs, fmt.Errorf("the proxy for %s on port %s cannot release replies: %s", p.Name,
+				p.Address(), p.SyncError))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // checkProxiesListening returns an error that lists the proxies whose port is not open, or nil if

@@ -38,6 +38,14 @@ var proxyFamilies = []*family{
 		func(p proxy.Status) float64 { return float64(p.Sent) }),
 	proxyMetric("sentineld_proxy_received_bytes_total", "Bytes received by clients.",
 		func(p proxy.Status) float64 { return float64(p.Received) }),
+	proxyMetric("sentineld_proxy_sync_blocked", "1 while the proxy cannot release replies in synchronous mode.",
+		func(p proxy.Status) float64 { return boolValue(p.SyncError != "") }),
+	proxyMetric("sentineld_proxy_sync_replies_held", "Client connections whose replies are waiting for a barrier.",
+		func(p proxy.Status) float64 { return float64(p.HeldReplies) }),
+	proxyMetric("sentineld_proxy_sync_barriers_total", "Barriers that the in-sync replicas acknowledged.",
+		func(p proxy.Status) float64 { return float64(p.Barriers) }),
+	proxyMetric("sentineld_proxy_sync_stalls_total", "Periods in which an open barrier connection released no replies.",
+		func(p proxy.Status) float64 { return float64(p.Stalls) }),
 }
 
 // proxyMetric defines a metric with one sample per proxy port of this process, labelled with
@@ -63,8 +71,8 @@ type StandaloneOptions struct {
 }
 
 // NewStandalone returns the HTTP server of a standalone proxy. It serves metrics and health checks
-// at the same paths as a node, but no dashboard. /livez always passes, and /proxyz is the same
-// check as /readyz.
+// at the same paths as a node, but no dashboard. /livez always passes, and /proxyz also checks
+// that replies are released in synchronous mode.
 func NewStandalone(o StandaloneOptions) *Server {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -79,15 +87,19 @@ func NewStandalone(o StandaloneOptions) *Server {
 		return appendFamilies(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)),
 			err
 	})
-	ready := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		writeCheckResults(w, r, []checkResult{{"masters", o.Ready()}, {"proxies", checkProxiesListening(o.Proxies())}})
+	readiness := func() []checkResult {
+		return []checkResult{{"masters", o.Ready()}, {"proxies", checkProxiesListening(o.Proxies())}}
+	}
+	readyz := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeCheckResults(w, r, readiness()) })
+	proxyz := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		writeCheckResults(w, r, append(readiness(), checkResult{"replies", checkRepliesReleased(o.Proxies())}))
 	})
 	mux := http.NewServeMux()
 	for path, h := range map[string]http.Handler{
 		"/metrics": promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}),
 		"/livez":   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeCheckResults(w, r, nil) }),
-		"/readyz":  ready,
-		"/proxyz":  ready, // The proxy keeps working without the nodes.
+		"/readyz":  readyz,
+		"/proxyz":  proxyz, // The proxy keeps working without the nodes.
 	} {
 		mux.Handle(path, allowMethods(h, http.MethodGet, http.MethodHead))
 	}

@@ -115,6 +115,10 @@ func TestProxyz(t *testing.T) {
 	cutOff := api.NodeStatus{Role: "candidate", LastContact: time.Minute}
 	leads, held, closed := proxy.Status{HasTarget: true}, proxy.Status{},
 		proxy.Status{Service: proxy.Service{Name: "m"}, HasTarget: true, ListenError: "port 6400 is in use"}
+	stalled := proxy.Status{Service: proxy.Service{Name: "m", Port: 6400}, HasTarget: true, SyncError: "no replica"}
+	masterDown := stalled
+	masterDown.HasTarget = false
+	const notReleased = "[-] replies: the proxy for m on port 6400 cannot release replies: no replica\n"
 	for _, c := range []struct {
 		name    string
 		status  api.NodeStatus
@@ -144,6 +148,9 @@ func TestProxyz(t *testing.T) {
 			[]proxy.Status{leads, closed},
 			"[-] proxies: the proxy for m is not listening: port 6400 is in use\n",
 		},
+		{"replies are held", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads, stalled}, notReleased},
+		{"a synchronous master is down", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{masterDown}, ""},
+		{"it is down without a majority", cutOff, nil, []proxy.Status{leads, masterDown}, notReleased},
 		{"no proxy", api.NodeStatus{Role: api.RoleLeader}, nil, nil, "[-] proxies: this node has no proxies\n"},
 	} {
 		n := newTestNode(t)

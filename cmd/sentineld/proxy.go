@@ -34,6 +34,11 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		}
 		o.Password = strings.TrimRight(string(text), "\r\n")
 	}
+	var err error
+	if args, o.Redis, err = cutRedisCredentials(args); err != nil {
+		fmt.Fprintln(stderr, "sentineld: proxy:", err)
+		return exitUsage
+	}
 	// --endpoints is an alias for the cluster-peers directive.
 	args, nodes := cutFlag(args, "--endpoints")
 	if len(nodes) > 0 {
@@ -52,7 +57,6 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		})
 	}
 	var warnings []conf.Warning
-	var err error
 	o.Config, warnings, err = o.Reload()
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "warning:", w)
@@ -71,6 +75,29 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	return exitDone
 }
 
+// cutRedisCredentials removes the flags for the proxy's Redis credentials from args, and checks them.
+func cutRedisCredentials(args []string) (rest []string, c standalone.RedisCredentials, err error) {
+	for _, flag := range []struct {
+		name  string
+		value *string
+	}{{"--redis-user", &c.User}, {"--redis-password-file", &c.PasswordFile}} {
+		if !slices.Contains(args, flag.name) {
+			continue
+		}
+		var values []string
+		if args, values = cutFlag(args, flag.name); len(values) != 1 {
+			return nil, c, fmt.Errorf("%s requires exactly one value", flag.name)
+		}
+		*flag.value = values[0]
+	}
+	c.NoPassword = slices.Contains(args, "--redis-no-password")
+	rest, values := cutFlag(args, "--redis-no-password")
+	if len(values) > 0 {
+		return nil, c, errors.New("--redis-no-password takes no value")
+	}
+	return rest, c, c.Check()
+}
+
 // cutFlag removes the first occurrence of flag from args, together with its values up to the next
 // flag. It returns the remaining arguments and the values.
 func cutFlag(args []string, flag string) (rest, values []string) {
@@ -86,7 +113,8 @@ func cutFlag(args []string, flag string) (rest, values []string) {
 }
 
 const proxyUsage = `usage: sentineld proxy [FILE] --endpoints HOST[:GRPCPORT] ... --proxy NAME [ADDRESS:]PORT [master | replicas | replicas master] ...
-                       [--login USER] [--password-file FILE] [--directive value ...]
+                       [--login USER] [--password-file FILE]
+                       [[--redis-user USER] --redis-password-file FILE | --redis-no-password] [--directive value ...]
 
 Run a standalone proxy, without a node. Applications connect to one fixed address, and the proxy forwards them to the current
 master of NAME or to its replicas. The proxy gets these addresses from the sentineld nodes and stores nothing on disk. Run it
@@ -99,6 +127,13 @@ FILE uses the same syntax as a node's configuration file. The proxy uses these d
   bind                     the addresses to listen on
   http-port                the port for metrics and health checks; disabled by default
   tls-cluster              set to yes if the nodes use TLS; the tls-* certificate directives also apply
+
+--login and --password-file authenticate the proxy to the nodes. To serve a master in synchronous mode (sync-replication), the
+proxy also needs Redis credentials of its own:
+
+  --redis-password-file FILE   read the Redis password from FILE
+  --redis-user USER            the ACL user; by default, the default user
+  --redis-no-password          connect without a password, if Redis requires none
 
 Example:
   sentineld proxy --endpoints 10.0.0.1 10.0.0.2 10.0.0.3 --proxy mymaster 6379 --proxy mymaster 6380 replicas

@@ -33,6 +33,7 @@ type Remote struct {
 	config       *conf.Config
 	restartWatch context.CancelFunc
 	groups       map[string]proxy.Group
+	renamed      map[string]map[string]string // the rename-command option, by master name
 	synced       bool
 	watchErr     error  // why the masters could not be fetched
 	lastLogged   string // the last routing error that was logged
@@ -45,7 +46,7 @@ type Remote struct {
 func NewRemote(cluster *client.Client, c *conf.Config, log *slog.Logger) *Remote {
 	return &Remote{
 		cluster: cluster, log: log, config: c, restartWatch: func() {}, groups: map[string]proxy.Group{},
-		changed: make(chan struct{}),
+		renamed: map[string]map[string]string{}, changed: make(chan struct{}),
 	}
 }
 
@@ -212,10 +213,7 @@ func (r *Remote) watchMasters(ctx context.Context, c *conf.Config) error {
 			if named != nil {
 				named[u.Master.Name] = true
 			}
-			r.updateGroup(u.Master.Name, func(g *proxy.Group) {
-				g.Master, g.Leaving = proxy.Backend{Addr: u.Master.Addr, TLS: usesTLS(u.Master.TLS, c)},
-					u.Master.Leaving
-			})
+			r.applyMaster(u.Master, c)
 		}
 	}
 	return ctx.Err()

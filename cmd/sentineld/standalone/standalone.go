@@ -38,6 +38,8 @@ type Options struct {
 	// User and Password authenticate the proxy to the nodes. If both are empty, it sends no
 	// credentials.
 	User, Password string
+	// Redis authenticates the proxy to masters in synchronous mode.
+	Redis RedisCredentials
 }
 
 // server holds the components of a standalone proxy.
@@ -78,6 +80,7 @@ func Run(ctx context.Context, o Options) error {
 	dial := dns.Dialer(new(net.Dialer).DialContext)
 	srv.proxy, err = proxy.New(proxy.Options{
 		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(dial, srv.certs),
+		DialBarrier: barrierDialer{srv, dial}.dial, Confirm: srv.source.Confirm,
 		Limit: maxClients, Log: srv.log,
 	}, setup.ProxySettings(c, srv.certs))
 	if err != nil {

@@ -1,0 +1,106 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	"github.com/raftsentinel/raftsentinel/proxy"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+var errNoRedisCredentials = errors.New("the master is in synchronous mode, but this proxy has no Redis credentials; " +
+	"restart it with --redis-password-file FILE, or with --redis-no-password if Redis requires no password")
+
+// RedisCredentials authenticate the proxy's barrier connections. The nodes never reveal their own
+// Redis passwords. The zero value means that the proxy cannot serve a master in synchronous mode.
+type RedisCredentials struct {
+	// User is the ACL user, or "" for the default user.
+	User string
+	// PasswordFile is read for each connection, so that the password can change without a restart.
+	PasswordFile string
+	// NoPassword is set if the operator has declared that Redis requires no password.
+	NoPassword bool
+}
+
+// Configured reports whether the proxy may serve a master in synchronous mode.
+func (c RedisCredentials) Configured() bool { return c.PasswordFile != "" || c.NoPassword }
+
+// Check returns an error if the flags contradict each other or the password cannot be read.
+func (c RedisCredentials) Check() error {
+	switch {
+	case c.NoPassword && (c.User != "" || c.PasswordFile != ""):
+		return errors.New("--redis-no-password cannot be combined with --redis-user or --redis-password-file")
+	case c.User != "" && c.PasswordFile == "":
+		return errors.New("--redis-user requires --redis-password-file FILE")
+	}
+	_, err := c.password()
+	return err
+}
+
+// password reads the password file. It returns the zero Secret if there is none.
+func (c RedisCredentials) password() (raftfsm.Secret, error) {
+	if c.PasswordFile == "" {
+		return raftfsm.Secret{}, nil
+	}
+	text, err := os.ReadFile(c.PasswordFile)
+	if err != nil {
+		return raftfsm.Secret{}, fmt.Errorf("--redis-password-file: %w", err)
+	}
+	password := strings.TrimRight(string(text), "\r\n")
+	if password == "" {
+		return raftfsm.Secret{}, fmt.Errorf(
+			"--redis-password-file: %s is empty; if Redis requires no password, use --redis-no-password", c.PasswordFile)
+	}
+	return raftfsm.NewSecret(password), nil
+}
+
+// barrierDialer opens the barrier connections of a standalone proxy.
+type barrierDialer struct {
+	server  *server
+	dialTCP certs.DialFunc
+}
+
+// dial connects to the master of the named group, with the proxy's own credentials.
+func (b barrierDialer) dial(
+	ctx context.Context,
+	name string,
+	master proxy.Backend,
+	version uint64,
+) (proxy.BarrierConn, error) {
+	options := b.server.options
+	if !options.Redis.Configured() {
+		return nil, errNoRedisCredentials
+	}
+	password, err := options.Redis.password()
+	if err != nil {
+		return nil, err
+	}
+	addr, err := raftfsm.ParseAddr(master.Addr)
+	if err != nil {
+		return nil, err
+	}
+	dialer := redisconn.Dialer{DialContext: b.dialTCP, TLS: b.server.certs.Client, TLSDefault: master.TLS}
+	target := redisconn.Target{
+		Addr: addr, User: options.Redis.User, Pass: password, Rename: b.server.source.RenamedCommands(name),
+	}
+	conn, err := dialer.DialBarrier(ctx, target, version, clientNameOf(options.Config.NodeID))
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}
+
+// clientNameOf replaces the characters that Redis rejects in a client name.
+func clientNameOf(host string) string {
+	return strings.Map(func(r rune) rune {
+		if r < '!' || r > '~' {
+			return '_'
+		}
+		return r
+	}, host)
+}
