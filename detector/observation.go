@@ -97,6 +97,10 @@ func (o Observation) Untouched() bool {
 	return i != nil && (i.Untouched || i.Changes > 0 && o.FirstReading == FirstReading{i.RunID, i.Changes})
 }
 
+// ReadSinceOutage reports whether there is an INFO from after the instance's last outage. An earlier
+// INFO may come from a process that has exited.
+func (o Observation) ReadSinceOutage() bool { return o.Info != nil && o.InfoAt.After(o.Outage.Last) }
+
 // UnresponsiveAfter is how long a reply must be overdue before the instance is reported as
 // unresponsive, regardless of down-after. It is longer than a typical slow command.
 const UnresponsiveAfter = 5 * time.Second

@@ -235,6 +235,11 @@ func (c *cluster) act() {
 
 // step performs the next step, and reports whether there was anything to do other than wait.
 func (c *cluster) step() bool {
+	for _, in := range c.master().Replicas() {
+		if c.master().Sync != nil && !c.obs[in.Addr].ReadSinceOutage() {
+			c.refreshInfo(in.Addr)
+		}
+	}
 	step := c.next()
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}

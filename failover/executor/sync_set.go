@@ -25,7 +25,8 @@ const (
 )
 
 // watchAcks keeps reading a master in synchronous mode, whatever else the group is waiting for,
-// because all replies stop until a failed member is noticed.
+// because all replies stop until a failed member is noticed. It also reads replicas that are back
+// from an outage, so that they can join.
 func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
 	o, probed := d.e.o.Fleet.Observe(m.Address)
 	if m.Sync == nil || !probed || o.Down {
@@ -39,6 +40,11 @@ func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
 	}
 	if s.wakeAt.IsZero() || next.Before(s.wakeAt) {
 		s.wakeAt = next
+	}
+	for _, in := range m.Replicas() {
+		if o, _ := d.e.o.Fleet.Observe(in.Addr); o.Connected && !o.Outage.Ongoing && !o.ReadSinceOutage() {
+			d.refresh(s, m, []raftfsm.Addr{in.Addr}, false)
+		}
 	}
 }
 

@@ -59,8 +59,9 @@ func TestFailedMembersAreRemovedInTime(t *testing.T) {
 			t.Error("a member was removed within the interval of its acknowledgements")
 		}
 		w.untilMembers(1100 * time.Millisecond)
-		all[1].Restart(false)
 		all[2].Resume()
+		w.untilMembers(2*time.Second, all[2])
+		all[1].Restart(false)
 		w.untilMembers(20*time.Second, all[1], all[2])
 	})
 }
@@ -83,7 +84,7 @@ func TestOutdatedProxiesAreLockedOut(t *testing.T) {
 			t.Fatal("the leader did not wait for the proxy to adopt the new set")
 		}
 
-		w.untilMembers(2*time.Second, all[1], all[2])
+		w.untilMembers(time.Second, all[1], all[2])
 		if w.isOpen(frozen) {
 			t.Error("the replica is a member, but a proxy with the old set still has its barrier connection")
 		}

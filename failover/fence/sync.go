@@ -156,9 +156,9 @@ func admitJoining(v observed.View) steps.Step {
 	return step
 }
 
-// repliesPromptly reports whether this node has an INFO of an instance and a connection to it, and
-// no reply is overdue.
+// repliesPromptly reports whether this node is connected to an instance, has read it since its last
+// outage, and is not waiting for an overdue reply.
 func repliesPromptly(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
-	return v.Responds(a) && o.Info != nil && o.Connected && o.UnresponsiveFor(v.Now) < maxReadingGap
+	return v.Responds(a) && o.Connected && o.ReadSinceOutage() && o.UnresponsiveFor(v.Now) < maxReadingGap
 }

@@ -1,0 +1,236 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+	"github.com/raftsentinel/raftsentinel/test/writer"
+)
+
+// syncGroup is a group in synchronous mode, with a proxy on every node.
+type syncGroup struct {
+	*group
+	proxies []*proxyClient
+	writers int
+}
+
+// newSyncGroup starts a group with two replicas, and waits until both are members.
+func (l *testLab) newSyncGroup(mode string, o groupOptions) *syncGroup {
+	l.t.Helper()
+	s := &syncGroup{group: l.newGroup("m", o)}
+	for _, n := range l.Nodes {
+		p := l.newProxyClient()
+		l.reloadWith(n, "proxy m "+p.port())
+		p.waitRoutesTo(s.Servers[0])
+		s.proxies = append(s.proxies, p)
+	}
+	l.ctl(l.Nodes[0], 0, "set", "m", "sync-replication", mode)
+	s.waitMembers(s.Servers[1:]...)
+	return s
+}
+
+// waitMembers waits until the leader's in-sync set consists of the given members.
+func (s *syncGroup) waitMembers(want ...*server) {
+	s.t.Helper()
+	s.eventually("the in-sync set has the expected members", waitLimit, func(ctx context.Context) error {
+		m, err := s.leader().Master(ctx, s.Name)
+		if err != nil {
+			return err
+		}
+		got := m.GetSyncSet().GetReplicas()
+		unexpected := func(r *sentinelv1.SyncReplica) bool {
+			return r.GetJoining() || !slices.ContainsFunc(want, func(v *server) bool {
+				return v.Port() == int(r.GetAddress().GetPort())
+			})
+		}
+		if len(got) != len(want) || slices.ContainsFunc(got, unexpected) {
+			return fmt.Errorf("it has %v", got)
+		}
+		return nil
+	})
+}
+
+// others returns the servers of the group except one.
+func (s *syncGroup) others(but *server) []*server {
+	return slices.DeleteFunc(slices.Clone(s.Servers), func(v *server) bool { return v == but })
+}
+
+// startWriter starts a writer on a proxy.
+func (s *syncGroup) startWriter(p *proxyClient) *writer.Writer {
+	s.writers++
+	prefix := fmt.Sprint("w", s.writers)
+	w := writer.Start(s.t.Context(), writer.Options{Prefix: prefix, Workers: 4, Interval: time.Millisecond},
+		writer.To(p.Client))
+	s.t.Cleanup(w.Stop)
+	return w
+}
+
+// writeThrough starts a writer on a proxy, and waits for its first replies.
+func (s *syncGroup) writeThrough(p *proxyClient) *writer.Writer {
+	s.t.Helper()
+	w := s.startWriter(p)
+	s.eventually("writes are acknowledged", waitLimit, w.Progress(20))
+	return w
+}
+
+// finish waits until a writer gets replies again, and stops it. It checks that the master has every
+// acknowledged write, and returns the longest pause.
+func (s *syncGroup) finish(w *writer.Writer, master *server) time.Duration {
+	s.t.Helper()
+	s.eventually("writes continue", waitLimit, w.Progress(20))
+	w.Stop()
+	missing, err := writer.Missing(s.t.Context(), master.Client, w.Acknowledged())
+	if err != nil || len(missing) > 0 {
+		s.t.Fatalf("%s is missing %d of %d acknowledged writes: %v", master.Name(), len(missing), w.Count(), err)
+	}
+	return writer.LongestGap(w.Acknowledged(), time.Time{})
+}
+
+// checkGuaranteed checks that the history reports the promise as kept in every failover.
+func (s *syncGroup) checkGuaranteed() {
+	s.t.Helper()
+	for _, f := range s.failovers() {
+		if f.GetSwitched() && f.GetDurability() != sentinelv1.Durability_DURABILITY_GUARANTEED {
+			s.t.Errorf("epoch %d has %v, want a guarantee", f.GetEpoch(), f.GetDurability())
+		}
+	}
+}
+
+// TestSyncFailover kills a master in synchronous mode under writes.
+func TestSyncFailover(t *testing.T) {
+	l := newLab(t)
+	s := l.newSyncGroup("strict", groupOptions{})
+	master, w := s.Servers[0], s.writeThrough(s.proxies[0])
+	s.must(master.Kill())
+	s.finish(w, s.waitNewMaster(master))
+	s.checkGuaranteed()
+}
+
+// TestSyncLosesNoWrite makes the master fail just after its replicas were disconnected. An
+// asynchronous master would have acknowledged writes that they never get. The fault must come before
+// the replicas are removed from the in-sync set.
+func TestSyncLosesNoWrite(t *testing.T) {
+	tier.Extended(t)
+	runAlone(t)
+	l := newLab(t)
+	s := l.newSyncGroup("on", groupOptions{config: []string{"repl-diskless-sync-delay 1"}})
+	master := s.Servers[0]
+	restart := func(v *server) error { return v.Restart(t.Context()) }
+	for _, fail := range []func(*server) error{(*server).Kill, (*server).Freeze, restart} {
+		w := s.writeThrough(s.proxies[0])
+		s.must(master.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-psync", "-sync").Err())
+		s.must(master.Client.ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
+		late := s.startWriter(s.proxies[1])
+		s.eventually("the master has writes that no replica has", waitLimit, func(ctx context.Context) error {
+			return hasMoreKeys(ctx, master, s.others(master))
+		})
+		s.must(fail(master))
+		promoted := s.waitNewMaster(master)
+		s.finish(w, promoted)
+		s.finish(late, promoted)
+		s.must(restart(master))
+		master = promoted
+		s.waitSettled(master)
+		s.waitMembers(s.others(master)...)
+	}
+	s.checkGuaranteed()
+}
+
+// hasMoreKeys returns an error unless the master has more keys than each of the replicas.
+func hasMoreKeys(ctx context.Context, master *server, replicas []*server) error {
+	keys, err := master.Client.DBSize(ctx).Result()
+	if err != nil {
+		return err
+	}
+	for _, v := range replicas {
+		if n, err := v.Client.DBSize(ctx).Result(); err != nil || n >= keys {
+			return fmt.Errorf("%s has %d of %d keys, %w", v.Name(), n, keys, err)
+		}
+	}
+	return nil
+}
+
+// TestSyncPauses checks how long replies pause when a member fails, and in planned work.
+func TestSyncPauses(t *testing.T) {
+	tier.Extended(t)
+	runAlone(t)
+	l := newLab(t)
+	s := l.newSyncGroup("strict", groupOptions{downAfter: 30 * time.Second})
+	master, member := s.Servers[0], s.Servers[1]
+	check := func(what string, limit time.Duration, do func()) {
+		t.Helper()
+		s.waitMembers(s.others(master)...)
+		w := s.writeThrough(s.proxies[slices.Index(l.Nodes, l.follower())])
+		do()
+		pause := s.finish(w, master)
+		t.Logf("%s: replies paused for %v", what, pause)
+		if pause >= limit {
+			t.Errorf("%s: replies paused for %v, want less than %v", what, pause, limit)
+		}
+	}
+
+	check("a member crashes", 500*time.Millisecond, func() {
+		s.must(member.Kill())
+		s.waitMembers(s.Servers[2])
+	})
+	s.must(member.Restart(t.Context()))
+	check("a member hangs", 2500*time.Millisecond, func() {
+		s.must(member.Freeze())
+		s.waitMembers(s.Servers[2])
+	})
+	s.must(member.Thaw())
+	// A member that had to time out would take longer. The benchmarks have the real figures.
+	check("maintenance of a member", time.Second, func() {
+		l.ctl(l.Nodes[0], 0, "maintenance", "start", member.Addr())
+		s.must(member.Freeze())
+	})
+	s.must(member.Thaw())
+	l.ctl(l.Nodes[0], 0, "maintenance", "end", member.Addr())
+	for round := range rounds(t, 2) {
+		check("switchover", time.Second, func() {
+			id := fmt.Sprint("round", round)
+			s.switchover(id, nil)
+			s.waitSwitchoverEnd(id)
+			master = s.waitAgreedMaster(master)
+		})
+	}
+	s.checkGuaranteed()
+}
+
+// TestSyncLocksOutAFrozenProxy adds a member while a node and its proxy are frozen with the old set.
+func TestSyncLocksOutAFrozenProxy(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.newSyncGroup("on", groupOptions{})
+	master, stays, joins := s.Servers[0], s.Servers[1], s.Servers[2]
+	s.must(joins.Kill())
+	s.waitMembers(stays)
+	frozen := l.follower()
+	w := s.writeThrough(s.proxies[slices.Index(l.Nodes, frozen)])
+	before := countBarriers(t.Context(), s.group, master)
+
+	s.must(frozen.Freeze())
+	s.must(joins.Restart(t.Context()))
+	s.waitMembers(stays, joins)
+	if got := countBarriers(t.Context(), s.group, master); got != before-1 {
+		t.Errorf("%d of %d barrier connections are left, want all but that of the frozen proxy", got, before)
+	}
+
+	s.must(frozen.Thaw())
+	s.finish(w, master)
+}
+
+// countBarriers returns the number of barrier connections on a server.
+func countBarriers(ctx context.Context, s *group, v *server) int {
+	s.t.Helper()
+	list, err := v.Client.ClientList(ctx).Result()
+	s.must(err)
+	return strings.Count(list, "name="+redisconn.BarrierPrefix)
+}
