@@ -57,7 +57,7 @@ func continueFailover(v observed.View) steps.Step {
 // isCandidatePromoted reports whether the candidate of a failover has already been promoted.
 func isCandidatePromoted(v observed.View, f *raftfsm.Failover) bool {
 	i, _ := v.Info(f.To)
-	return lineage.IsPromoted(v, f.To) && !lineage.SyncCandidateRestarted(v, i)
+	return lineage.IsPromoted(v, f.To) && !lineage.SyncCandidateLostData(v, i)
 }
 
 // abortReason returns why a failover that has not switched yet must be aborted, or "" if it

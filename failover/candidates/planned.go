@@ -100,8 +100,8 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 	if !member {
 		return false, "it does not belong to this group"
 	}
-	if lineage.SyncCandidateRestarted(v, i) {
-		return false, "it has restarted, so it may be missing acknowledged writes"
+	if lineage.SyncCandidateLostData(v, i) {
+		return false, "it has restarted or resynced, so it may be missing acknowledged writes"
 	}
 	if i.Role == raftfsm.RoleMaster && lineage.PromotedFromGroup(v, in, i) {
 		return true, ""

@@ -282,10 +282,12 @@ func ResyncedAfterLoss(v observed.View, i *detector.Info) bool {
 
 // StillHasLostData reports whether a replica that is resyncing from a master that lost its data
 // still has its own copy. It keeps that copy until it begins to load the new data. Redis before 7.0
-// hides the offset during that time.
+// hides the offset during that time. The same applies to a member of the in-sync set, whose copy has
+// every acknowledged write.
 func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	hasData := i.Keys > 0 || i.Offset > 1
-	return i.SyncInProgress && hasData && i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v)
+	return i.SyncInProgress && hasData &&
+		(HasAcknowledgedWrites(v, in.Addr, i) || i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v))
 }
 
 // CandidateIsEmpty reports whether the candidate of a restart-guard failover lost its data before

@@ -39,17 +39,16 @@ func SyncMasterRestarted(v observed.View) bool {
 	return o.Info != nil && o.Info.RunID != set.MasterRunID
 }
 
-// SyncCandidateRestarted reports whether the candidate of the open failover was chosen as a member
-// of the in-sync set, and its INFO i comes from another process. If that process started as a
-// master, it looks promoted, but it may be missing acknowledged writes. A forced failover accepts
-// that. i may be nil.
-func SyncCandidateRestarted(v observed.View, i *detector.Info) bool {
+// SyncCandidateLostData reports whether the candidate of the open failover was chosen as a member
+// of the in-sync set, and its INFO i shows that it has restarted or resynced since. It may look
+// promoted, but it may be missing acknowledged writes. A forced failover accepts that. i may be nil.
+func SyncCandidateLostData(v observed.View, i *detector.Info) bool {
 	f := v.Master.Failover
 	if f == nil || !f.InSync || f.Kind == raftfsm.KindForced || i == nil {
 		return false
 	}
 	r, inSet := v.Master.Sync.Replica(f.To)
-	return inSet && r.RunID != i.RunID
+	return inSet && !KeepsSyncedData(v, r, i)
 }
 
 // withSyncRestart extends the restart guard's result for a master in synchronous mode. While the
