@@ -82,6 +82,9 @@ func (s *adminService) MonitorMaster(
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: monitor}},
 		master:  name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) error {
+			if err := s.proxyChecker.checkAnnounced(ctx, st, &report, name, opts); err != nil {
+				return err
+			}
 			return s.checker.CheckMonitor(ctx, st, &report, monitor, opts)
 		},
 	})
@@ -226,7 +229,10 @@ func (s *adminService) UpdateMaster(
 	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}},
 		master:  m.Name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
-		preflight: func(ctx context.Context, _ *raftfsm.State) error {
+		preflight: func(ctx context.Context, st *raftfsm.State) error {
+			if err := s.proxyChecker.checkAnnounced(ctx, st, &report, m.Name, wanted); err != nil {
+				return err
+			}
 			return s.checker.CheckUpdate(ctx, &report, m, wanted, set)
 		},
 	})

@@ -61,7 +61,7 @@ func translateEvent(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 			add(e.Kind, Payload(e))
 		}
 	case raftfsm.EventNode, raftfsm.EventNodeGone:
-		return nodeNotices(st, self, e)
+		return NodeNotices(st, self, e, func(m *raftfsm.Master) raftfsm.Addr { return st.Announced(m.Address) })
 	case raftfsm.EventTryFailover:
 		add(e.Kind, Payload(e))
 		add("+elected-leader", Payload(e))
@@ -138,18 +138,27 @@ func abortChannel(st *raftfsm.State, e raftfsm.Event) string {
 	return "-failover-abort-slave-timeout"
 }
 
-// nodeNotices returns the messages about another node that has joined or left. Like Sentinel, it
-// returns one message for each master.
-func nodeNotices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
+// NodeNotices returns the messages about another node that has joined or left. Like Sentinel, it
+// returns one message for each master. addressOf returns the address that clients get for a master,
+// or the zero address to omit that master.
+func NodeNotices(
+	st *raftfsm.State,
+	self string,
+	e raftfsm.Event,
+	addressOf func(*raftfsm.Master) raftfsm.Addr,
+) []Notice {
 	if e.Node == self {
 		return nil
 	}
 	var out []Notice
 	for m := range st.Masters() {
+		addr := addressOf(m)
+		if addr.IsZero() {
+			continue
+		}
 		out = append(out, Notice{
 			Channel: e.Kind, Master: m.Name,
-			Payload: joinFields("sentinel", SentinelID(e.Detail), hostPort(e.Instance), "@", m.Name,
-				hostPort(st.Announced(m.Address))),
+			Payload: joinFields("sentinel", SentinelID(e.Detail), hostPort(e.Instance), "@", m.Name, hostPort(addr)),
 		})
 	}
 	return out

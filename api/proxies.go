@@ -182,7 +182,7 @@ func (s *adminService) RemoveProxy(
 	s.committer.logChange(ctx, "remove proxy "+p.ListenAddr(), p.Name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveProxyResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
-		Warnings: s.proxyChecker.removalWarnings(ctx, out.st, p),
+		Warnings: append(s.proxyChecker.removalWarnings(ctx, out.st, p), announcedRemovalWarnings(out.st, p)...),
 	}, nil
 }
 

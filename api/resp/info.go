@@ -230,7 +230,10 @@ func (s *Server) infoSentinel(c *conn) string {
 		case l.sdown():
 			status = "sdown"
 		}
-		address := st.Announced(m.Address)
+		address, _ := s.announcedAddrs(st, m)
+		if address.IsZero() {
+			address.Host = "?" // This node has no proxy to announce.
+		}
 		lines = append(lines, fmt.Sprintf("master%d:name=%s,status=%s,address=%s:%d,slaves=%d,sentinels=%d",
 			n, m.Name, status, address.Host, address.Port, len(m.Replicas()), sentinels))
 		n++

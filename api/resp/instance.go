@@ -19,6 +19,11 @@ type instanceView struct {
 	m     *raftfsm.Master
 	addr  raftfsm.Addr
 	runID string
+	// announced is the address that clients get for the instance.
+	announced raftfsm.Addr
+	// masterProxy is the address that clients get for the master, if the view stands for a replicas
+	// proxy. Otherwise it is zero.
+	masterProxy raftfsm.Addr
 	// observed is the zero value if this node does not probe the instance.
 	observed api.Observation
 	now      time.Time
@@ -27,7 +32,7 @@ type instanceView struct {
 // viewInstance combines a Redis instance of m with this node's latest observation, without querying
 // the instance. The observation is zero if this node does not probe the instance.
 func (s *Server) viewInstance(st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance) instanceView {
-	l := instanceView{st: st, m: m, addr: in.Addr, runID: in.RunID, now: time.Now()}
+	l := instanceView{st: st, m: m, addr: in.Addr, runID: in.RunID, announced: st.Announced(in.Addr), now: time.Now()}
 	if s.o.Fleet != nil {
 		l.observed, _ = s.o.Fleet.Observe(in.Addr)
 	}
@@ -49,11 +54,16 @@ func (s *Server) master(_ context.Context, c *conn, args []string) reply {
 	if errReply != nil {
 		return errReply
 	}
-	return s.masterReply(st, m, s.countOtherNodes(st))
+	addr, errReply := s.usableMasterAddr(st, m)
+	if errReply != nil {
+		return errReply
+	}
+	return s.masterReply(st, m, addr, s.countOtherNodes(st))
 }
 
 // masters handles SENTINEL MASTERS and its alias PRIMARIES. It describes every monitored master
-// from this node's local state, including masters that are down.
+// from this node's local state, including masters that are down. It omits a master for which this
+// node has no usable proxy to announce, so that clients try the next node.
 func (s *Server) masters(_ context.Context, c *conn, _ []string) reply {
 	st, errReply := s.localState(c)
 	if errReply != nil {
@@ -61,19 +71,27 @@ func (s *Server) masters(_ context.Context, c *conn, _ []string) reply {
 	}
 	out, others := array{}, s.countOtherNodes(st)
 	for m := range st.Masters() {
-		out = append(out, s.masterReply(st, m, others))
+		if addr, errReply := s.usableMasterAddr(st, m); errReply == nil {
+			out = append(out, s.masterReply(st, m, addr, others))
+		}
 	}
 	return out
 }
 
 // replicas handles SENTINEL REPLICAS. Like Redis, it omits replicas that have replica-announced set
-// to no.
+// to no. If the master announces proxies, it lists at most the replicas proxy.
 func (s *Server) replicas(_ context.Context, c *conn, args []string) reply {
 	st, m, errReply := s.lookupMaster(c, args[0])
 	if errReply != nil {
 		return errReply
 	}
 	out := array{}
+	if m.AnnouncesProxy() {
+		if l, ok := s.viewReplicasProxy(st, m); ok {
+			out = append(out, l.replicaReply())
+		}
+		return out
+	}
 	for _, in := range m.Replicas() {
 		if l := s.viewInstance(st, m, in); l.isAnnounced() {
 			out = append(out, l.replicaReply())
@@ -82,10 +100,11 @@ func (s *Server) replicas(_ context.Context, c *conn, args []string) reply {
 	return out
 }
 
-// masterReply returns a master's fields for SENTINEL MASTER and MASTERS. others is the number of
-// other nodes.
-func (s *Server) masterReply(st *raftfsm.State, m *raftfsm.Master, others int) reply {
+// masterReply returns a master's fields for SENTINEL MASTER and MASTERS. addr is the address that
+// clients get, and others is the number of other nodes.
+func (s *Server) masterReply(st *raftfsm.State, m *raftfsm.Master, addr raftfsm.Addr, others int) reply {
 	l := s.viewMaster(st, m)
+	l.announced = addr
 	f := l.commonFields(m.Name)
 	f.addInt("config-epoch", int64(m.Epoch))
 	f.addInt("num-slaves", int64(len(m.Replicas())))
@@ -99,6 +118,9 @@ func (s *Server) masterReply(st *raftfsm.State, m *raftfsm.Master, others int) r
 	if p := m.Options.ClientReconfigScript; p != "" {
 		f.add("client-reconfig-script", p)
 	}
+	if m.AnnouncesProxy() {
+		f.add("announce-proxy", m.Options.AnnounceProxy)
+	}
 	return f
 }
 
@@ -107,9 +129,8 @@ func (s *Server) masterReply(st *raftfsm.State, m *raftfsm.Master, others int) r
 func (l instanceView) commonFields(name string) fields {
 	var f fields
 	f.add("name", name)
-	address := l.st.Announced(l.addr)
-	f.add("ip", address.Host)
-	f.add("port", portString(address))
+	f.add("ip", l.announced.Host)
+	f.add("port", portString(l.announced))
 	f.add("runid", l.runID)
 	f.add("flags", l.flags())
 	f.addInt("link-pending-commands", l.pendingPings())
@@ -136,7 +157,7 @@ func (l instanceView) commonFields(name string) fields {
 // replicaReply returns a replica's entry in SENTINEL REPLICAS. The replication fields come from the
 // last INFO that this node received.
 func (l instanceView) replicaReply() reply {
-	f := l.commonFields(l.st.Announced(l.addr).String())
+	f := l.commonFields(l.announced.String())
 	// Until the first INFO, a replica has Redis's defaults and an unknown master.
 	host, masterPort, priority, offset, up, down := "?", 0, 100, int64(0), false, time.Duration(0)
 	if in := l.observed.Info; in != nil {
@@ -150,6 +171,9 @@ func (l instanceView) replicaReply() reply {
 		if !up {
 			down = in.MasterLinkDown
 		}
+	}
+	if !l.masterProxy.IsZero() {
+		host, masterPort = l.masterProxy.Host, int(l.masterProxy.Port)
 	}
 	f.addInt("master-link-down-time", max(0, down.Milliseconds()))
 	f.add("master-link-status", choose(up, "ok", "err"))
@@ -214,6 +238,13 @@ func (l instanceView) isAnnounced() bool {
 	return l.observed.Info == nil || !l.observed.Info.Unannounced
 }
 
+// isDisconnected reports whether the instance has the flag that makes clients skip it. They must not
+// use an instance that is out of service, or read from a second master besides the recorded one,
+// even if it responds.
+func (l instanceView) isDisconnected() bool {
+	return !l.observed.Connected || l.observed.AuthRejected || l.outOfService() || l.isStaleMaster()
+}
+
 // flags returns the instance's flags in Redis Sentinel's order. A healthy master has only "master".
 func (l instanceView) flags() string {
 	var out []string
@@ -226,9 +257,7 @@ func (l instanceView) flags() string {
 	set(l.odown(), "o_down")
 	set(l.isMaster(), "master")
 	set(!l.isMaster(), "slave")
-	// Clients skip a disconnected instance. They must not use an instance that is out of service,
-	// or read from a second master besides the recorded one, even if it responds.
-	set(!l.observed.Connected || l.observed.AuthRejected || l.outOfService() || l.isStaleMaster(), "disconnected")
+	set(l.isDisconnected(), "disconnected")
 	set(l.isFailingOver(), "failover_in_progress")
 	set(!l.isMaster() && l.awaitsSwitch() && l.m.Failover.To == l.addr, "promoted")
 	set(l.reconfFlag() == "reconf_inprog", "reconf_inprog")

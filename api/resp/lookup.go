@@ -49,7 +49,7 @@ func (s *Server) myid(context.Context, *conn, []string) reply {
 }
 
 // masterAddr handles SENTINEL GET-MASTER-ADDR-BY-NAME. It returns the announced address even if the
-// master is down, and a null for an unknown name.
+// master is down, and a null for an unknown name. See [Server.usableMasterAddr] for the exceptions.
 func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
 	st, m, errReply := s.lookupMaster(c, args[0])
 	switch {
@@ -58,7 +58,11 @@ func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
 	case errReply != nil:
 		return errReply
 	}
-	return addrReply(st.Announced(m.Address))
+	addr, errReply := s.usableMasterAddr(st, m)
+	if errReply != nil {
+		return errReply
+	}
+	return addrReply(addr)
 }
 
 // addrReply encodes an address as an array of host and port.

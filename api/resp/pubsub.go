@@ -242,19 +242,25 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 	started = sync.OnceFunc(started)
 	var cluster, self string
 	var last *raftfsm.State
+	var announcer *proxyAnnouncer
+	portsChanged, portsMoved := s.proxiesChanged(), false
 	for {
 		changed := s.o.Node.Changed()
 		st, _, err := s.o.Node.Local()
 		if err == nil {
 			if id := st.Cluster().ID; id != cluster {
 				cluster, self, last = id, s.o.Node.Status().RaftID, st
+				announcer = newProxyAnnouncer(s, st)
 			}
+			announcer.update(last, st, portsMoved || sentinelAddr(last, self) != sentinelAddr(st, self))
 			s.publishBetween(last, st, self)
-			last = st
+			last, portsMoved = st, false
 		}
 		started()
 		select {
 		case <-changed:
+		case <-portsChanged:
+			portsChanged, portsMoved = s.proxiesChanged(), true
 		case <-ctx.Done():
 			return
 		}
@@ -269,7 +275,7 @@ func (s *Server) publishBetween(last, st *raftfsm.State, self string) {
 	}
 	events, _ := api.EventsAfter(last, st, raftfsm.Cursor{Index: last.Index(), Ordinal: math.MaxUint32 - 1})
 	for e := range events {
-		for _, n := range api.Notices(st, self, e) {
+		for _, n := range s.notices(last, st, self, e) {
 			s.subscribers.publish(n.Channel, n.Payload)
 		}
 	}

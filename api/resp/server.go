@@ -70,6 +70,8 @@ type Options struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Local holds the settings that apply only to this node.
 	Local Local
+	// Proxies is nil if this node has no proxy support.
+	Proxies Proxies
 	// Scripts gives access to this node's script queue.
 	Scripts Scripts
 	// Simulate sets the points at which the node crashes in the next failover that it performs.

@@ -106,6 +106,7 @@ type Daemon struct {
 	scripts        *notify.Scripts
 	webhooks       *notify.Webhooks
 	web            *web.Server
+	openProxies    ports.OpenProxies
 	proxySource    *source.Local
 	proxy          *proxy.Proxy
 	clusterProxies []raftfsm.Proxy // guarded by configMu
@@ -367,8 +368,8 @@ func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover,
 		Fleet: d.observations(), Classify: classifyNodeError,
 		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts},
-		CertificateUsers: d.certificateUsers,
-		Access:           d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel,
+		CertificateUsers: d.certificateUsers, Proxies: announcedProxies{d},
+		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel,
 		Shutdown:       d.shutdown,
 		ConfigFile:     d.options.ConfigFile,
 		ContactTimeout: raftTiming(d.config).HeardWithin(),

@@ -23,7 +23,7 @@ const portCheckInterval = time.Second
 func (d *Daemon) newProxy(dialer *redisconn.Dialer) (err error) {
 	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
 	d.proxy, err = proxy.New(proxy.Options{
-		Source: d.proxySource, Listen: d.listenProxy, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
+		Source: d.proxySource, Listen: d.listenAndAnnounce, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
 		DialBarrier: barrierDialer{d, dialer}.dial, Confirm: d.proxySource.Confirm,
 		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))

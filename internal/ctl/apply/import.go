@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 )
+
+// errAnnouncesProxy keeps the address of a proxy from being imported as that of a master.
+var errAnnouncesProxy = errors.New("the sentineld node returns the address of a proxy, because announce-proxy is set")
 
 // SentinelLogin holds the credentials for the Redis Sentinels.
 type SentinelLogin struct{ User, Password string }
@@ -104,6 +108,9 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 		case err == nil:
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
+		case errors.Is(err, errAnnouncesProxy):
+			return nil, exit.With(exit.Refused, fmt.Errorf("cannot import from %s: %w; nothing was imported; "+
+				"to copy masters from a sentineld cluster, use sentinelctl export and sentinelctl apply", at[i], err))
 		case redis.HasErrorPrefix(err, "NOAUTH"), redis.HasErrorPrefix(err, "WRONGPASS"),
 			redis.HasErrorPrefix(err, "NOPERM"):
 			return nil,
@@ -135,6 +142,9 @@ func querySentinel(ctx context.Context, at string, login SentinelLogin) (plan.Se
 	}
 	for _, fields := range list.Val() {
 		name := fields["name"]
+		if fields["announce-proxy"] != "" {
+			return s, fmt.Errorf("master %s: %w", name, errAnnouncesProxy)
+		}
 		replicas, err := c.Replicas(ctx, name).Result()
 		if err != nil {
 			return s, fmt.Errorf("replicas of %s: %w", name, err)

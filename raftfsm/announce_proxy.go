@@ -1,0 +1,13 @@
+package raftfsm
+
+// These are the values of the option announce-proxy, other than a fixed address.
+const (
+	AnnounceInstance = "no"
+	AnnounceOwnProxy = "yes"
+)
+
+// AnnouncesProxy reports whether Sentinel clients get the address of a proxy instead of the
+// master's.
+func (m *Master) AnnouncesProxy() bool {
+	return m.Options.AnnounceProxy != AnnounceInstance && m.Options.AnnounceProxy != ""
+}
