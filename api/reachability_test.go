@@ -1,0 +1,66 @@
+package api
+
+import (
+	"context"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
+)
+
+// frozenPeer returns a connection to a node that never responds.
+func frozenPeer(t *testing.T) *grpc.ClientConn {
+	t.Helper()
+	conn, err := grpc.NewClient("passthrough:///frozen", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+func TestMajorityReaches(t *testing.T) {
+	pending := func(d time.Duration) func() Observation {
+		return func() Observation { return Observation{Connected: true, LastPingSent: time.Now().Add(-d)} }
+	}
+	idle := func() Observation { return Observation{Connected: true} }
+	closed := func() Observation { return Observation{} }
+	// Node c is frozen in every case.
+	for name, tt := range map[string]struct {
+		a, b func() Observation
+		want bool
+		took time.Duration
+	}{
+		"two of three":             {a: idle, b: idle, want: true},
+		"a recent PING is pending": {a: idle, b: pending(maxPingPending), want: true},
+		"a PING is overdue":        {a: idle, b: pending(time.Second), took: reachabilityTimeout},
+		"only the other node":      {a: closed, b: idle, took: reachabilityTimeout},
+		"no majority is possible":  {a: closed, b: closed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a := newHarness(t, func(o *Options) { o.Fleet = fakeFleet{"10.0.0.1:6379": tt.a()} })
+				b := newHarness(t, func(o *Options) { o.Fleet = fakeFleet{"10.0.0.1:6379": tt.b()} })
+				a.monitor(t, "m", "10.0.0.1")
+				b.monitor(t, "m", "10.0.0.1")
+				a.node.Set(func(behavior *fakenode.Behavior) {
+					behavior.Peers = map[string]*grpc.ClientConn{"b-1": b.conn, "c-1": frozenPeer(t)}
+				})
+				start := time.Now()
+				got := a.server.MajorityReaches(t.Context(), "m")
+				if took := time.Since(start); got != tt.want || took != tt.took {
+					t.Errorf("got %v after %v, want %v after %v", got, took, tt.want, tt.took)
+				}
+			})
+		})
+	}
+}
