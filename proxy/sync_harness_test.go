@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -69,7 +70,7 @@ func newSyncSite(t *testing.T, replicaConfigs ...string) *syncSite {
 
 func (s *syncSite) startMaster(config ...string) *harness.Redis {
 	s.t.Helper()
-	return s.startRedis(harness.RedisOptions{Config: append(config, "repl-diskless-sync-delay 0")})
+	return s.startRedis(harness.RedisOptions{Config: append(config, "repl-diskless-sync no")})
 }
 
 // addReplicas starts one replica for each line of configuration, and waits until all are online.
@@ -123,6 +124,16 @@ func (s *syncSite) info(field string) string {
 	_, rest, _ := strings.Cut(s.direct("INFO"), "\n"+field+":")
 	value, _, _ := strings.Cut(rest, "\r")
 	return value
+}
+
+// calls returns how often the master has executed a command.
+func (s *syncSite) calls(command string) int {
+	s.t.Helper()
+	_, rest, _ := strings.Cut(s.direct("INFO", "commandstats"), "cmdstat_"+command+":calls=")
+	text, _, _ := strings.Cut(rest, ",")
+	n, err := strconv.Atoi(text)
+	must(s.t, err)
+	return n
 }
 
 // syncGroup returns the group with an in-sync set for the master's current process.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,16 +39,11 @@ func TestSyncCountsMembersByName(t *testing.T) {
 	s.serve(s.replicas[0])
 	c := s.client()
 	must(t, s.replicas[0].Freeze())
-	commands := func() int {
-		n, err := strconv.Atoi(s.info("total_commands_processed"))
-		must(t, err)
-		return n
-	}
-	before, began := commands(), time.Now()
+	before, began := s.calls("wait"), time.Now()
 	c.send("SET k v").expectHeld()
-	// Each wait takes WAIT, ROLE and two acknowledgements.
-	if n, most := commands()-before, 50+8*int(time.Since(began)/waitTimeout); n > most {
-		t.Errorf("got %d commands while the reply was held; want at most %d", n, most)
+	// The other replicas' acknowledgements must not end each WAIT immediately.
+	if n, most := s.calls("wait")-before, 5+2*int(time.Since(began)/waitTimeout); n > most {
+		t.Errorf("got %d WAIT commands while the reply was held; want at most %d", n, most)
 	}
 	must(t, s.replicas[0].Thaw())
 	c.expect("+OK")
@@ -258,15 +252,8 @@ func TestSyncIdleChecks(t *testing.T) {
 	must(t, s.replicas[0].Thaw())
 	s.until("the recovery", func(st Status) bool { return st.SyncError == "" })
 
-	checks := func() int {
-		_, rest, _ := strings.Cut(s.direct("INFO", "commandstats"), "cmdstat_role:calls=")
-		calls, _, _ := strings.Cut(rest, ",")
-		n, err := strconv.Atoi(calls)
-		must(t, err)
-		return n
-	}
-	offset, before := s.info("master_repl_offset"), checks()
-	poll.True(t, "two idle checks", func() bool { return checks() >= before+2 })
+	offset, before := s.info("master_repl_offset"), s.calls("role")
+	poll.True(t, "two idle checks", func() bool { return s.calls("role") >= before+2 })
 	if now := s.info("master_repl_offset"); now != offset {
 		t.Errorf("the offset of an idle master moved from %s to %s", offset, now)
 	}
