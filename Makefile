@@ -234,7 +234,7 @@ bench-switchover: redis ## measures the write outage of switchovers, for docs/re
 	$(GO) run ./test/bench -switchover -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-proxy
-bench-proxy: redis clients ## measures the proxy against HAProxy, for docs/reference/benchmarks.md; ROUNDS=5 by default
+bench-proxy: redis clients ## measures the proxy against HAProxy and in synchronous mode, for docs/reference/benchmarks.md; ROUNDS=5 by default
 	$(GO) run ./test/bench -proxy -rounds $(or $(ROUNDS),5) -write docs/reference/benchmarks.md
 
 .PHONY: mutants

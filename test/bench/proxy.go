@@ -58,8 +58,21 @@ type routes struct {
 	haproxyPID, standalonePID  int
 }
 
-// benchProxy compares the sentineld proxy with HAProxy, and returns Markdown tables.
+// benchProxy measures the asynchronous and the synchronous proxy, and returns Markdown tables.
 func benchProxy(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
+	if only == synchronous {
+		return benchSyncProxy(ctx, binary, rounds, progress)
+	}
+	tables, err := compareWithHAProxy(ctx, binary, only, rounds, progress)
+	if err != nil || only == unpipelined {
+		return tables, err
+	}
+	syncTables, err := benchSyncProxy(ctx, binary, rounds, progress)
+	return tables + "\n" + syncTables, err
+}
+
+// compareWithHAProxy compares the sentineld proxy with HAProxy, and returns Markdown tables.
+func compareWithHAProxy(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
@@ -181,11 +194,11 @@ func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progr
 	for i := range rounds {
 		for j := range all {
 			j = (i + j) % len(all) // rotate which route goes first
-			rate, p99, err := benchmark(ctx, all[j], pipeline, requests)
+			result, err := benchmark(ctx, all[j], benchmarkLoad{clients: 50, pipeline: pipeline, requests: requests})
 			if err != nil {
 				return "", err
 			}
-			rates[j], tails[j] = append(rates[j], rate), append(tails[j], p99)
+			rates[j], tails[j] = append(rates[j], result.rate), append(tails[j], result.p99)
 		}
 		fmt.Fprintf(progress, "-P %-2d %2d/%d  direct %.0f/s, HAProxy %.0f/s, proxy %.0f/s\n", pipeline, i+1, rounds,
 			rates[0][i], rates[1][i], rates[2][i])
@@ -203,25 +216,33 @@ func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progr
 	return b.String(), nil
 }
 
-// benchmark returns the requests per second, and the p99 latency in milliseconds.
-func benchmark(ctx context.Context, addr string, pipeline, requests int) (rate, p99 float64, err error) {
+// benchmarkLoad describes one run of redis-benchmark.
+type benchmarkLoad struct{ clients, pipeline, requests int }
+
+// benchmarkResult has the requests per second, and the latencies in milliseconds.
+type benchmarkResult struct{ rate, p50, p99 float64 }
+
+// benchmark runs redis-benchmark with SET.
+func benchmark(ctx context.Context, addr string, load benchmarkLoad) (r benchmarkResult, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return 0, 0, err
+		return r, err
 	}
-	out, err := exec.CommandContext(ctx, "redis-benchmark", "-h", host, "-p", port, "-c", "50", "-n",
-		strconv.Itoa(requests),
-		"-P", strconv.Itoa(pipeline), "-t", "set", "--csv").Output()
+	out, err := exec.CommandContext(ctx, "redis-benchmark", "-h", host, "-p", port, "-c", strconv.Itoa(load.clients),
+		"-n", strconv.Itoa(load.requests), "-P", strconv.Itoa(load.pipeline), "-t", "set", "--csv").Output()
 	if err != nil {
-		return 0, 0, fmt.Errorf("redis-benchmark at %s: %w", addr, err)
+		return r, fmt.Errorf("redis-benchmark at %s: %w", addr, err)
 	}
 	rows, err := csv.NewReader(strings.NewReader(string(out))).ReadAll()
 	if err != nil || len(rows) != 2 || len(rows[1]) != 8 {
-		return 0, 0, fmt.Errorf("redis-benchmark at %s says %q: %w", addr, out, err)
+		return r, fmt.Errorf("redis-benchmark at %s says %q: %w", addr, out, err)
 	}
-	rate, err = strconv.ParseFloat(rows[1][1], 64)
-	p99, tailErr := strconv.ParseFloat(rows[1][6], 64)
-	return rate, p99, errors.Join(err, tailErr)
+	for column, value := range map[int]*float64{1: &r.rate, 4: &r.p50, 6: &r.p99} {
+		if *value, err = strconv.ParseFloat(rows[1][column], 64); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
 }
 
 // memory measures the resident memory per client, with clients that stay idle after one probe.
