@@ -51,7 +51,8 @@ func isReadable(c net.Conn) (readable bool) {
 		return false
 	}
 	_ = raw.Control(func(fd uintptr) {
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) //nolint:gosec // descriptors are small
+		p := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}} //nolint:gosec // descriptors are small
+		n, err := unix.Poll(p, 0)
 		readable = err == nil && n > 0
 	})
 	return readable

@@ -29,7 +29,7 @@ const (
 
 var (
 	errNotOpen      = errors.New("the port is not open yet")
-	errOtherAddress = errors.New("the master's host name resolved to another IP address than for the barrier connection")
+	errOtherAddress = errors.New("the client and the barrier connection reached different IP addresses")
 )
 
 // maxClientsReply is the error that Redis sends when it is at maxclients.

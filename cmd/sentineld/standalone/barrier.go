@@ -54,7 +54,9 @@ func (c RedisCredentials) password() (raftfsm.Secret, error) {
 	password := strings.TrimRight(string(text), "\r\n")
 	if password == "" {
 		return raftfsm.Secret{}, fmt.Errorf(
-			"--redis-password-file: %s is empty; if Redis requires no password, use --redis-no-password", c.PasswordFile)
+			"--redis-password-file: %s is empty; if Redis requires no password, use --redis-no-password",
+			c.PasswordFile,
+		)
 	}
 	return raftfsm.NewSecret(password), nil
 }
