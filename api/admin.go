@@ -48,6 +48,7 @@ type adminService struct {
 	maintenance     *maintenanceManager
 	users           *userManager
 	proxyChecker    *proxyChecker
+	standalone      *standaloneProxies
 	// lookupHost returns the addresses of a host name.
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
@@ -233,6 +234,12 @@ func (s *adminService) UpdateMaster(
 			if err := s.proxyChecker.checkAnnounced(ctx, st, &report, m.Name, wanted); err != nil {
 				return err
 			}
+			if refusal := s.checkSyncMode(ctx, st, m, wanted); refusal != nil {
+				if !report.Force {
+					return refusal.AsRefusal(apierror.ForceHint)
+				}
+				report.Warnings = append(report.Warnings, refusal.Text)
+			}
 			return s.checker.CheckUpdate(ctx, &report, m, wanted, set)
 		},
 	})
@@ -240,6 +247,14 @@ func (s *adminService) UpdateMaster(
 		return nil, err
 	}
 	s.committer.logChange(ctx, "set", m.Name, out, req.GetValidateOnly())
+	if wanted.Synchronous() && setsSyncOption(values) && !req.GetValidateOnly() {
+		if unmet := s.awaitPromise(ctx, m.Name); unmet != nil {
+			if !report.Force {
+				return nil, unmet
+			}
+			report.Warnings = append(report.Warnings, unmet.Text)
+		}
+	}
 	return &sentinelv1.UpdateMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
 		Master: s.committer.masterAfter(out, m.Name),

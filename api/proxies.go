@@ -38,6 +38,7 @@ func (s *adminService) ListProxies(
 	st := s.node.State()
 	out := &sentinelv1.ListProxiesResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), NodeId: s.node.Status().NodeID,
+		StandaloneProxies: s.standalone.list(),
 	}
 	if s.proxies == nil {
 		return out, nil
@@ -46,7 +47,7 @@ func (s *adminService) ListProxies(
 		of := raftfsm.Proxy(p.Service)
 		out.Proxies = append(out.Proxies, &sentinelv1.Proxy{
 			Name: of.Name, Host: of.Host, Port: uint32(of.Port), To: of.To, FromFile: s.proxies.IsFromFile(of),
-			Error: p.ListenError, Connections: p.Open,
+			Error: p.ListenError, Connections: p.Open, SyncVersion: p.SyncVersion, SyncError: p.SyncError,
 		})
 	}
 	return out, nil

@@ -15,9 +15,10 @@ import (
 type sentinelService struct {
 	sentinelv1.UnimplementedSentinelServiceServer
 
-	hub       *hub
-	reader    *stateReader
-	watchLoop *watchLoop
+	hub        *hub
+	reader     *stateReader
+	watchLoop  *watchLoop
+	standalone *standaloneProxies
 }
 
 // GetMaster returns one master with its replicas.
@@ -100,6 +101,7 @@ func (s *sentinelService) WatchMasters(
 			return apierror.Invalid("names: %v", err)
 		}
 	}
+	defer s.standalone.trackWatch(stream.Context(), req)()
 	return s.watchLoop.run(stream.Context(), &masterWatch{
 		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(),
 		sent: req.GetAfterRevision(),

@@ -147,7 +147,8 @@ func New(o Options) (*Server, error) {
 	ports := &proxyChecker{node: o.Node, proxies: o.Proxies, forwarder: peers}
 	s.bundle = &bundleWriter{node: o.Node, reader: s.reader, reporter: s.reporter}
 
-	s.sentinel = &sentinelService{hub: newHub(), reader: s.reader, watchLoop: s.watchLoop}
+	standalone := newStandaloneProxies()
+	s.sentinel = &sentinelService{hub: newHub(), reader: s.reader, watchLoop: s.watchLoop, standalone: standalone}
 	s.cluster = &clusterService{
 		node: o.Node, version: o.Version, log: o.Log, errs: errs, reader: s.reader, committer: commits,
 		forwarder: peers, auth: s.auth, reporter: s.reporter,
@@ -155,7 +156,8 @@ func New(o Options) (*Server, error) {
 	s.admin = &adminService{
 		node: o.Node, failovers: o.Failovers, access: o.Access, proxies: o.Proxies, log: o.Log,
 		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript, levelWait: o.LevelWait,
-		checker: checker, drainSteps: steps, errs: errs, reader: s.reader, committer: commits,
+		standalone: standalone,
+		checker:    checker, drainSteps: steps, errs: errs, reader: s.reader, committer: commits,
 		watchLoop: s.watchLoop, starter: s.starter, maintenance: maintenance, users: s.users,
 		proxyChecker: ports, lookupHost: net.DefaultResolver.LookupHost,
 	}

@@ -50,6 +50,8 @@ type MissingPermission struct {
 	// Option is the name of the option, Permission is the permission in ACL syntax, and Text
 	// describes the instance's refusal.
 	Option, Permission, Text string
+	// Grant is the Redis command that grants the permission. It may be empty.
+	Grant string
 }
 
 // ActiveSentinel is a Redis Sentinel that monitors an instance, as identified by its connections or

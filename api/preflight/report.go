@@ -125,10 +125,14 @@ func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectR
 	if len(addrs) == 0 {
 		return nil
 	}
+	fix := "grant " + first.Permission + " to its user there"
+	if first.Grant != "" {
+		fix = "run this Redis command there: " + first.Grant
+	}
 	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition,
 		sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there",
-		first.Option, text.JoinFirstFew(addrs, ", "), first.Permission))
+		"the option %s needs an ACL permission that sentineld does not have on %s; %s",
+		first.Option, text.JoinFirstFew(addrs, ", "), fix))
 }
 
 func authFailedError(addrs []string) *apierror.Error {

@@ -141,8 +141,8 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	)
 }
 
-// checkOptionPermissions refuses the update, unless forced, if fence or keep-lost-writes is enabled
-// and the Redis user does not have the ACL permissions for that option. It checks only if the
+// checkOptionPermissions refuses the update, unless forced, if fence, keep-lost-writes or
+// sync-replication is enabled and the Redis user does not have the ACL permissions for that option. It checks only if the
 // update sets one of these options, the credentials or command names.
 func (c *Checker) checkOptionPermissions(
 	ctx context.Context,
@@ -151,8 +151,8 @@ func (c *Checker) checkOptionPermissions(
 	o raftfsm.Options,
 	values []*raftlogv1.OptionValue,
 ) error {
-	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence ||
-		!setsAnyOption(values, "fence", "keep-lost-writes", "auth-user", "auth-pass", "rename-command") {
+	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence && !o.Synchronous() ||
+		!setsAnyOption(values, "fence", "keep-lost-writes", raftfsm.SyncOption, "auth-user", "auth-pass", "rename-command") {
 		return nil
 	}
 	ctx, cancel := WithTimeout(ctx)

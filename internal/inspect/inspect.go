@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -49,17 +50,18 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 		r, err := conn.CheckPermissions(ctx)
 		seen.MissingCommands, seen.CommandsUnknown = r.Missing, errorText(err)
 	}
-	seen.MissingPermissions = i.checkOptionPermissions(ctx, target, o)
+	seen.MissingPermissions = i.checkOptionPermissions(ctx, target, o, survey.Info.Version)
 	return seen, nil
 }
 
-// checkOptionPermissions returns the missing permissions that keep-lost-writes and fence need, if o
-// enables them. Each test uses its own connection, which it leaves unusable. A test that cannot be
+// checkOptionPermissions returns the missing permissions that the options enabled in o need on an
+// instance with the given redis_version. Each test uses its own connection, which it leaves unusable. A test that cannot be
 // run does not count as a refusal.
 func (i Inspector) checkOptionPermissions(
 	ctx context.Context,
 	target redisconn.Target,
 	o raftfsm.Options,
+	version string,
 ) (out []preflight.MissingPermission) {
 	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
@@ -83,6 +85,17 @@ func (i Inspector) checkOptionPermissions(
 				out = append(out, preflight.MissingPermission{
 					Option: "fence", Permission: "+" + strings.ReplaceAll(command, " ", "|"),
 					Text: "no permission to run " + strings.ToUpper(command),
+				})
+			}
+		})
+	}
+	if o.Synchronous() {
+		ask(func(conn *redisconn.Conn) {
+			if rules, _ := conn.MissingBarrierRules(ctx, version); len(rules) > 0 {
+				out = append(out, preflight.MissingPermission{
+					Option: raftfsm.SyncOption, Permission: strings.Join(rules, " "),
+					Text:  "a command is denied or renamed",
+					Grant: "ACL SETUSER " + cmp.Or(o.AuthUser, "default") + " " + strings.Join(rules, " "),
 				})
 			}
 		})

@@ -84,7 +84,7 @@ func (b *Barrier) identify(ctx context.Context) error {
 	}
 	b.runID = info.RunID
 	if waitNeedsOwnWrite(info.Version) {
-		b.publish = appendCommand(nil, b.conn.commandName("SPUBLISH"), []string{"__sentineld__:barrier", ""})
+		b.publish = appendCommand(nil, b.conn.commandName("SPUBLISH"), []string{BarrierChannel, ""})
 	}
 	return nil
 }

@@ -8,6 +8,9 @@ import (
 // BarrierPrefix starts the client name of every barrier connection.
 const BarrierPrefix = ownNamePrefix + "barrier:"
 
+// BarrierChannel is the channel to which a barrier publishes, to advance the replication offset.
+const BarrierChannel = "__sentineld__:barrier"
+
 // BarrierName returns the client name of a proxy's barrier connection. The name shows the leader
 // which version of the in-sync set the proxy uses. proxy identifies the proxy to operators, and
 // must not contain spaces.

@@ -64,6 +64,35 @@ type Permissions struct {
 //
 // If the check is incomplete, CheckPermissions returns the partial result together with an error.
 func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) {
+	return c.checkCommands(ctx, commandChecks)
+}
+
+// MissingBarrierRules returns the ACL rules that synchronous mode needs on an instance with the given
+// redis_version, and that the user does not have. As with [Conn.CheckPermissions], the connection is
+// unusable afterwards.
+func (c *Conn) MissingBarrierRules(ctx context.Context, version string) (rules []string, err error) {
+	checks := []commandCheck{
+		{args: []string{"CLIENT", "SETNAME", "sentineld-inspect"}},
+		{args: []string{"CLIENT", "LIST"}},
+		{args: []string{"CLIENT", "KILL", "ID", "0"}},
+		{args: []string{"ROLE"}},
+		{args: []string{"WAIT", "0", "1"}},
+	}
+	if waitNeedsOwnWrite(version) {
+		checks = append(checks, commandCheck{args: []string{"SPUBLISH", BarrierChannel, ""}})
+	}
+	r, err := c.checkCommands(ctx, checks)
+	for _, name := range slices.Concat(r.Denied, r.Missing) {
+		rules = append(rules, "+"+strings.ReplaceAll(name, " ", "|"))
+		if name == "spublish" { // The refusal does not show whether the command or the channel is denied.
+			rules = append(rules, "&"+BarrierChannel)
+		}
+	}
+	return rules, err
+}
+
+// checkCommands is [Conn.CheckPermissions] for the given commands.
+func (c *Conn) checkCommands(ctx context.Context, checks []commandCheck) (r Permissions, err error) {
 	defer func() {
 		if c.failed == nil {
 			c.failed = errDiscarded
@@ -83,15 +112,15 @@ func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) 
 			return r, errNoMulti
 		}
 	}
-	commands := make([][]string, len(commandChecks))
-	for i, u := range commandChecks {
+	commands := make([][]string, len(checks))
+	for i, u := range checks {
 		commands[i] = u.args
 	}
 	replies, err := c.exchange(ctx, maxReply, commands...)
 	if err != nil {
 		return r, err
 	}
-	for i, u := range commandChecks {
+	for i, u := range checks {
 		err = errors.Join(err, r.recordReply(u, replies[i]))
 	}
 	// Either of REPLICAOF and SLAVEOF is enough. If both are rejected, report only REPLICAOF.

@@ -25,6 +25,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/dnscache"
 	"github.com/raftsentinel/raftsentinel/internal/version"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/proxy/source"
 )
@@ -110,6 +111,7 @@ func Run(ctx context.Context, o Options) error {
 	srv.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
 	serving.Go(func() { srv.source.Run(ctx) })
 	serving.Go(func() { dns.Run(ctx, srv.source.Hosts) })
+	serving.Go(func() { srv.reportStatus(ctx, sentinelv1.NewSentinelServiceClient(cluster)) })
 	serving.Go(func() { srv.reloadOnSignal(ctx) })
 	err = srv.proxy.Run(ctx)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {

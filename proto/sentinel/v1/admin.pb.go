@@ -4072,7 +4072,11 @@ type Proxy struct {
 	// Why the port is not open on the queried node; empty if it is open.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	// The number of client connections on the queried node.
-	Connections   int64 `protobuf:"varint,7,opt,name=connections,proto3" json:"connections,omitempty"`
+	Connections int64 `protobuf:"varint,7,opt,name=connections,proto3" json:"connections,omitempty"`
+	// The version of the in-sync set under which the queried node's barrier last passed; 0 if none has.
+	SyncVersion uint64 `protobuf:"varint,8,opt,name=sync_version,json=syncVersion,proto3" json:"sync_version,omitempty"`
+	// Why the queried node cannot release replies in synchronous mode; empty if it can.
+	SyncError     string `protobuf:"bytes,9,opt,name=sync_error,json=syncError,proto3" json:"sync_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4156,6 +4160,20 @@ func (x *Proxy) GetConnections() int64 {
 	return 0
 }
 
+func (x *Proxy) GetSyncVersion() uint64 {
+	if x != nil {
+		return x.SyncVersion
+	}
+	return 0
+}
+
+func (x *Proxy) GetSyncError() string {
+	if x != nil {
+		return x.SyncError
+	}
+	return ""
+}
+
 // ListProxiesRequest has no fields.
 type ListProxiesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4199,10 +4217,12 @@ type ListProxiesResponse struct {
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	// The queried node.
-	NodeId        string   `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Proxies       []*Proxy `protobuf:"bytes,4,rep,name=proxies,proto3" json:"proxies,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NodeId  string   `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Proxies []*Proxy `protobuf:"bytes,4,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	// The standalone proxies that are connected to the queried node.
+	StandaloneProxies []*StandaloneProxy `protobuf:"bytes,5,rep,name=standalone_proxies,json=standaloneProxies,proto3" json:"standalone_proxies,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListProxiesResponse) Reset() {
@@ -4259,6 +4279,13 @@ func (x *ListProxiesResponse) GetNodeId() string {
 func (x *ListProxiesResponse) GetProxies() []*Proxy {
 	if x != nil {
 		return x.Proxies
+	}
+	return nil
+}
+
+func (x *ListProxiesResponse) GetStandaloneProxies() []*StandaloneProxy {
+	if x != nil {
+		return x.StandaloneProxies
 	}
 	return nil
 }
@@ -4871,7 +4898,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achanged\"\xa8\x01\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"\xea\x01\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
@@ -4879,14 +4906,18 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12\x1b\n" +
 	"\tfrom_file\x18\x05 \x01(\bR\bfromFile\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12 \n" +
-	"\vconnections\x18\a \x01(\x03R\vconnections\"\x14\n" +
-	"\x12ListProxiesRequest\"\x97\x01\n" +
+	"\vconnections\x18\a \x01(\x03R\vconnections\x12!\n" +
+	"\fsync_version\x18\b \x01(\x04R\vsyncVersion\x12\x1d\n" +
+	"\n" +
+	"sync_error\x18\t \x01(\tR\tsyncError\"\x14\n" +
+	"\x12ListProxiesRequest\"\xe4\x01\n" +
 	"\x13ListProxiesResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12,\n" +
-	"\aproxies\x18\x04 \x03(\v2\x12.sentinel.v1.ProxyR\aproxies\"`\n" +
+	"\aproxies\x18\x04 \x03(\v2\x12.sentinel.v1.ProxyR\aproxies\x12K\n" +
+	"\x12standalone_proxies\x18\x05 \x03(\v2\x1c.sentinel.v1.StandaloneProxyR\x11standaloneProxies\"`\n" +
 	"\x0fAddProxyRequest\x12(\n" +
 	"\x05proxy\x18\x01 \x01(\v2\x12.sentinel.v1.ProxyR\x05proxy\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x83\x01\n" +
@@ -5022,6 +5053,7 @@ var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(Consistency)(0),                  // 68: sentinel.v1.Consistency
 	(*Candidate)(nil),                 // 69: sentinel.v1.Candidate
 	(LossKind)(0),                     // 70: sentinel.v1.LossKind
+	(*StandaloneProxy)(nil),           // 71: sentinel.v1.StandaloneProxy
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	61, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
@@ -5077,68 +5109,69 @@ var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	47, // 50: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
 	47, // 51: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
 	54, // 52: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	54, // 53: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
-	0,  // 54: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
-	2,  // 55: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
-	4,  // 56: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
-	6,  // 57: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
-	8,  // 58: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
-	10, // 59: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
-	12, // 60: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
-	14, // 61: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
-	16, // 62: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
-	18, // 63: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
-	20, // 64: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
-	22, // 65: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
-	24, // 66: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
-	26, // 67: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
-	28, // 68: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
-	30, // 69: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
-	35, // 70: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
-	32, // 71: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
-	38, // 72: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	40, // 73: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
-	43, // 74: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	45, // 75: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	48, // 76: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	50, // 77: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	52, // 78: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	55, // 79: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	57, // 80: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	59, // 81: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 82: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 83: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 84: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 85: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 86: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	11, // 87: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	13, // 88: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	15, // 89: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	17, // 90: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	19, // 91: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	21, // 92: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
-	23, // 93: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	25, // 94: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	27, // 95: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	29, // 96: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	31, // 97: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	36, // 98: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	33, // 99: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	39, // 100: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	41, // 101: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	44, // 102: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	46, // 103: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	49, // 104: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	51, // 105: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	53, // 106: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	56, // 107: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	58, // 108: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	60, // 109: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	82, // [82:110] is the sub-list for method output_type
-	54, // [54:82] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	71, // 53: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
+	54, // 54: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	0,  // 55: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
+	2,  // 56: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
+	4,  // 57: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
+	6,  // 58: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
+	8,  // 59: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
+	10, // 60: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
+	12, // 61: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
+	14, // 62: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
+	16, // 63: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
+	18, // 64: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
+	20, // 65: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
+	22, // 66: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
+	24, // 67: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
+	26, // 68: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
+	28, // 69: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
+	30, // 70: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
+	35, // 71: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
+	32, // 72: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
+	38, // 73: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
+	40, // 74: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	43, // 75: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	45, // 76: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	48, // 77: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	50, // 78: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	52, // 79: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	55, // 80: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	57, // 81: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	59, // 82: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 83: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 84: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 85: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 86: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 87: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	11, // 88: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	13, // 89: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	15, // 90: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	17, // 91: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	19, // 92: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	21, // 93: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	23, // 94: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	25, // 95: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	27, // 96: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	29, // 97: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	31, // 98: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	36, // 99: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	33, // 100: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	39, // 101: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	41, // 102: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	44, // 103: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	46, // 104: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	49, // 105: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	51, // 106: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	53, // 107: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	56, // 108: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	58, // 109: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	60, // 110: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	83, // [83:111] is the sub-list for method output_type
+	55, // [55:83] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_admin_proto_init() }

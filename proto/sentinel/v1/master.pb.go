@@ -1446,6 +1446,106 @@ func (x *Observation) GetUnsavedData() bool {
 	return false
 }
 
+// StandaloneProxy describes how a standalone proxy serves one master.
+type StandaloneProxy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The proxy's host name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The address from which it connects to the node. The node sets it.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	Master  string `protobuf:"bytes,3,opt,name=master,proto3" json:"master,omitempty"`
+	// It has the Redis credentials that synchronous mode needs.
+	HasCredentials bool `protobuf:"varint,4,opt,name=has_credentials,json=hasCredentials,proto3" json:"has_credentials,omitempty"`
+	// The version of the in-sync set under which its barrier last passed; 0 if none has.
+	SyncVersion uint64 `protobuf:"varint,5,opt,name=sync_version,json=syncVersion,proto3" json:"sync_version,omitempty"`
+	// Why it cannot release replies in synchronous mode; empty if it can.
+	SyncError string `protobuf:"bytes,6,opt,name=sync_error,json=syncError,proto3" json:"sync_error,omitempty"`
+	// Only address and master are known. The client is a standalone proxy of v0.13.0 or earlier, or another Go program
+	// that watches the master without a newer SDK. The node sets it.
+	Unidentified  bool `protobuf:"varint,7,opt,name=unidentified,proto3" json:"unidentified,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandaloneProxy) Reset() {
+	*x = StandaloneProxy{}
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandaloneProxy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandaloneProxy) ProtoMessage() {}
+
+func (x *StandaloneProxy) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandaloneProxy.ProtoReflect.Descriptor instead.
+func (*StandaloneProxy) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *StandaloneProxy) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StandaloneProxy) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *StandaloneProxy) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *StandaloneProxy) GetHasCredentials() bool {
+	if x != nil {
+		return x.HasCredentials
+	}
+	return false
+}
+
+func (x *StandaloneProxy) GetSyncVersion() uint64 {
+	if x != nil {
+		return x.SyncVersion
+	}
+	return 0
+}
+
+func (x *StandaloneProxy) GetSyncError() string {
+	if x != nil {
+		return x.SyncError
+	}
+	return ""
+}
+
+func (x *StandaloneProxy) GetUnidentified() bool {
+	if x != nil {
+		return x.Unidentified
+	}
+	return false
+}
+
 var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
@@ -1606,7 +1706,16 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x0evalkey_version\x18\x17 \x01(\tR\rvalkeyVersion\x12\x17\n" +
 	"\x04keys\x18\x18 \x01(\x03H\x00R\x04keys\x88\x01\x01\x12!\n" +
 	"\funsaved_data\x18\x19 \x01(\bR\vunsavedDataB\a\n" +
-	"\x05_keys*F\n" +
+	"\x05_keys\"\xe6\x01\n" +
+	"\x0fStandaloneProxy\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06master\x18\x03 \x01(\tR\x06master\x12'\n" +
+	"\x0fhas_credentials\x18\x04 \x01(\bR\x0ehasCredentials\x12!\n" +
+	"\fsync_version\x18\x05 \x01(\x04R\vsyncVersion\x12\x1d\n" +
+	"\n" +
+	"sync_error\x18\x06 \x01(\tR\tsyncError\x12\"\n" +
+	"\funidentified\x18\a \x01(\bR\funidentified*F\n" +
 	"\aTlsMode\x12\x18\n" +
 	"\x14TLS_MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fTLS_MODE_YES\x10\x01\x12\x0f\n" +
@@ -1639,7 +1748,7 @@ func file_proto_sentinel_v1_master_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(TlsMode)(0),                  // 0: sentinel.v1.TlsMode
 	(MasterStatus)(0),             // 1: sentinel.v1.MasterStatus
@@ -1653,50 +1762,51 @@ var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(*Quarantine)(nil),            // 9: sentinel.v1.Quarantine
 	(*Vote)(nil),                  // 10: sentinel.v1.Vote
 	(*Observation)(nil),           // 11: sentinel.v1.Observation
-	nil,                           // 12: sentinel.v1.MasterOptions.RenameCommandEntry
-	(*Address)(nil),               // 13: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*Failover)(nil),              // 15: sentinel.v1.Failover
-	(*Pause)(nil),                 // 16: sentinel.v1.Pause
-	(Role)(0),                     // 17: sentinel.v1.Role
-	(Cause)(0),                    // 18: sentinel.v1.Cause
+	(*StandaloneProxy)(nil),       // 12: sentinel.v1.StandaloneProxy
+	nil,                           // 13: sentinel.v1.MasterOptions.RenameCommandEntry
+	(*Address)(nil),               // 14: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*Failover)(nil),              // 16: sentinel.v1.Failover
+	(*Pause)(nil),                 // 17: sentinel.v1.Pause
+	(Role)(0),                     // 18: sentinel.v1.Role
+	(Cause)(0),                    // 19: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_master_proto_depIdxs = []int32{
-	12, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
+	13, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
 	0,  // 1: sentinel.v1.MasterOptions.tls:type_name -> sentinel.v1.TlsMode
-	13, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
+	14, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
 	1,  // 3: sentinel.v1.Master.status:type_name -> sentinel.v1.MasterStatus
 	3,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
 	8,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
-	14, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
-	15, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
-	16, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
-	16, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
+	15, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
+	16, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
+	17, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
+	17, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
 	7,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
-	13, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
+	14, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
 	5,  // 12: sentinel.v1.Master.sync_set:type_name -> sentinel.v1.SyncSet
 	6,  // 13: sentinel.v1.SyncSet.replicas:type_name -> sentinel.v1.SyncReplica
-	14, // 14: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
-	13, // 15: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
-	13, // 16: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
-	13, // 17: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
-	13, // 18: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
-	17, // 19: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
-	17, // 20: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
+	15, // 14: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
+	14, // 15: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
+	14, // 16: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
+	14, // 17: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
+	14, // 18: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
+	18, // 19: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
+	18, // 20: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
 	10, // 21: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
 	11, // 22: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
-	16, // 23: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
-	13, // 24: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
+	17, // 23: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
+	14, // 24: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
 	9,  // 25: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
 	2,  // 26: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
-	14, // 27: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
-	18, // 28: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
-	14, // 29: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
-	14, // 30: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
-	13, // 31: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
-	18, // 32: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
-	14, // 33: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
-	13, // 34: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
+	15, // 27: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
+	19, // 28: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
+	15, // 29: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
+	15, // 30: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
+	14, // 31: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
+	19, // 32: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
+	15, // 33: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
+	14, // 34: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
 	35, // [35:35] is the sub-list for method output_type
 	35, // [35:35] is the sub-list for method input_type
 	35, // [35:35] is the sub-list for extension type_name
@@ -1719,7 +1829,7 @@ func file_proto_sentinel_v1_master_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_master_proto_rawDesc), len(file_proto_sentinel_v1_master_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

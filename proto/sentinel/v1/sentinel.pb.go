@@ -1378,6 +1378,88 @@ func (x *Event) GetPayload() string {
 	return ""
 }
 
+// ReportProxyRequest has one entry for each port that may route to a master.
+type ReportProxyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Proxies       []*StandaloneProxy     `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportProxyRequest) Reset() {
+	*x = ReportProxyRequest{}
+	mi := &file_proto_sentinel_v1_sentinel_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportProxyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportProxyRequest) ProtoMessage() {}
+
+func (x *ReportProxyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_sentinel_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportProxyRequest.ProtoReflect.Descriptor instead.
+func (*ReportProxyRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_sentinel_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ReportProxyRequest) GetProxies() []*StandaloneProxy {
+	if x != nil {
+		return x.Proxies
+	}
+	return nil
+}
+
+// ReportProxyResponse is empty.
+type ReportProxyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportProxyResponse) Reset() {
+	*x = ReportProxyResponse{}
+	mi := &file_proto_sentinel_v1_sentinel_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportProxyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportProxyResponse) ProtoMessage() {}
+
+func (x *ReportProxyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_sentinel_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportProxyResponse.ProtoReflect.Descriptor instead.
+func (*ReportProxyResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_sentinel_proto_rawDescGZIP(), []int{19}
+}
+
 var File_proto_sentinel_v1_sentinel_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
@@ -1482,13 +1564,17 @@ const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
 	"\x05cause\x18\r \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x12\x16\n" +
 	"\x06detail\x18\x0e \x01(\tR\x06detail\x12\x1b\n" +
 	"\toffset_ms\x18\x0f \x01(\x01R\boffsetMs\x12\x18\n" +
-	"\apayload\x18\x10 \x01(\tR\apayload2\xaf\x03\n" +
+	"\apayload\x18\x10 \x01(\tR\apayload\"L\n" +
+	"\x12ReportProxyRequest\x126\n" +
+	"\aproxies\x18\x01 \x03(\v2\x1c.sentinel.v1.StandaloneProxyR\aproxies\"\x15\n" +
+	"\x13ReportProxyResponse2\x81\x04\n" +
 	"\x0fSentinelService\x12J\n" +
 	"\tGetMaster\x12\x1d.sentinel.v1.GetMasterRequest\x1a\x1e.sentinel.v1.GetMasterResponse\x12P\n" +
 	"\vListMasters\x12\x1f.sentinel.v1.ListMastersRequest\x1a .sentinel.v1.ListMastersResponse\x12S\n" +
 	"\fListReplicas\x12 .sentinel.v1.ListReplicasRequest\x1a!.sentinel.v1.ListReplicasResponse\x12U\n" +
 	"\fWatchMasters\x12 .sentinel.v1.WatchMastersRequest\x1a!.sentinel.v1.WatchMastersResponse0\x01\x12R\n" +
-	"\vWatchEvents\x12\x1f.sentinel.v1.WatchEventsRequest\x1a .sentinel.v1.WatchEventsResponse0\x01BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\vWatchEvents\x12\x1f.sentinel.v1.WatchEventsRequest\x1a .sentinel.v1.WatchEventsResponse0\x01\x12P\n" +
+	"\vReportProxy\x12\x1f.sentinel.v1.ReportProxyRequest\x1a .sentinel.v1.ReportProxyResponseBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_sentinel_proto_rawDescOnce sync.Once
@@ -1502,7 +1588,7 @@ func file_proto_sentinel_v1_sentinel_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_sentinel_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_sentinel_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_proto_sentinel_v1_sentinel_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_proto_sentinel_v1_sentinel_proto_goTypes = []any{
 	(*GetMasterRequest)(nil),      // 0: sentinel.v1.GetMasterRequest
 	(*GetMasterResponse)(nil),     // 1: sentinel.v1.GetMasterResponse
@@ -1522,22 +1608,25 @@ var file_proto_sentinel_v1_sentinel_proto_goTypes = []any{
 	(*EventBatch)(nil),            // 15: sentinel.v1.EventBatch
 	(*EventsCompacted)(nil),       // 16: sentinel.v1.EventsCompacted
 	(*Event)(nil),                 // 17: sentinel.v1.Event
-	(Consistency)(0),              // 18: sentinel.v1.Consistency
-	(*Master)(nil),                // 19: sentinel.v1.Master
-	(*Instance)(nil),              // 20: sentinel.v1.Instance
-	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
-	(*Address)(nil),               // 22: sentinel.v1.Address
-	(Role)(0),                     // 23: sentinel.v1.Role
-	(Cause)(0),                    // 24: sentinel.v1.Cause
+	(*ReportProxyRequest)(nil),    // 18: sentinel.v1.ReportProxyRequest
+	(*ReportProxyResponse)(nil),   // 19: sentinel.v1.ReportProxyResponse
+	(Consistency)(0),              // 20: sentinel.v1.Consistency
+	(*Master)(nil),                // 21: sentinel.v1.Master
+	(*Instance)(nil),              // 22: sentinel.v1.Instance
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*Address)(nil),               // 24: sentinel.v1.Address
+	(Role)(0),                     // 25: sentinel.v1.Role
+	(Cause)(0),                    // 26: sentinel.v1.Cause
+	(*StandaloneProxy)(nil),       // 27: sentinel.v1.StandaloneProxy
 }
 var file_proto_sentinel_v1_sentinel_proto_depIdxs = []int32{
-	18, // 0: sentinel.v1.GetMasterRequest.consistency:type_name -> sentinel.v1.Consistency
-	19, // 1: sentinel.v1.GetMasterResponse.master:type_name -> sentinel.v1.Master
-	18, // 2: sentinel.v1.ListMastersRequest.consistency:type_name -> sentinel.v1.Consistency
-	19, // 3: sentinel.v1.ListMastersResponse.masters:type_name -> sentinel.v1.Master
-	18, // 4: sentinel.v1.ListReplicasRequest.consistency:type_name -> sentinel.v1.Consistency
-	20, // 5: sentinel.v1.ListReplicasResponse.replicas:type_name -> sentinel.v1.Instance
-	19, // 6: sentinel.v1.WatchMastersResponse.master:type_name -> sentinel.v1.Master
+	20, // 0: sentinel.v1.GetMasterRequest.consistency:type_name -> sentinel.v1.Consistency
+	21, // 1: sentinel.v1.GetMasterResponse.master:type_name -> sentinel.v1.Master
+	20, // 2: sentinel.v1.ListMastersRequest.consistency:type_name -> sentinel.v1.Consistency
+	21, // 3: sentinel.v1.ListMastersResponse.masters:type_name -> sentinel.v1.Master
+	20, // 4: sentinel.v1.ListReplicasRequest.consistency:type_name -> sentinel.v1.Consistency
+	22, // 5: sentinel.v1.ListReplicasResponse.replicas:type_name -> sentinel.v1.Instance
+	21, // 6: sentinel.v1.WatchMastersResponse.master:type_name -> sentinel.v1.Master
 	8,  // 7: sentinel.v1.WatchMastersResponse.removed:type_name -> sentinel.v1.MasterRemoved
 	9,  // 8: sentinel.v1.WatchMastersResponse.synced:type_name -> sentinel.v1.WatchSynced
 	10, // 9: sentinel.v1.WatchMastersResponse.progress:type_name -> sentinel.v1.WatchProgress
@@ -1551,28 +1640,31 @@ var file_proto_sentinel_v1_sentinel_proto_depIdxs = []int32{
 	17, // 17: sentinel.v1.EventBatch.events:type_name -> sentinel.v1.Event
 	12, // 18: sentinel.v1.EventsCompacted.after:type_name -> sentinel.v1.EventCursor
 	12, // 19: sentinel.v1.Event.cursor:type_name -> sentinel.v1.EventCursor
-	21, // 20: sentinel.v1.Event.at:type_name -> google.protobuf.Timestamp
-	22, // 21: sentinel.v1.Event.instance:type_name -> sentinel.v1.Address
-	23, // 22: sentinel.v1.Event.role:type_name -> sentinel.v1.Role
-	22, // 23: sentinel.v1.Event.master_address:type_name -> sentinel.v1.Address
-	22, // 24: sentinel.v1.Event.from:type_name -> sentinel.v1.Address
-	22, // 25: sentinel.v1.Event.to:type_name -> sentinel.v1.Address
-	24, // 26: sentinel.v1.Event.cause:type_name -> sentinel.v1.Cause
-	0,  // 27: sentinel.v1.SentinelService.GetMaster:input_type -> sentinel.v1.GetMasterRequest
-	2,  // 28: sentinel.v1.SentinelService.ListMasters:input_type -> sentinel.v1.ListMastersRequest
-	4,  // 29: sentinel.v1.SentinelService.ListReplicas:input_type -> sentinel.v1.ListReplicasRequest
-	6,  // 30: sentinel.v1.SentinelService.WatchMasters:input_type -> sentinel.v1.WatchMastersRequest
-	13, // 31: sentinel.v1.SentinelService.WatchEvents:input_type -> sentinel.v1.WatchEventsRequest
-	1,  // 32: sentinel.v1.SentinelService.GetMaster:output_type -> sentinel.v1.GetMasterResponse
-	3,  // 33: sentinel.v1.SentinelService.ListMasters:output_type -> sentinel.v1.ListMastersResponse
-	5,  // 34: sentinel.v1.SentinelService.ListReplicas:output_type -> sentinel.v1.ListReplicasResponse
-	7,  // 35: sentinel.v1.SentinelService.WatchMasters:output_type -> sentinel.v1.WatchMastersResponse
-	14, // 36: sentinel.v1.SentinelService.WatchEvents:output_type -> sentinel.v1.WatchEventsResponse
-	32, // [32:37] is the sub-list for method output_type
-	27, // [27:32] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	23, // 20: sentinel.v1.Event.at:type_name -> google.protobuf.Timestamp
+	24, // 21: sentinel.v1.Event.instance:type_name -> sentinel.v1.Address
+	25, // 22: sentinel.v1.Event.role:type_name -> sentinel.v1.Role
+	24, // 23: sentinel.v1.Event.master_address:type_name -> sentinel.v1.Address
+	24, // 24: sentinel.v1.Event.from:type_name -> sentinel.v1.Address
+	24, // 25: sentinel.v1.Event.to:type_name -> sentinel.v1.Address
+	26, // 26: sentinel.v1.Event.cause:type_name -> sentinel.v1.Cause
+	27, // 27: sentinel.v1.ReportProxyRequest.proxies:type_name -> sentinel.v1.StandaloneProxy
+	0,  // 28: sentinel.v1.SentinelService.GetMaster:input_type -> sentinel.v1.GetMasterRequest
+	2,  // 29: sentinel.v1.SentinelService.ListMasters:input_type -> sentinel.v1.ListMastersRequest
+	4,  // 30: sentinel.v1.SentinelService.ListReplicas:input_type -> sentinel.v1.ListReplicasRequest
+	6,  // 31: sentinel.v1.SentinelService.WatchMasters:input_type -> sentinel.v1.WatchMastersRequest
+	13, // 32: sentinel.v1.SentinelService.WatchEvents:input_type -> sentinel.v1.WatchEventsRequest
+	18, // 33: sentinel.v1.SentinelService.ReportProxy:input_type -> sentinel.v1.ReportProxyRequest
+	1,  // 34: sentinel.v1.SentinelService.GetMaster:output_type -> sentinel.v1.GetMasterResponse
+	3,  // 35: sentinel.v1.SentinelService.ListMasters:output_type -> sentinel.v1.ListMastersResponse
+	5,  // 36: sentinel.v1.SentinelService.ListReplicas:output_type -> sentinel.v1.ListReplicasResponse
+	7,  // 37: sentinel.v1.SentinelService.WatchMasters:output_type -> sentinel.v1.WatchMastersResponse
+	14, // 38: sentinel.v1.SentinelService.WatchEvents:output_type -> sentinel.v1.WatchEventsResponse
+	19, // 39: sentinel.v1.SentinelService.ReportProxy:output_type -> sentinel.v1.ReportProxyResponse
+	34, // [34:40] is the sub-list for method output_type
+	28, // [28:34] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_sentinel_proto_init() }
@@ -1602,7 +1694,7 @@ func file_proto_sentinel_v1_sentinel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_sentinel_proto_rawDesc), len(file_proto_sentinel_v1_sentinel_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	SentinelService_ListReplicas_FullMethodName = "/sentinel.v1.SentinelService/ListReplicas"
 	SentinelService_WatchMasters_FullMethodName = "/sentinel.v1.SentinelService/WatchMasters"
 	SentinelService_WatchEvents_FullMethodName  = "/sentinel.v1.SentinelService/WatchEvents"
+	SentinelService_ReportProxy_FullMethodName  = "/sentinel.v1.SentinelService/ReportProxy"
 )
 
 // SentinelServiceClient is the client API for SentinelService service.
@@ -44,6 +45,9 @@ type SentinelServiceClient interface {
 	WatchMasters(ctx context.Context, in *WatchMastersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchMastersResponse], error)
 	// WatchEvents streams the events after a cursor, without gaps as far back as events are retained.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
+	// ReportProxy is called by a standalone proxy once a second, so that a node knows whether the proxy can serve a master
+	// in synchronous mode. Applications do not need it.
+	ReportProxy(ctx context.Context, in *ReportProxyRequest, opts ...grpc.CallOption) (*ReportProxyResponse, error)
 }
 
 type sentinelServiceClient struct {
@@ -122,6 +126,16 @@ func (c *sentinelServiceClient) WatchEvents(ctx context.Context, in *WatchEvents
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type SentinelService_WatchEventsClient = grpc.ServerStreamingClient[WatchEventsResponse]
 
+func (c *sentinelServiceClient) ReportProxy(ctx context.Context, in *ReportProxyRequest, opts ...grpc.CallOption) (*ReportProxyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportProxyResponse)
+	err := c.cc.Invoke(ctx, SentinelService_ReportProxy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SentinelServiceServer is the server API for SentinelService service.
 // All implementations must embed UnimplementedSentinelServiceServer
 // for forward compatibility.
@@ -140,6 +154,9 @@ type SentinelServiceServer interface {
 	WatchMasters(*WatchMastersRequest, grpc.ServerStreamingServer[WatchMastersResponse]) error
 	// WatchEvents streams the events after a cursor, without gaps as far back as events are retained.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
+	// ReportProxy is called by a standalone proxy once a second, so that a node knows whether the proxy can serve a master
+	// in synchronous mode. Applications do not need it.
+	ReportProxy(context.Context, *ReportProxyRequest) (*ReportProxyResponse, error)
 	mustEmbedUnimplementedSentinelServiceServer()
 }
 
@@ -164,6 +181,9 @@ func (UnimplementedSentinelServiceServer) WatchMasters(*WatchMastersRequest, grp
 }
 func (UnimplementedSentinelServiceServer) WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchEvents not implemented")
+}
+func (UnimplementedSentinelServiceServer) ReportProxy(context.Context, *ReportProxyRequest) (*ReportProxyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportProxy not implemented")
 }
 func (UnimplementedSentinelServiceServer) mustEmbedUnimplementedSentinelServiceServer() {}
 func (UnimplementedSentinelServiceServer) testEmbeddedByValue()                         {}
@@ -262,6 +282,24 @@ func _SentinelService_WatchEvents_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type SentinelService_WatchEventsServer = grpc.ServerStreamingServer[WatchEventsResponse]
 
+func _SentinelService_ReportProxy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportProxyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SentinelServiceServer).ReportProxy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SentinelService_ReportProxy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SentinelServiceServer).ReportProxy(ctx, req.(*ReportProxyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SentinelService_ServiceDesc is the grpc.ServiceDesc for SentinelService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +318,10 @@ var SentinelService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListReplicas",
 			Handler:    _SentinelService_ListReplicas_Handler,
+		},
+		{
+			MethodName: "ReportProxy",
+			Handler:    _SentinelService_ReportProxy_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

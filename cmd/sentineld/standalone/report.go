@@ -1,0 +1,39 @@
+package standalone
+
+import (
+	"context"
+	"time"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/proxy"
+)
+
+// reportInterval is how often the proxy reports to a node.
+const reportInterval = time.Second
+
+// reportStatus reports to a node whether the proxy can serve its masters in synchronous mode, until ctx
+// is done. The nodes need that when the mode is turned on. Errors are ignored, because the watch
+// already reports unreachable nodes, and nodes of v0.13.0 and earlier do not have the method.
+func (srv *server) reportStatus(ctx context.Context, nodes sentinelv1.SentinelServiceClient) {
+	tick := time.NewTicker(reportInterval)
+	defer tick.Stop()
+	for {
+		request := &sentinelv1.ReportProxyRequest{}
+		for _, s := range srv.proxy.Status() {
+			if s.To != proxy.Replicas {
+				request.Proxies = append(request.Proxies, &sentinelv1.StandaloneProxy{
+					Name: srv.options.Config.NodeID, Master: s.Name, HasCredentials: srv.options.Redis.Configured(),
+					SyncVersion: s.SyncVersion, SyncError: s.SyncError,
+				})
+			}
+		}
+		call, cancel := context.WithTimeout(ctx, reportInterval)
+		_, _ = nodes.ReportProxy(call, request)
+		cancel()
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
