@@ -203,7 +203,7 @@ func (s *adminService) ExplainMaster(
 		MasterAgeMs:   x.MasterAgeMs,
 		PlannedWinner: addressMessage(x.Planned.Best), PlannedCandidates: candidateMessages(x.Planned.Candidates),
 		Warnings:   blockerMessages(x.Warnings),
-		WritesNeed: needed,
+		WritesNeed: needed, SyncSet: syncSetMessage(m.Sync),
 	}, nil
 }
 

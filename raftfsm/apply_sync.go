@@ -82,6 +82,24 @@ func (d *draft) reconcileSyncSet(m *Master) {
 		next.Replicas = slices.DeleteFunc(slices.Clone(next.Replicas), gone)
 		d.replaceSyncSet(m, &next)
 	}
+	if m.Sync != nil {
+		m.Sync = m.Sync.withNoMemberSince(d.header.GetProposedAtMs())
+	}
+}
+
+// withNoMemberSince returns the set with NoMemberSinceMs up to date, or s itself if it already is.
+func (s *SyncSet) withNoMemberSince(nowMs int64) *SyncSet {
+	next := *s
+	switch {
+	case len(s.Members()) > 0:
+		next.NoMemberSinceMs = 0
+	case s.NoMemberSinceMs == 0:
+		next.NoMemberSinceMs = nowMs
+	}
+	if next.NoMemberSinceMs == s.NoMemberSinceMs {
+		return s
+	}
+	return &next
 }
 
 // passSyncSetOn gives the in-sync set to the master that has just been installed. If that master

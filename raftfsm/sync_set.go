@@ -39,6 +39,8 @@ type SyncSet struct {
 	// data, or an instance outside the set was adopted as the master. It is 0 if neither has happened.
 	// Acknowledged writes may have been lost then.
 	ResetAtMs int64
+	// NoMemberSinceMs is when the set began to have no member under this master, or 0 if it has one.
+	NoMemberSinceMs int64
 }
 
 // SyncReplica is a replica in a [SyncSet].
@@ -109,7 +111,7 @@ func (s *SyncSet) record() *raftlogv1.SyncSet {
 	}
 	return &raftlogv1.SyncSet{
 		Version: s.Version, MasterRunId: s.MasterRunID, Replicas: mapSlice(s.Replicas, SyncReplica.Proto),
-		ResetAtMs: s.ResetAtMs,
+		ResetAtMs: s.ResetAtMs, NoMemberSinceMs: s.NoMemberSinceMs,
 	}
 }
 
@@ -120,7 +122,7 @@ func syncSetOf(r *raftlogv1.SyncSet) *SyncSet {
 	}
 	return &SyncSet{
 		Version: r.GetVersion(), MasterRunID: r.GetMasterRunId(), Replicas: mapSlice(r.GetReplicas(), syncReplicaOf),
-		ResetAtMs: r.GetResetAtMs(),
+		ResetAtMs: r.GetResetAtMs(), NoMemberSinceMs: r.GetNoMemberSinceMs(),
 	}
 }
 

@@ -73,6 +73,20 @@ func TestOnlyGrowthChangesTheSyncVersion(t *testing.T) {
 	l.refused(raftfsm.StaleRevision, outdated)
 }
 
+// A replica that joins and leaves without becoming a member must not restart the period.
+func TestTheTimeWithoutAMemberIsRecorded(t *testing.T) {
+	l := synchronous(t, raftfsm.SyncOn)
+	if got := l.master("m").Sync.NoMemberSinceMs; got != 0 {
+		t.Errorf("got %d for a set with members, want 0", got)
+	}
+	l.ok(l.syncSet("m", nil, nil))
+	since := l.master("m").Sync.NoMemberSinceMs
+	l.ok(l.syncSet("m", nil, []int{902}))
+	if got := l.master("m").Sync.NoMemberSinceMs; since == 0 || got != since {
+		t.Errorf("got %d and then %d, want the time at which the last member left", since, got)
+	}
+}
+
 func TestAReplicaJoinsBeforeItIsAMember(t *testing.T) {
 	l := synchronous(t, raftfsm.SyncOn)
 	l.refused(raftfsm.BadCandidate, l.syncSet("m", []int{902, 903, 905}, nil))

@@ -5006,9 +5006,11 @@ type SyncSet struct {
 	MasterRunId string         `protobuf:"bytes,4,opt,name=master_run_id,json=masterRunId,proto3" json:"master_run_id,omitempty"`
 	Replicas    []*SyncReplica `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	// Only in a snapshot: when the master last continued after a restart that no member survived.
-	ResetAtMs     int64 `protobuf:"varint,6,opt,name=reset_at_ms,json=resetAtMs,proto3" json:"reset_at_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ResetAtMs int64 `protobuf:"varint,6,opt,name=reset_at_ms,json=resetAtMs,proto3" json:"reset_at_ms,omitempty"`
+	// Only in a snapshot: since when the set has had no member.
+	NoMemberSinceMs int64 `protobuf:"varint,7,opt,name=no_member_since_ms,json=noMemberSinceMs,proto3" json:"no_member_since_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SyncSet) Reset() {
@@ -5079,6 +5081,13 @@ func (x *SyncSet) GetReplicas() []*SyncReplica {
 func (x *SyncSet) GetResetAtMs() int64 {
 	if x != nil {
 		return x.ResetAtMs
+	}
+	return 0
+}
+
+func (x *SyncSet) GetNoMemberSinceMs() int64 {
+	if x != nil {
+		return x.NoMemberSinceMs
 	}
 	return 0
 }
@@ -7398,7 +7407,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12+\n" +
 	"\x06chosen\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x06chosen\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x03R\x04keys\"\xd4\x01\n" +
+	"\x04keys\x18\x04 \x01(\x03R\x04keys\"\x81\x02\n" +
 	"\aSyncSet\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -7407,7 +7416,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\"\n" +
 	"\rmaster_run_id\x18\x04 \x01(\tR\vmasterRunId\x123\n" +
 	"\breplicas\x18\x05 \x03(\v2\x17.raftlog.v1.SyncReplicaR\breplicas\x12\x1e\n" +
-	"\vreset_at_ms\x18\x06 \x01(\x03R\tresetAtMs\"\xb3\x01\n" +
+	"\vreset_at_ms\x18\x06 \x01(\x03R\tresetAtMs\x12+\n" +
+	"\x12no_member_since_ms\x18\a \x01(\x03R\x0fnoMemberSinceMs\"\xb3\x01\n" +
 	"\vSyncReplica\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12+\n" +
 	"\x06listed\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06listed\x12\x15\n" +

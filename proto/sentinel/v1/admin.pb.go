@@ -2841,7 +2841,10 @@ type ExplainMasterResponse struct {
 	// Unhealthy replicas that do not block a failover because another replica could take over.
 	Warnings []*Blocker `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The replicas that must be in sync for the master to accept writes (option fence); empty if it needs none.
-	WritesNeed    []*Address `protobuf:"bytes,19,rep,name=writes_need,json=writesNeed,proto3" json:"writes_need,omitempty"`
+	WritesNeed []*Address `protobuf:"bytes,19,rep,name=writes_need,json=writesNeed,proto3" json:"writes_need,omitempty"`
+	// The in-sync set; unset if sync-replication is off. If the winner is a member, the predicted loss includes no write
+	// that was acknowledged through a proxy.
+	SyncSet       *SyncSet `protobuf:"bytes,20,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3005,6 +3008,13 @@ func (x *ExplainMasterResponse) GetWarnings() []*Blocker {
 func (x *ExplainMasterResponse) GetWritesNeed() []*Address {
 	if x != nil {
 		return x.WritesNeed
+	}
+	return nil
+}
+
+func (x *ExplainMasterResponse) GetSyncSet() *SyncSet {
+	if x != nil {
+		return x.SyncSet
 	}
 	return nil
 }
@@ -4792,7 +4802,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\bwarnings\x18\x03 \x03(\v2\x14.sentinel.v1.BlockerR\bwarnings\"f\n" +
 	"\x14ExplainMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xa3\a\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xd4\a\n" +
 	"\x15ExplainMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -4818,7 +4828,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x12planned_candidates\x18\x11 \x03(\v2\x16.sentinel.v1.CandidateR\x11plannedCandidates\x120\n" +
 	"\bwarnings\x18\x12 \x03(\v2\x14.sentinel.v1.BlockerR\bwarnings\x125\n" +
 	"\vwrites_need\x18\x13 \x03(\v2\x14.sentinel.v1.AddressR\n" +
-	"writesNeedB\x17\n" +
+	"writesNeed\x12/\n" +
+	"\bsync_set\x18\x14 \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSetB\x17\n" +
 	"\x15_predicted_loss_bytes\"5\n" +
 	"\aBlocker\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -5053,7 +5064,8 @@ var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(Consistency)(0),                  // 68: sentinel.v1.Consistency
 	(*Candidate)(nil),                 // 69: sentinel.v1.Candidate
 	(LossKind)(0),                     // 70: sentinel.v1.LossKind
-	(*StandaloneProxy)(nil),           // 71: sentinel.v1.StandaloneProxy
+	(*SyncSet)(nil),                   // 71: sentinel.v1.SyncSet
+	(*StandaloneProxy)(nil),           // 72: sentinel.v1.StandaloneProxy
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	61, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
@@ -5100,78 +5112,79 @@ var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	69, // 41: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
 	37, // 42: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
 	61, // 43: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
-	68, // 44: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	67, // 45: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
-	68, // 46: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
-	42, // 47: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	42, // 48: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
-	42, // 49: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	47, // 50: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
-	47, // 51: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
-	54, // 52: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	71, // 53: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
-	54, // 54: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
-	0,  // 55: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
-	2,  // 56: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
-	4,  // 57: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
-	6,  // 58: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
-	8,  // 59: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
-	10, // 60: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
-	12, // 61: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
-	14, // 62: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
-	16, // 63: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
-	18, // 64: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
-	20, // 65: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
-	22, // 66: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
-	24, // 67: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
-	26, // 68: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
-	28, // 69: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
-	30, // 70: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
-	35, // 71: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
-	32, // 72: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
-	38, // 73: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	40, // 74: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
-	43, // 75: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	45, // 76: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	48, // 77: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	50, // 78: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	52, // 79: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	55, // 80: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	57, // 81: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	59, // 82: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 83: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 84: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 85: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 86: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 87: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	11, // 88: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	13, // 89: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	15, // 90: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	17, // 91: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	19, // 92: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	21, // 93: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
-	23, // 94: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	25, // 95: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	27, // 96: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	29, // 97: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	31, // 98: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	36, // 99: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	33, // 100: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	39, // 101: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	41, // 102: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	44, // 103: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	46, // 104: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	49, // 105: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	51, // 106: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	53, // 107: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	56, // 108: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	58, // 109: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	60, // 110: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	83, // [83:111] is the sub-list for method output_type
-	55, // [55:83] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	71, // 44: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
+	68, // 45: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	67, // 46: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
+	68, // 47: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
+	42, // 48: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	42, // 49: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
+	42, // 50: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	47, // 51: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
+	47, // 52: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
+	54, // 53: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
+	72, // 54: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
+	54, // 55: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	0,  // 56: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
+	2,  // 57: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
+	4,  // 58: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
+	6,  // 59: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
+	8,  // 60: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
+	10, // 61: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
+	12, // 62: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
+	14, // 63: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
+	16, // 64: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
+	18, // 65: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
+	20, // 66: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
+	22, // 67: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
+	24, // 68: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
+	26, // 69: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
+	28, // 70: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
+	30, // 71: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
+	35, // 72: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
+	32, // 73: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
+	38, // 74: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
+	40, // 75: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	43, // 76: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	45, // 77: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	48, // 78: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	50, // 79: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	52, // 80: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	55, // 81: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	57, // 82: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	59, // 83: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 84: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 85: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 86: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 87: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 88: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	11, // 89: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	13, // 90: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	15, // 91: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	17, // 92: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	19, // 93: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	21, // 94: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	23, // 95: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	25, // 96: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	27, // 97: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	29, // 98: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	31, // 99: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	36, // 100: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	33, // 101: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	39, // 102: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	41, // 103: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	44, // 104: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	46, // 105: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	49, // 106: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	51, // 107: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	53, // 108: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	56, // 109: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	58, // 110: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	60, // 111: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	84, // [84:112] is the sub-list for method output_type
+	56, // [56:84] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_admin_proto_init() }

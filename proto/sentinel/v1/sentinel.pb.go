@@ -375,7 +375,9 @@ type ListReplicasResponse struct {
 	Replicas      []*Instance            `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The master's epoch.
-	Epoch         uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The master's in-sync set; unset if sync-replication is off.
+	SyncSet       *SyncSet `protobuf:"bytes,7,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -450,6 +452,13 @@ func (x *ListReplicasResponse) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *ListReplicasResponse) GetSyncSet() *SyncSet {
+	if x != nil {
+		return x.SyncSet
+	}
+	return nil
 }
 
 // WatchMastersRequest starts or resumes a watch. With after_revision, only the changes since that revision are sent
@@ -1492,7 +1501,7 @@ const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xd9\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\"\x8a\x02\n" +
 	"\x14ListReplicasResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1500,7 +1509,8 @@ const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x121\n" +
 	"\breplicas\x18\x04 \x03(\v2\x15.sentinel.v1.InstanceR\breplicas\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"|\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\x12/\n" +
+	"\bsync_set\x18\a \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSet\"|\n" +
 	"\x13WatchMastersRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12(\n" +
 	"\x10after_cluster_id\x18\x02 \x01(\tR\x0eafterClusterId\x12%\n" +
@@ -1613,11 +1623,12 @@ var file_proto_sentinel_v1_sentinel_proto_goTypes = []any{
 	(Consistency)(0),              // 20: sentinel.v1.Consistency
 	(*Master)(nil),                // 21: sentinel.v1.Master
 	(*Instance)(nil),              // 22: sentinel.v1.Instance
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*Address)(nil),               // 24: sentinel.v1.Address
-	(Role)(0),                     // 25: sentinel.v1.Role
-	(Cause)(0),                    // 26: sentinel.v1.Cause
-	(*StandaloneProxy)(nil),       // 27: sentinel.v1.StandaloneProxy
+	(*SyncSet)(nil),               // 23: sentinel.v1.SyncSet
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
+	(*Address)(nil),               // 25: sentinel.v1.Address
+	(Role)(0),                     // 26: sentinel.v1.Role
+	(Cause)(0),                    // 27: sentinel.v1.Cause
+	(*StandaloneProxy)(nil),       // 28: sentinel.v1.StandaloneProxy
 }
 var file_proto_sentinel_v1_sentinel_proto_depIdxs = []int32{
 	20, // 0: sentinel.v1.GetMasterRequest.consistency:type_name -> sentinel.v1.Consistency
@@ -1626,45 +1637,46 @@ var file_proto_sentinel_v1_sentinel_proto_depIdxs = []int32{
 	21, // 3: sentinel.v1.ListMastersResponse.masters:type_name -> sentinel.v1.Master
 	20, // 4: sentinel.v1.ListReplicasRequest.consistency:type_name -> sentinel.v1.Consistency
 	22, // 5: sentinel.v1.ListReplicasResponse.replicas:type_name -> sentinel.v1.Instance
-	21, // 6: sentinel.v1.WatchMastersResponse.master:type_name -> sentinel.v1.Master
-	8,  // 7: sentinel.v1.WatchMastersResponse.removed:type_name -> sentinel.v1.MasterRemoved
-	9,  // 8: sentinel.v1.WatchMastersResponse.synced:type_name -> sentinel.v1.WatchSynced
-	10, // 9: sentinel.v1.WatchMastersResponse.progress:type_name -> sentinel.v1.WatchProgress
-	11, // 10: sentinel.v1.WatchMastersResponse.reset:type_name -> sentinel.v1.WatchReset
-	12, // 11: sentinel.v1.WatchEventsRequest.after:type_name -> sentinel.v1.EventCursor
-	15, // 12: sentinel.v1.WatchEventsResponse.batch:type_name -> sentinel.v1.EventBatch
-	9,  // 13: sentinel.v1.WatchEventsResponse.synced:type_name -> sentinel.v1.WatchSynced
-	10, // 14: sentinel.v1.WatchEventsResponse.progress:type_name -> sentinel.v1.WatchProgress
-	11, // 15: sentinel.v1.WatchEventsResponse.reset:type_name -> sentinel.v1.WatchReset
-	16, // 16: sentinel.v1.WatchEventsResponse.compacted:type_name -> sentinel.v1.EventsCompacted
-	17, // 17: sentinel.v1.EventBatch.events:type_name -> sentinel.v1.Event
-	12, // 18: sentinel.v1.EventsCompacted.after:type_name -> sentinel.v1.EventCursor
-	12, // 19: sentinel.v1.Event.cursor:type_name -> sentinel.v1.EventCursor
-	23, // 20: sentinel.v1.Event.at:type_name -> google.protobuf.Timestamp
-	24, // 21: sentinel.v1.Event.instance:type_name -> sentinel.v1.Address
-	25, // 22: sentinel.v1.Event.role:type_name -> sentinel.v1.Role
-	24, // 23: sentinel.v1.Event.master_address:type_name -> sentinel.v1.Address
-	24, // 24: sentinel.v1.Event.from:type_name -> sentinel.v1.Address
-	24, // 25: sentinel.v1.Event.to:type_name -> sentinel.v1.Address
-	26, // 26: sentinel.v1.Event.cause:type_name -> sentinel.v1.Cause
-	27, // 27: sentinel.v1.ReportProxyRequest.proxies:type_name -> sentinel.v1.StandaloneProxy
-	0,  // 28: sentinel.v1.SentinelService.GetMaster:input_type -> sentinel.v1.GetMasterRequest
-	2,  // 29: sentinel.v1.SentinelService.ListMasters:input_type -> sentinel.v1.ListMastersRequest
-	4,  // 30: sentinel.v1.SentinelService.ListReplicas:input_type -> sentinel.v1.ListReplicasRequest
-	6,  // 31: sentinel.v1.SentinelService.WatchMasters:input_type -> sentinel.v1.WatchMastersRequest
-	13, // 32: sentinel.v1.SentinelService.WatchEvents:input_type -> sentinel.v1.WatchEventsRequest
-	18, // 33: sentinel.v1.SentinelService.ReportProxy:input_type -> sentinel.v1.ReportProxyRequest
-	1,  // 34: sentinel.v1.SentinelService.GetMaster:output_type -> sentinel.v1.GetMasterResponse
-	3,  // 35: sentinel.v1.SentinelService.ListMasters:output_type -> sentinel.v1.ListMastersResponse
-	5,  // 36: sentinel.v1.SentinelService.ListReplicas:output_type -> sentinel.v1.ListReplicasResponse
-	7,  // 37: sentinel.v1.SentinelService.WatchMasters:output_type -> sentinel.v1.WatchMastersResponse
-	14, // 38: sentinel.v1.SentinelService.WatchEvents:output_type -> sentinel.v1.WatchEventsResponse
-	19, // 39: sentinel.v1.SentinelService.ReportProxy:output_type -> sentinel.v1.ReportProxyResponse
-	34, // [34:40] is the sub-list for method output_type
-	28, // [28:34] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	23, // 6: sentinel.v1.ListReplicasResponse.sync_set:type_name -> sentinel.v1.SyncSet
+	21, // 7: sentinel.v1.WatchMastersResponse.master:type_name -> sentinel.v1.Master
+	8,  // 8: sentinel.v1.WatchMastersResponse.removed:type_name -> sentinel.v1.MasterRemoved
+	9,  // 9: sentinel.v1.WatchMastersResponse.synced:type_name -> sentinel.v1.WatchSynced
+	10, // 10: sentinel.v1.WatchMastersResponse.progress:type_name -> sentinel.v1.WatchProgress
+	11, // 11: sentinel.v1.WatchMastersResponse.reset:type_name -> sentinel.v1.WatchReset
+	12, // 12: sentinel.v1.WatchEventsRequest.after:type_name -> sentinel.v1.EventCursor
+	15, // 13: sentinel.v1.WatchEventsResponse.batch:type_name -> sentinel.v1.EventBatch
+	9,  // 14: sentinel.v1.WatchEventsResponse.synced:type_name -> sentinel.v1.WatchSynced
+	10, // 15: sentinel.v1.WatchEventsResponse.progress:type_name -> sentinel.v1.WatchProgress
+	11, // 16: sentinel.v1.WatchEventsResponse.reset:type_name -> sentinel.v1.WatchReset
+	16, // 17: sentinel.v1.WatchEventsResponse.compacted:type_name -> sentinel.v1.EventsCompacted
+	17, // 18: sentinel.v1.EventBatch.events:type_name -> sentinel.v1.Event
+	12, // 19: sentinel.v1.EventsCompacted.after:type_name -> sentinel.v1.EventCursor
+	12, // 20: sentinel.v1.Event.cursor:type_name -> sentinel.v1.EventCursor
+	24, // 21: sentinel.v1.Event.at:type_name -> google.protobuf.Timestamp
+	25, // 22: sentinel.v1.Event.instance:type_name -> sentinel.v1.Address
+	26, // 23: sentinel.v1.Event.role:type_name -> sentinel.v1.Role
+	25, // 24: sentinel.v1.Event.master_address:type_name -> sentinel.v1.Address
+	25, // 25: sentinel.v1.Event.from:type_name -> sentinel.v1.Address
+	25, // 26: sentinel.v1.Event.to:type_name -> sentinel.v1.Address
+	27, // 27: sentinel.v1.Event.cause:type_name -> sentinel.v1.Cause
+	28, // 28: sentinel.v1.ReportProxyRequest.proxies:type_name -> sentinel.v1.StandaloneProxy
+	0,  // 29: sentinel.v1.SentinelService.GetMaster:input_type -> sentinel.v1.GetMasterRequest
+	2,  // 30: sentinel.v1.SentinelService.ListMasters:input_type -> sentinel.v1.ListMastersRequest
+	4,  // 31: sentinel.v1.SentinelService.ListReplicas:input_type -> sentinel.v1.ListReplicasRequest
+	6,  // 32: sentinel.v1.SentinelService.WatchMasters:input_type -> sentinel.v1.WatchMastersRequest
+	13, // 33: sentinel.v1.SentinelService.WatchEvents:input_type -> sentinel.v1.WatchEventsRequest
+	18, // 34: sentinel.v1.SentinelService.ReportProxy:input_type -> sentinel.v1.ReportProxyRequest
+	1,  // 35: sentinel.v1.SentinelService.GetMaster:output_type -> sentinel.v1.GetMasterResponse
+	3,  // 36: sentinel.v1.SentinelService.ListMasters:output_type -> sentinel.v1.ListMastersResponse
+	5,  // 37: sentinel.v1.SentinelService.ListReplicas:output_type -> sentinel.v1.ListReplicasResponse
+	7,  // 38: sentinel.v1.SentinelService.WatchMasters:output_type -> sentinel.v1.WatchMastersResponse
+	14, // 39: sentinel.v1.SentinelService.WatchEvents:output_type -> sentinel.v1.WatchEventsResponse
+	19, // 40: sentinel.v1.SentinelService.ReportProxy:output_type -> sentinel.v1.ReportProxyResponse
+	35, // [35:41] is the sub-list for method output_type
+	29, // [29:35] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_sentinel_proto_init() }
