@@ -20,6 +20,7 @@ type Entry struct {
 // These texts describe the impact of a finding on clients.
 const (
 	effectNoWrites      = "clients cannot write"
+	effectNoReplies     = "clients of the proxies get no replies"
 	effectNoConnections = "clients cannot open new connections"
 	effectLostWrites    = "clients lose acknowledged writes"
 	effectSomeClients   = "affected clients get errors or stale responses"
@@ -34,7 +35,7 @@ const (
 // effects lists the constants above.
 var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
-	effectAfterFailover, effectNone, effectNoLookups, effectRejected,
+	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
@@ -75,6 +76,7 @@ var supersededBy = map[string][]string{
 	"maxmemory_differs":    {"master_smaller"},
 	"eviction_differs":     {"master_smaller"},
 	"min_replicas_at_risk": {"min_replicas_unmet"},
+	"restart_unsafe":       {"sync_restart_unsafe"},
 	"master_silent":        {"master_down"},
 	"rights_unknown":       {"master_loading", "writes_blocked"},
 	"master_unseen":        {"master_silent"},
@@ -85,7 +87,7 @@ var supersededBy = map[string][]string{
 // Catalogue describes every kind of finding, by code. The meaning of a released code must not
 // change.
 var Catalogue = mergeEntries(
-	clusterEntries, nodeEntries, masterEntries, settingsEntries, clientEntries, instanceEntries,
+	clusterEntries, nodeEntries, masterEntries, settingsEntries, clientEntries, instanceEntries, syncEntries,
 )
 
 // mergeEntries returns the entries of all subjects in one map.

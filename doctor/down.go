@@ -97,10 +97,13 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
-	case has(failover.BlockNoReplica):
+	case has(failover.BlockNoReplica), has(failover.BlockNoSyncReplica) && len(m.Replicas()) == 0:
 		aboutRestart = true
 		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote",
 			rep.expand(m.Address, "{redis-cli} PING"))
+	case has(failover.BlockNoSyncReplica):
+		aboutRestart = len(m.Sync.Members()) == 0
+		adviseOnSyncDown(f, rep, w)
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
 		aboutRestart = true
 		adviseWithoutSuccessor(f, rep, w)
@@ -138,7 +141,9 @@ func overridePriorityAdvice(a raftfsm.Addr) string {
 func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
-	if a := w.bestZeroPriorityReplica(); !a.IsZero() {
+	if w.Master.Sync != nil { // a replica cannot join the in-sync set while the master is down
+		instead = "promote a replica manually"
+	} else if a := w.bestZeroPriorityReplica(); !a.IsZero() {
 		instead, commands = overridePriorityAdvice(a)+restorePriorityAdvice, rep.expandCommands(a, setPriorityCommand)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"

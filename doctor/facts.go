@@ -21,6 +21,8 @@ type Facts struct {
 	// Nodes lists the members, including the queried node.
 	Nodes  []Node
 	Groups []Group
+	// Proxies lists the cluster-wide proxies.
+	Proxies []raftfsm.Proxy
 	// Known lists the findings that the nodes have reported without an examination. A check that
 	// covers one of them does not pass.
 	Known []Finding
@@ -234,6 +236,8 @@ type Instance struct {
 	Drill   bool
 	// ClientHosts are sorted by their number of connections, the largest first.
 	ClientHosts []ClientHost
+	// Routes is set for a master in synchronous mode, if its clients could be listed.
+	Routes *Routes
 	// Writers lists the clients of a replica whose last command was a write. Slow holds the SLOWLOG
 	// entries, which are read only if [RepeatedFailovers] returns failovers.
 	Writers, Slow []Call

@@ -66,7 +66,8 @@ func checkGroup(r *report, f Facts, g Group) {
 		rep.skipped = f.Leader == "" || f.failoverUnconfirmed || allReplicasQuarantined(m)
 		rep.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked",
 			"failover_stuck", "no_replica", "no_promotable",
-			"replica_syncing", "replication_down", "command_denied")
+			"replica_syncing", "replication_down", "command_denied",
+			"sync_no_member", "sync_strict_no_member", "sync_master_restarted")
 		checkMasterauth(rep, g)
 		checkResyncLoop(rep, g, f.Now)
 	})
@@ -75,6 +76,11 @@ func checkGroup(r *report, f Facts, g Group) {
 		rep.skipped = readable == 0
 		checkSettings(rep, g)
 	})
+	if m.Sync != nil {
+		check("sync", "the proxies, clients and settings are suitable for synchronous mode", func(rep *reporter) {
+			checkSyncSetup(rep, f, g)
+		})
+	}
 	check("tls", "no instance certificate expires soon", func(rep *reporter) {
 		rep.skipped = true
 		for _, in := range g.Instances {

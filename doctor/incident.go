@@ -36,13 +36,14 @@ var incidents = map[string]map[string]Relation{
 		"no_promotable":    Deferred,
 		"replication_down": Deferred,
 	},
-	"master_loading":   {"min_replicas_unmet": Deferred, "no_promotable": Deferred, "replica_syncing": Related},
-	"failovers_repeat": {"recent_failover": Related},
-	"max_clients":      {"master_silent": Related},
-	"saving_fails":     {"master_silent": Deferred},
-	"writes_blocked":   {"failover_blocked": Deferred},
-	"masterauth_wrong": {"replication_down": Deferred},
-	"node_silent":      {"leader_unanswered": Related},
+	"master_loading":        {"min_replicas_unmet": Deferred, "no_promotable": Deferred, "replica_syncing": Related},
+	"sync_master_restarted": {"failover_open": Related, "failover_stuck": Related},
+	"failovers_repeat":      {"recent_failover": Related},
+	"max_clients":           {"master_silent": Related},
+	"saving_fails":          {"master_silent": Deferred},
+	"writes_blocked":        {"failover_blocked": Deferred},
+	"masterauth_wrong":      {"replication_down": Deferred},
+	"node_silent":           {"leader_unanswered": Related},
 }
 
 // Relate returns how f belongs to the incident of a possible cause, so that text output can show

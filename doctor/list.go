@@ -86,7 +86,7 @@ func (f *Finding) rank() int {
 		return 5
 	case f.Code == "no_majority", f.Code == "no_leader":
 		return 0
-	case f.Code == "master_down", effect == effectNoWrites, effect == effectNoConnections:
+	case f.Code == "master_down", effect == effectNoWrites, effect == effectNoConnections, effect == effectNoReplies:
 		return 1
 	case effect == effectLostWrites:
 		return 2

@@ -46,6 +46,7 @@ func CheckMaster(w MasterView) []Finding {
 	down := checkMasterDown(rep, w, blockers)
 	checkLoading(rep, w)
 	checkRecentFailovers(rep, w)
+	checkSyncReset(rep, w)
 	if m.Hold != nil {
 		reportHold(rep, w)
 	}
@@ -64,6 +65,9 @@ func CheckMaster(w MasterView) []Finding {
 		if vote.Cause == raftfsm.CauseAuth {
 			reportAuthRejection(rep, w, vote.Instance, w.State.NodeName(vote.Node))
 		}
+	}
+	if !down {
+		blockers = checkSyncSet(rep, w, blockers)
 	}
 	for _, b := range blockers {
 		switch {
@@ -153,7 +157,7 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 		if code = ""; w.Ready.Quorum.MajorityOK {
 			code = "quorum_unheard"
 		}
-	case failover.BlockNoGoodReplica, failover.BlockHistory:
+	case failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockNoSyncReplica:
 		code = "no_promotable"
 	case failover.BlockSyncing:
 		code = "replica_syncing"

@@ -24,7 +24,7 @@ type findingCase struct {
 }
 
 func TestWithoutExamination(t *testing.T) {
-	for _, c := range slices.Concat(masterCases(), memberCases()) {
+	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases()) {
 		var got []string
 		for _, f := range c.found {
 			got = append(got, f.Code+"/"+f.Unhealthy+map[bool]string{true: "~"}[f.Settling])

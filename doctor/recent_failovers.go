@@ -56,6 +56,10 @@ func describeFailoverCause(f *raftfsm.Failover) string {
 // describeLoss describes the writes that a failover lost, as sentinelctl history does.
 func describeLoss(f *raftfsm.Failover) string {
 	switch loss := f.Loss; {
+	case f.Durability == raftfsm.DurabilityGuaranteed:
+		return "no write that was acknowledged through a proxy was lost"
+	case f.Durability == raftfsm.DurabilityNotGuaranteed:
+		return "outside the promise of synchronous mode, so acknowledged writes may have been lost"
 	case loss.Kind == raftfsm.LossExact && loss.Bytes == 0:
 		return "no writes lost"
 	case loss.Kind == raftfsm.LossExact:

@@ -66,7 +66,7 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 		if votes := all[0].Votes; len(votes) > 0 {
 			what += "; cause of the last one: " + raftfsm.CauseName(votes[0].Cause)
 		}
-		rep.add("failovers_repeat", "%s", what)
+		reportRepeatedFailovers(rep, all, what)
 		return
 	}
 	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
@@ -76,9 +76,20 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 			c.Took.Round(time.Millisecond)))
 	}
 	downAfter := (2*slow[0].Took + time.Second).Truncate(time.Second)
-	rep.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s",
-		what, text.JoinFirstFew(calls, ", ")).setAdvice(
+	what += ". Redis accepted connections but did not respond. Slowest commands in SLOWLOG: " +
+		text.JoinFirstFew(calls, ", ")
+	reportRepeatedFailovers(rep, all, what).setAdvice(
 		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
 		rep.withValue(strconv.FormatInt(downAfter.Milliseconds(), 10)).expand(m.Address,
 			"sentinelctl set {master} down-after-milliseconds={value}"))
+}
+
+// reportRepeatedFailovers adds the finding about the given failovers. If synchronous mode protected
+// all of them, its effect does not claim that writes were lost.
+func reportRepeatedFailovers(rep *reporter, all []*raftfsm.Failover, what string) *Finding {
+	found := rep.add("failovers_repeat", "%s", what)
+	if !slices.ContainsFunc(all, func(f *raftfsm.Failover) bool { return f.Durability != raftfsm.DurabilityGuaranteed }) {
+		found.Effect = effectSomeClients
+	}
+	return found
 }

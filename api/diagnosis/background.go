@@ -38,15 +38,21 @@ func everySecond(ctx context.Context, do func(now time.Time)) {
 	}
 }
 
-// Run refreshes the findings about this node's disk, certificates, lost-writes files and DNS every
-// second until ctx is done, so that a status request never waits for them. It always returns nil.
+// Run refreshes the findings about this node's disk, certificates, lost-writes files, DNS and
+// proxies every second until ctx is done, so that a status request never waits for them. It always
+// returns nil.
 func (s *Service) Run(ctx context.Context) error {
+	var blocked blockedSince
 	refresh := func(now time.Time) {
 		files, status := s.process.Files(), s.node.Status()
 		files.Disk.FsyncP50 = status.FsyncP50
 		own := doctor.CheckFiles(status.NodeID, files, now)
 		if s.dnsFailures != nil {
 			own = append(own, doctor.CheckDNS(status.NodeID, s.dnsFailures())...)
+		}
+		if s.syncErrors != nil {
+			proxies := blocked.update(s.syncErrors(), now)
+			own = append(own, doctor.CheckBlockedProxies(s.node.State(), status.NodeID, proxies, now)...)
 		}
 		s.cache.update(func() { s.cache.own = own })
 	}

@@ -98,10 +98,12 @@ func (s *Service) diagnose(
 }
 
 // baseFacts returns the facts that need no examination: the time, this node's name, the leader, the
-// feature level and the number of voters.
+// feature level, the number of voters and the cluster-wide proxies.
 func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	self := s.node.Status()
-	out := doctor.Facts{Now: time.Now(), QueriedNode: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters()}
+	out := doctor.Facts{
+		Now: time.Now(), QueriedNode: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters(), Proxies: st.Proxies(),
+	}
 	if self.LeaderID != "" {
 		out.Leader = st.NodeName(self.LeaderID)
 	}

@@ -74,7 +74,8 @@ type Process interface {
 	BundleFiles() []api.BundleFile
 }
 
-// Options configures a Service. All fields except Fleet, Borrow and DNSFailures are required.
+// Options configures a Service. All fields except Fleet, Borrow, DNSFailures and SyncErrors are
+// required.
 type Options struct {
 	// API provides the state and the findings of the other services.
 	API  *api.Server
@@ -86,6 +87,8 @@ type Options struct {
 	Process   Process
 	// DNSFailures returns the errors of the lookups that DNS currently fails, by host name.
 	DNSFailures func() map[string]error
+	// SyncErrors returns why this node's proxies cannot release replies, by master name.
+	SyncErrors func() map[string]string
 	// Version is the version of this build.
 	Version string
 	Log     *slog.Logger
@@ -107,6 +110,7 @@ type Service struct {
 	cache     findingCache
 
 	dnsFailures func() map[string]error
+	syncErrors  func() map[string]string
 }
 
 // New returns a Service and registers it with the API, so that status responses include its
@@ -114,7 +118,7 @@ type Service struct {
 func New(o Options) *Service {
 	s := &Service{
 		api: o.API, node: o.Node, fleet: o.Fleet, borrow: o.Borrow, inspector: o.Inspector,
-		process: o.Process, version: o.Version, log: o.Log, dnsFailures: o.DNSFailures,
+		process: o.Process, version: o.Version, log: o.Log, dnsFailures: o.DNSFailures, syncErrors: o.SyncErrors,
 	}
 	o.API.SetExaminer(s)
 	return s

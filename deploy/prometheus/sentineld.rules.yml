@@ -100,6 +100,16 @@ groups:
             To see which instance had the writes, and whether they were saved, run: sentinelctl history --steps {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
+      - alert: RedisSyncWritesMayBeLost
+        expr: max by (job, master) (job:sentineld_finding:max{code="sync_reset"})
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} restarted, and no in-sync replica kept its data'
+          description: >-
+            Acknowledged writes may have been lost. To see when, run: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#sync_reset
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#sync_reset
+
       # Only the leader's metrics are used. A master without replicas is assumed to be intentional.
       - alert: RedisFailoverImpossible
         expr: |
@@ -197,7 +207,7 @@ groups:
           max by (job, code, master, node) (job:sentineld_finding:max{
             severity="problem",
             code!~"instance_silent|login_rejected|tls_refused|node_silent|node_unheard|fsync_too_slow",
-            code!~"paused|failover_blocked|no_promotable|replication_down|quorum_unreachable|quorum_unheard"
+            code!~"paused|failover_blocked|no_promotable|replication_down|quorum_unreachable|quorum_unheard|sync_no_member"
           })
           unless on (job, master) ALERTS{alertname=~"RedisMaster(Down|DownWithoutQuorum|Held)|RedisFailoversAgainAndAgain"}
           unless on (job) ALERTS{alertname="SentineldNoLeader"}
@@ -216,7 +226,7 @@ groups:
           sum by (job, code) (job:sentineld_finding:max{
             severity="warning",
             code!~"versions_differ|node_not_examined|node_certificate_ends|replica_syncing",
-            code!~"no_replica|node_drained|instance_silent_maintained|recent_failover"
+            code!~"no_replica|node_drained|instance_silent_maintained|recent_failover|sync_reset|sync_restart_unsafe"
           })
         for: 1h
         labels: {severity: warning}

@@ -30,6 +30,21 @@ tests:
               description: "To see which instance had the writes, and whether they were saved, run: sentinelctl history --steps 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
+  - name: a master in synchronous mode restarts, and no member keeps its data
+    interval: 15s
+    input_series:
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", code="sync_reset", master="m", settling="false"}', values: '_x10 1x240'}
+    alert_rule_test:
+      - alertname: RedisSyncWritesMayBeLost
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, master: m}
+            exp_annotations:
+              summary: 's: Redis master m restarted, and no in-sync replica kept its data'
+              description: "Acknowledged writes may have been lost. To see when, run: sentinelctl history 'm'"
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#sync_reset
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#sync_reset
+
   - name: a master fails, and no replica is promoted
     interval: 15s
     input_series:

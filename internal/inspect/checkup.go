@@ -35,7 +35,7 @@ func (i Inspector) CheckUp(
 	v diagnosis.CheckOptions,
 ) doctor.Instance {
 	c := checkUp{
-		visit: v, managed: !m.PausedOrHeld(),
+		visit: v, managed: !m.PausedOrHeld(), syncMaster: m.Sync != nil && a == m.Address,
 		out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Observation.Symptoms},
 	}
 	target := redisconn.TargetOf(m, a)
@@ -72,12 +72,14 @@ func (i Inspector) CheckUp(
 }
 
 // checkUp holds the state of one check of an instance. managed is set if this cluster reconfigures
-// the group, in which case no Sentinel should monitor it.
+// the group, in which case no Sentinel should monitor it. syncMaster is set for a master in
+// synchronous mode.
 type checkUp struct {
-	visit     diagnosis.CheckOptions
-	managed   bool
-	out       doctor.Instance
-	sentinels []preflight.ActiveSentinel
+	syncMaster bool
+	visit      diagnosis.CheckOptions
+	managed    bool
+	out        doctor.Instance
+	sentinels  []preflight.ActiveSentinel
 }
 
 // recordFailure records why the instance could not be checked: its certificate has expired, it
@@ -139,6 +141,9 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 		return err
 	}
 	c.listClients(ctx, conn)
+	if c.syncMaster {
+		c.listRoutes(ctx, conn)
+	}
 	_ = c.detectSentinels(ctx, conn) // the other findings do not depend on it
 	c.readSlowlog(ctx, conn)
 	c.checkPermissions(ctx, conn) // must be last: it leaves the connection unusable

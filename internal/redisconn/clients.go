@@ -92,11 +92,12 @@ func (c *Conn) ControlClients(ctx context.Context, prefix string) (map[int64]str
 // ownNamePrefix is the name prefix of the connections of all sentineld nodes.
 const ownNamePrefix = "sentineld-"
 
+// IsOwn reports whether the connection is one that a node or a proxy uses for its own commands.
+func (o Client) IsOwn() bool { return strings.HasPrefix(o.Name, ownNamePrefix) }
+
 // Applications returns the IDs of all connections except replication links and sentineld's own.
 func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
-	list, err := c.Clients(ctx, func(o Client) bool {
-		return !o.Replicates && !strings.HasPrefix(o.Name, ownNamePrefix)
-	})
+	list, err := c.Clients(ctx, func(o Client) bool { return !o.Replicates && !o.IsOwn() })
 	if err != nil {
 		return nil, err
 	}

@@ -93,6 +93,8 @@ func copyInfoSettings(text string, into map[string]string) {
 			into["maxmemory-policy"] = value
 		case "aof_enabled":
 			into["appendonly"] = yesOrNo[value]
+		case "repl_backlog_size":
+			into["repl-backlog-size"] = value
 		case "slave_read_only":
 			into["replica-read-only"] = yesOrNo[value]
 		}

@@ -28,6 +28,12 @@ func TestWritesIn(t *testing.T) {
 		err        error
 	}{
 		{"nothing", "", "", "", Writes{}, nil},
+		{
+			"the barriers of synchronous mode", said("SELECT 0"),
+			said("SPUBLISH __sentineld__:barrier x", "REPLCONF GETACK *"), "",
+			Writes{},
+			nil,
+		},
 		{"nothing behind", said("SELECT 1", "set a 1"), "", "", Writes{}, nil},
 		{
 			"a database that was selected before", said("SELECT 3", "set a 1"), said("set b 2", "incr a"),

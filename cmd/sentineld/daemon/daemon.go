@@ -329,7 +329,7 @@ func (d *Daemon) wire(o Options) error {
 	d.diagnosis = diagnosis.New(diagnosis.Options{
 		API: d.api, Node: self, Fleet: d.observations(), Inspector: inspector, Process: processInfo{d},
 		Version: version.String(), Log: d.log,
-		Borrow: d.fleet.Lend, DNSFailures: d.dns.Failures,
+		Borrow: d.fleet.Lend, DNSFailures: d.dns.Failures, SyncErrors: d.syncErrors,
 	})
 	d.seeder = seeding.New(self, inspector, d.log)
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{

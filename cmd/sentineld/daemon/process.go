@@ -182,3 +182,14 @@ func writeJSON(w io.Writer, v any) error {
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
+
+// syncErrors returns why the node's proxies cannot release replies, by master name.
+func (d *Daemon) syncErrors() map[string]string {
+	reasons := map[string]string{}
+	for _, s := range d.proxy.Status() {
+		if s.SyncError != "" {
+			reasons[s.Name] = s.SyncError
+		}
+	}
+	return reasons
+}

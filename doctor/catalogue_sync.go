@@ -1,0 +1,105 @@
+package doctor
+
+// syncEntries describes the findings about synchronous mode.
+var syncEntries = map[string]Entry{
+	"sync_no_member": {
+		Severity: Problem,
+		Effect:   effectNoFailover,
+		Condition: "A master has `sync-replication on`, and its in-sync set has no member. For the first 10 seconds, " +
+			"the finding is marked as resolving automatically if a replica could still join.",
+		Why: "the master continues alone, so only the master is sure to have the writes that it acknowledges. " +
+			"If the master fails, it is not failed over automatically",
+		Advice:   restoreMemberAdvice,
+		Commands: run("sentinelctl replicas {master}"),
+	},
+	"sync_strict_no_member": {
+		Severity: Problem,
+		Effect:   effectNoReplies,
+		Condition: "A master has `sync-replication strict`, and its in-sync set has no member. For the first 10 " +
+			"seconds, the finding is marked as resolving automatically if a replica could still join.",
+		Why: "in strict mode, the proxies release no reply until a member has acknowledged it. That includes the " +
+			"replies to reads",
+		Advice: restoreMemberAdvice + ". To serve clients before then, run sentinelctl set with " +
+			"sync-replication=on. Writes are then acknowledged without a second copy, and are lost if the master " +
+			"loses its data",
+		Commands: run("sentinelctl replicas {master}"),
+	},
+	"sync_master_restarted": {
+		Severity: Problem,
+		Effect:   effectNoReplies,
+		Condition: "A master in synchronous mode has restarted, and has been neither replaced nor accepted yet. This " +
+			"state lasts if the members of the in-sync set are unreachable, or if the master is paused.",
+		Why: "the restarted master may be missing acknowledged writes, so the proxies release none of its replies",
+		Advice: "wait for the cluster to promote a member or to accept the restarted master. If that does not " +
+			"happen, check what is blocking the failover",
+		Commands: run("sentinelctl explain {master}"),
+	},
+	"sync_reset": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "Within the last hour, a master in synchronous mode continued after a restart, because no member " +
+			"of the in-sync set was left with its data.",
+		Why: "the master has only the data that it loaded from disk, so acknowledged writes may have been lost",
+		Advice: "check the application's data for writes that were lost before that time. The warning disappears " +
+			"after an hour",
+		Commands: run("sentinelctl history {master}"),
+	},
+	"sync_proxy_blocked": {
+		Severity: Problem,
+		Effect:   effectSomeClients,
+		Condition: "A node's proxy has been unable to release the replies of a master in synchronous mode for 3 " +
+			"seconds, and no finding about that master explains it. Standalone proxies are not checked; use their " +
+			"`/proxyz` endpoint.",
+		Why: "clients of this proxy get no replies, and their connections are closed after proxy-wait",
+		Advice: "fix the cause that the finding names. The proxy of node {node} must reach the master and a leader, " +
+			"and all replicas in the in-sync set must acknowledge. Until then, send clients to another node",
+		Commands: run("sentinelctl doctor"),
+	},
+	"sync_no_proxy": {
+		Severity: Problem,
+		Effect:   effectNoFailover,
+		Condition: "A master is in synchronous mode, but no cluster-wide proxy routes to it, and no other proxy has " +
+			"a barrier connection to it.",
+		Why: "synchronous mode protects only the writes that are acknowledged through a proxy",
+		Advice: "add a proxy on a free port with sentinelctl proxy add, and connect the clients to that port. " +
+			"For Sentinel clients, also set announce-proxy=yes",
+		Commands: run("sentinelctl proxy list"),
+	},
+	"sync_direct_clients": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "Applications are connected directly to a master in synchronous mode. Connections from the " +
+			"hosts of nodes and proxies are not reported, and neither are connections whose last command was a " +
+			"monitoring command, such as `INFO` or `PING`. A master with more than 1,000 clients is not checked.",
+		Why: "a failover can lose the writes of these clients, and values that they have read",
+		Advice: "connect these clients to a proxy. For Sentinel clients, set announce-proxy=yes, and make the " +
+			"clients reconnect",
+		Commands: run("sentinelctl proxy list"),
+	},
+	"sync_backlog_small": {
+		Severity:  Warning,
+		Effect:    effectNone,
+		Condition: "A master is in synchronous mode, and one of its instances has a `repl-backlog-size` below 16 MiB.",
+		Why: "each barrier adds about 80 bytes to the replication stream, even if clients only read. At 5,000 " +
+			"barriers a second, a backlog of 1 MiB lasts under 3 seconds. A replica that is disconnected for longer " +
+			"needs a full resync",
+		Advice: "raise repl-backlog-size to at least 16mb on every instance. Add the size that your own writes need" +
+			persistAdvice,
+		Commands: run("{redis-cli} CONFIG SET repl-backlog-size 16mb", configRewriteCommand),
+	},
+	"sync_restart_unsafe": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A master is in synchronous mode, and one of its instances is not known to start as a replica of " +
+			"an unused address. Redis does not report how it was started, so sentineld assumes this only for " +
+			"instances whose configuration file is `/run/redis/redis.conf`, as in the Helm chart.",
+		Why: "if the master restarts as a master, the members can resync from it and lose acknowledged writes " +
+			"before one of them is promoted. That is most likely while the cluster has no leader, or on Redis 6",
+		Advice: "start every instance as a replica of an unused address, as the Helm chart does: before each start, " +
+			"copy its configuration to /run/redis/redis.conf and append the line replicaof 127.0.0.1 1",
+	},
+}
+
+// restoreMemberAdvice is the advice for an in-sync set without a member.
+const restoreMemberAdvice = "make sure that a replica is running, replicates directly from the master, and has a " +
+	"replica-priority above 0. The replica joins the in-sync set automatically when it has caught up"

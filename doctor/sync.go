@@ -1,0 +1,161 @@
+package doctor
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// usualJoinTime is the longest that a connected replica normally takes to become a member of the
+// in-sync set.
+const usualJoinTime = 10 * time.Second
+
+// replicaBlockerCodes are the blockers that explain why no replica could take over.
+var replicaBlockerCodes = []string{
+	failover.BlockNoSyncReplica, failover.BlockNoGoodReplica, failover.BlockSyncing, failover.BlockReplication,
+}
+
+// checkSyncSet reports a master in synchronous mode that has restarted, or whose in-sync set has no
+// member. It returns the blockers that its finding does not cover. The master must not be down.
+func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (others []failover.Blocker) {
+	m := w.Master
+	if m.Sync == nil || w.Ready == nil {
+		return blockers
+	}
+	var causes []failover.Blocker
+	for _, b := range blockers {
+		if slices.Contains(replicaBlockerCodes, b.Code) {
+			causes = append(causes, b)
+		} else {
+			others = append(others, b)
+		}
+	}
+	switch info := w.Seen(m.Address).Info; {
+	case info != nil && isOtherProcess(m.Sync, info.RunID):
+		reportSyncRestart(rep, w, causes)
+	case len(m.Sync.Members()) == 0:
+		reportNoMember(rep, w, causes)
+	default:
+		return blockers
+	}
+	return others
+}
+
+// isOtherProcess reports whether a master with the given run ID has restarted since the set was
+// bound to it.
+func isOtherProcess(set *raftfsm.SyncSet, runID string) bool {
+	return set.MasterRunID != "" && runID != set.MasterRunID
+}
+
+// reportNoMember reports an in-sync set without a member. causes are the blockers that describe the
+// replicas.
+func reportNoMember(rep *reporter, w MasterView, causes []failover.Blocker) {
+	m := w.Master
+	code, impact := "sync_no_member", "it continues alone and is not failed over automatically"
+	if m.Options.SyncReplication == raftfsm.SyncStrict {
+		code, impact = "sync_strict_no_member", "its proxies release no replies (sync-replication strict)"
+	}
+	cause := ""
+	if len(causes) > 0 {
+		// The faults of single replicas come last, and are more specific than the first blocker.
+		cause = ": " + causes[len(causes)-1].Detail
+	}
+	f := rep.addVerbatim(raftfsm.Addr{}, code, "failover_blocked",
+		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, cause)
+	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < usualJoinTime &&
+		slices.ContainsFunc(m.Replicas(), w.mayJoinSyncSet)
+}
+
+// mayJoinSyncSet reports whether a replica can join the in-sync set without an operator's help.
+func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
+	o := w.Seen(in.Addr)
+	zeroPriority := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && o.Info.Priority == 0
+	return !o.Down && !zeroPriority && in.Maintenance == nil && in.Quarantine == nil
+}
+
+// reportSyncRestart reports a master whose replies are held because it has restarted. causes are the
+// blockers that describe the replicas.
+func reportSyncRestart(rep *reporter, w MasterView, causes []failover.Blocker) {
+	m := w.Master
+	f := rep.addVerbatim(m.Address, "sync_master_restarted", "failover_blocked",
+		"master %s at %s has restarted and may be missing acknowledged writes, so its proxies release no replies",
+		m.Name, m.Address)
+	switch {
+	case len(causes) > 0 && len(m.Sync.Members()) > 0:
+		why := "; " + causes[0].Detail
+		f.What, f.Text = f.What+why, f.Text+why
+		f.Advice = recoverMemberAdvice(m) + ". " + giveUpMembersAdvice(m) + ". " + forcePromotionAdvice(w)
+	case m.Pause != nil:
+		f.setAdvice("resume automatic failover, so that a member is promoted. If you restarted the master with "+
+			"other data on purpose, wait until the replicas have resynced instead",
+			rep.expand(m.Address, "sentinelctl resume {master}"))
+	default:
+		f.Settling = m.Hold == nil && w.Seen(m.Address).Info.Uptime < usualFailoverTime
+	}
+}
+
+// adviseOnSyncDown sets the advice of a master_down finding if no member of the in-sync set can be
+// promoted. The master must have a replica. The steps that can lose data are not among the commands.
+func adviseOnSyncDown(f *Finding, rep *reporter, w MasterView) {
+	if len(w.Master.Sync.Members()) > 0 {
+		f.Advice = recoverMemberAdvice(w.Master)
+	} else {
+		adviseWithoutSuccessor(f, rep, w)
+	}
+	f.Advice += ". " + forcePromotionAdvice(w)
+}
+
+// recoverMemberAdvice is the advice that loses no acknowledged write if no member can be promoted.
+func recoverMemberAdvice(m *raftfsm.Master) string {
+	var members []string
+	for _, r := range m.Sync.Members() {
+		members = append(members, r.Addr.String())
+	}
+	return "reconnect or unblock a member of the in-sync set (" + text.JoinFirstFew(members, ", ") +
+		"), but do not restart it. A member that has kept running has every acknowledged write, " +
+		"and is promoted automatically"
+}
+
+// giveUpMembersAdvice describes how a restarted master can continue without its members.
+func giveUpMembersAdvice(m *raftfsm.Master) string {
+	var commands []string
+	for _, r := range m.Sync.Members() {
+		commands = append(commands, "sentinelctl forget "+text.Args(r.Addr.String()))
+	}
+	return "If no member will return, you can let the restarted master continue, which permanently loses the " +
+		"acknowledged writes that it did not load from disk: " + strings.Join(commands, " && ")
+}
+
+// forcePromotionAdvice describes the manual promotion of a replica outside the in-sync set.
+func forcePromotionAdvice(w MasterView) string {
+	const advice = "A manual failover to a replica outside the set permanently loses the acknowledged writes that " +
+		"the replica is missing"
+	var best raftfsm.Addr
+	most := int64(-1)
+	for _, in := range w.Master.Replicas() {
+		if i := w.Seen(in.Addr).Info; i != nil && i.Offset > most && w.mayJoinSyncSet(in) &&
+			!w.Master.Sync.HasMember(in.Addr) {
+			best, most = in.Addr, i.Offset
+		}
+	}
+	if best.IsZero() {
+		return advice
+	}
+	return advice + ": sentinelctl failover " + text.Args(w.Master.Name, "--force", "--to", best.String())
+}
+
+// checkSyncReset reports a restart in the last hour that no member survived.
+func checkSyncReset(rep *reporter, w MasterView) {
+	set := w.Master.Sync
+	if set == nil || set.ResetAtMs == 0 || elapsedSince(set.ResetAtMs, w.Now) > RepeatWindow {
+		return
+	}
+	rep.addVerbatim(raftfsm.Addr{}, "sync_reset", "",
+		"master %s continued at %s after a restart that no member of the in-sync set survived, "+
+			"so acknowledged writes may have been lost",
+		w.Master.Name, time.UnixMilli(set.ResetAtMs).UTC().Format("15:04:05 UTC"))
+}

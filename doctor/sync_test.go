@@ -1,0 +1,159 @@
+package doctor
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+func syncCases() []findingCase {
+	return slices.Concat(syncSetCases(), syncSetupCases(), blockedProxyCases())
+}
+
+// syncFindings returns the findings about a master in synchronous mode whose replica is a member.
+func syncFindings(changes ...func(*scene)) []Finding {
+	synchronous := func(s *scene) {
+		s.Options.SyncReplication = raftfsm.SyncOn
+		s.Sync = &raftfsm.SyncSet{MasterRunID: "run1", Replicas: []raftfsm.SyncReplica{{Addr: at("r2")}}}
+		s.master.Info.RunID, s.replica.Info.Priority = "run1", 100
+	}
+	return masterFindings(append([]func(*scene){synchronous}, changes...)...)
+}
+
+func syncSetCases() []findingCase {
+	blocked := func(code, detail string) func(*scene) {
+		return func(s *scene) {
+			s.ready.Blockers = append(s.ready.Blockers, failover.Blocker{Code: code, Detail: detail})
+		}
+	}
+	unpromotable := blocked(failover.BlockNoSyncReplica, "no replica can be promoted")
+	aloneFor := func(d time.Duration) func(*scene) {
+		return func(s *scene) {
+			s.Sync.Replicas, s.Sync.NoMemberSinceMs = nil, ago(d)
+			unpromotable(s)
+		}
+	}
+	failedOver := func(d raftfsm.Durability) func(*scene) {
+		return func(s *scene) {
+			s.History = threeRecentFailovers()[:1]
+			s.History[0].Durability = d
+		}
+	}
+	resetAgo := func(d time.Duration) func(*scene) { return func(s *scene) { s.Sync.ResetAtMs = ago(d) } }
+	strict := func(s *scene) { s.Options.SyncReplication = raftfsm.SyncStrict }
+	restarted := func(s *scene) { s.master.Info.RunID = "run2" }
+	down := func(s *scene) { s.ODown, s.ODownAtMs = 1, ago(time.Second) }
+	const alone, restart = "sync_no_member/failover_blocked", "sync_master_restarted/failover_blocked"
+	return []findingCase{
+		{"a member", syncFindings(), "", ""},
+		{"a replica is about to join", syncFindings(aloneFor(time.Second)), alone + "~", "continues alone"},
+		{"a replica does not join", syncFindings(aloneFor(time.Minute)), alone, "continues alone"},
+		{
+			"no replica can join",
+			syncFindings(aloneFor(time.Second), func(s *scene) { s.replica.Info.Priority = 0 }), alone, "",
+		},
+		{
+			"no member because of a broken link",
+			syncFindings(aloneFor(time.Minute), blocked(failover.BlockReplication, "the link is down")),
+			alone, "automatically: the link is down",
+		},
+		{
+			"no member in strict mode", syncFindings(strict, aloneFor(time.Minute)),
+			"sync_strict_no_member/failover_blocked", "release no replies",
+		},
+		{"a member cannot be promoted", syncFindings(unpromotable), "no_promotable/failover_blocked", ""},
+		{
+			"down without a member", syncFindings(down, aloneFor(time.Minute)),
+			"master_down/master_down", "is missing: sentinelctl failover m --force --to r2:6379",
+		},
+		{
+			"down with an unreachable member", syncFindings(down, unpromotable),
+			"master_down/master_down", "(r2:6379), but do not restart it",
+		},
+		{"restarted", syncFindings(restarted), restart + "~", ""},
+		{
+			"restarted with an unreachable member", syncFindings(restarted, unpromotable),
+			restart, "did not load from disk: sentinelctl forget r2:6379",
+		},
+		{
+			"restarted while paused", syncFindings(restarted, func(s *scene) { s.Pause = &raftfsm.Pause{} }),
+			restart + " paused/", "sentinelctl resume m",
+		},
+		{"a recent reset", syncFindings(resetAgo(time.Minute)), "sync_reset/", "11:59:00 UTC"},
+		{"an old reset", syncFindings(resetAgo(2 * time.Hour)), "", ""},
+		{
+			"a guaranteed failover", syncFindings(failedOver(raftfsm.DurabilityGuaranteed)),
+			"recent_failover/", "no write that was acknowledged through a proxy was lost",
+		},
+		{
+			"a failover outside the promise", syncFindings(failedOver(raftfsm.DurabilityNotGuaranteed)),
+			"recent_failover/", "outside the promise",
+		},
+	}
+}
+
+// syncSetupFindings returns the problems and warnings of a well-configured group in synchronous
+// mode, after a change to its facts.
+func syncSetupFindings(change func(f *Facts, master *Instance)) []Finding {
+	f := healthyFacts()
+	g := f.Groups[0]
+	g.Master.Options.SyncReplication = raftfsm.SyncOn
+	g.Master.Sync = &raftfsm.SyncSet{Replicas: []raftfsm.SyncReplica{{Addr: at("r2")}}}
+	for i := range g.Instances {
+		g.Instances[i].ChartConfigFile, g.Instances[i].Settings["repl-backlog-size"] = true, "16777216"
+	}
+	g.Instances[0].Routes = &Routes{Barriers: 1}
+	change(&f, &g.Instances[0])
+	return slices.DeleteFunc(Diagnose(f).Findings, func(x Finding) bool { return x.Severity == OK })
+}
+
+func syncSetupCases() []findingCase {
+	direct := []ClientHost{{Client: "10.0.0.9 shop", Connections: 2}}
+	return []findingCase{
+		{"a suitable setup", syncSetupFindings(func(*Facts, *Instance) {}), "", ""},
+		{"no proxy", syncSetupFindings(func(f *Facts, master *Instance) {
+			f.Proxies = []raftfsm.Proxy{{Name: "m", To: raftfsm.ProxyReplicas}, {Name: "n", To: raftfsm.ProxyMaster}}
+			master.Routes = &Routes{Direct: direct}
+		}), "sync_no_proxy/", ""},
+		{"a proxy without a barrier connection", syncSetupFindings(func(f *Facts, master *Instance) {
+			f.Proxies, master.Routes = []raftfsm.Proxy{{Name: "m", To: raftfsm.ProxyMaster}}, &Routes{}
+		}), "", ""},
+		{"no barrier connection right after a switch", syncSetupFindings(func(f *Facts, master *Instance) {
+			f.Groups[0].Master.Failover, master.Routes = &raftfsm.Failover{Switched: true}, &Routes{}
+		}), "", ""},
+		{"direct clients", syncSetupFindings(func(_ *Facts, master *Instance) {
+			master.Routes.Direct = direct
+		}), "sync_direct_clients/", "10.0.0.9 shop (2 connections)"},
+		{"a small backlog on a replica", syncSetupFindings(func(f *Facts, _ *Instance) {
+			f.Groups[0].Instances[2].Settings["repl-backlog-size"] = "1048576"
+		}), "sync_backlog_small/", "redis-cli -h r3 -p 6379 CONFIG SET repl-backlog-size 16mb"},
+		{"an instance that may start as a master", syncSetupFindings(func(_ *Facts, master *Instance) {
+			master.ChartConfigFile = false
+		}), "sync_restart_unsafe/", "as a master on r1:6379"},
+	}
+}
+
+func blockedProxyCases() []findingCase {
+	blockedFor := func(d time.Duration, mode string) []Finding {
+		st := stateWithVoters("a", "b", "c")
+		for _, c := range []*raftlogv1.Command{
+			{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}},
+			{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+				Name: "m", Address: at("r1").Proto(),
+				Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}, {Name: raftfsm.SyncOption, Value: mode}},
+			}}},
+		} {
+			c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a"}
+			st, _ = raftfsm.Apply(st, st.Index()+1, c)
+		}
+		return CheckBlockedProxies(st, "a", []BlockedProxy{{Master: "m", Reason: "NOPERM", Since: now.Add(-d)}}, now)
+	}
+	return []findingCase{
+		{"a briefly blocked proxy", blockedFor(2*time.Second, raftfsm.SyncOn), "", ""},
+		{"a blocked proxy", blockedFor(time.Minute, raftfsm.SyncOn), "sync_proxy_blocked/", "master m (NOPERM)"},
+		{"a proxy of a strict master without a member", blockedFor(time.Minute, raftfsm.SyncStrict), "", ""},
+	}
+}
