@@ -186,7 +186,7 @@ var allowed = map[string][]string{
 	"internal/ctl/rolling": {
 		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/hook", "internal/ctl/operation",
 		"internal/ctl/poll", "internal/ctl/render", "internal/ctl/roll", "internal/ctl/session",
-		"proto/sentinel/v1",
+		"proto/sentinel/v1", "raftfsm",
 	},
 	"internal/ctl": {
 		"api/client", "doctor", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files",

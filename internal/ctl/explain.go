@@ -230,7 +230,7 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons, br
 		winner = client.HostPort(e.GetWinner())
 	}
 	t.Add("would promote", winner)
-	t.Add("predicted loss", render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()))
+	t.Add("predicted loss", render.PredictedLoss(e))
 	if !brief || len(e.GetSwitchoverBlockers()) == 0 {
 		addSwitchoverTargets(t, e)
 	}
@@ -268,6 +268,9 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons, br
 			at[i] = client.HostPort(a)
 		}
 		t.Add("writes require", strings.Join(at, " and ")+" in sync")
+	}
+	if set := e.GetSyncSet(); set != nil {
+		t.Add("in-sync set", render.SyncSet(set))
 	}
 	t.Add("master last seen", render.Ago(e.GetMasterAgeMs()))
 	t.Add("reported by", seen)

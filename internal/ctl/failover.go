@@ -20,7 +20,7 @@ import (
 // failoverCmd returns "failover", which promotes a replica and may lose unreplicated writes.
 func failoverCmd(a *app) *cobra.Command {
 	var to string
-	var force, yes bool
+	var force, yes, dry bool
 	cmd := &cobra.Command{
 		Use:   "failover NAME",
 		Short: "Promote a replica to master; unreplicated writes are lost",
@@ -32,7 +32,10 @@ The master must be objectively down (ODOWN), unless you use --force. The command
 and exits when every running replica replicates from the new master.
 
 A quarantined instance is promoted only if you select it with --to. The current master and the
-replicas then resync from that instance, which replaces their data.`,
+replicas then resync from that instance, which replaces their data.
+
+In synchronous mode, a member of the in-sync set has every write that was acknowledged through a
+proxy. If the replica is not a member, the command prints a warning before it starts the failover.`,
 		Example: `  # Promote the best replica of a master that is down
   sentinelctl failover mymaster
 
@@ -42,7 +45,9 @@ replicas then resync from that instance, which replaces their data.`,
 		Annotations:       startsOperation,
 		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := &sentinelv1.FailoverMasterRequest{Name: args[0], Force: force, RequestId: operation.NewID()}
+			q := &sentinelv1.FailoverMasterRequest{
+				Name: args[0], Force: force, RequestId: operation.NewID(), ValidateOnly: dry,
+			}
 			if to != "" {
 				var err error
 				if q.To, err = session.ParseAddress(to); err != nil {
@@ -54,6 +59,7 @@ replicas then resync from that instance, which replaces their data.`,
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
 	cmd.Flags().BoolVar(&force, "force", false, "fail over even if the master is not objectively down")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned failover without changing anything")
 	addYesFlag(cmd, &yes)
 	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.replica)
 	return cmd
@@ -61,7 +67,7 @@ replicas then resync from that instance, which replaces their data.`,
 
 // runFailover asks for confirmation unless yes is set, starts a manual failover, follows it and
 // prints its record. It fails if the master was not switched. If q names the current master, it
-// succeeds without starting a failover.
+// succeeds without starting a failover. For a dry run, it only prints the plan.
 func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterRequest, yes bool) error {
 	r := a.session.Reader()
 	before, err := r.Master(ctx, q.GetName())
@@ -77,12 +83,17 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 	order := func(q *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
 		return a.session.API.FailoverMaster(ctx, q)
 	}
-	if !yes {
+	if !yes || q.GetValidateOnly() || m.GetSyncSet() != nil {
 		// Validate first, so that the user is not asked to confirm a request that would be refused.
 		trial := proto.CloneOf(q)
 		trial.ValidateOnly = true
-		if _, err := order(trial); err != nil {
+		planned, err := order(trial)
+		if err != nil {
 			return err
+		}
+		warnOutsidePromise(a.console, m, planned.GetFailover())
+		if q.GetValidateOnly() {
+			return printPlannedFailover(a.console, planned, q)
 		}
 	}
 	if err := a.console.Confirm(yes, "%s", failoverPrompt(m, q)); err != nil {
@@ -106,6 +117,31 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 		return err
 	}
 	return operation.Outcome(f)
+}
+
+// warnOutsidePromise prints a warning if a planned failover in synchronous mode would promote a
+// replica that is not a member of the in-sync set. planned may be nil.
+func warnOutsidePromise(out *console.Console, m *sentinelv1.Master, planned *sentinelv1.Failover) {
+	if m.GetSyncSet() != nil && planned != nil && !render.IsSyncMember(m, planned.GetTo()) {
+		out.Noticef("warning: %s is not a member of the in-sync set of %s. This failover is outside the promise of "+
+			"synchronous mode, and can lose writes that were acknowledged through a proxy",
+			client.HostPort(planned.GetTo()), render.Printable(m.GetName()))
+	}
+}
+
+// printPlannedFailover prints the result of a dry run.
+func printPlannedFailover(
+	out *console.Console,
+	resp *sentinelv1.FailoverMasterResponse,
+	q *sentinelv1.FailoverMasterRequest,
+) error {
+	f := resp.GetFailover()
+	if f == nil {
+		return printAlreadyMaster(out, resp, q)
+	}
+	plan := fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(f.GetTo()), q.GetName(),
+		client.HostPort(f.GetFrom()))
+	return out.PrintChange(resp, plan, plan)
 }
 
 // printAlreadyMaster reports that the requested instance is already the master.

@@ -22,9 +22,10 @@ func historyCmd(a *app) *cobra.Command {
 		Short: "List past failovers and switchovers, newest first",
 		Long: `List the failovers and switchovers of one master or of all masters, newest first.
 
-The command also reports two kinds of events on stderr:
+The command also reports these events on stderr:
 
   - A master restarted and was not failed over. Such a restart can lose writes.
+  - A master in synchronous mode restarted, and no member of its in-sync set kept its data.
   - No replication offsets were available, so sentineld chose the master by comparing key counts.
 
 With --limit or -o json, the command omits these stderr messages.`,
@@ -48,6 +49,7 @@ With --limit or -o json, the command omits these stderr messages.`,
 				return err
 			}
 			if !a.console.JSON && limit == 0 {
+				defer reportSyncResets(cmd.Context(), a, q.GetName())
 				defer reportRestarts(cmd.Context(), a, q.GetName(), all.GetFailovers())
 			}
 			if steps && !a.console.JSON {
@@ -71,7 +73,7 @@ func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	for _, f := range failovers {
 		t.Add(render.Time(f.GetBegunAt()), f.GetMaster(), f.GetEpoch(), render.Kind(f),
 			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()),
-			render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
+			render.SwitchDuration(f), render.FailoverLoss(f))
 	}
 	return t
 }

@@ -132,6 +132,9 @@ func masterTable(m *sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) 
 	t.Add("note", render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	t.Add("down votes", fmt.Sprintf("%d of %d", m.GetDownVotes(), m.GetVoters()))
 	t.Add("replicas", formatReplicaCount(m))
+	if set := m.GetSyncSet(); set != nil {
+		t.Add("in-sync set", render.SyncSet(set))
+	}
 	t.Add("epoch", m.GetEpoch())
 	t.Add("revision", m.GetRevision())
 	t.Add("past failovers", m.GetHistoryCount())
@@ -148,7 +151,8 @@ func replicasCmd(a *app) *cobra.Command {
 		Use:   "replicas NAME",
 		Short: "List the replicas of a master",
 		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
-The values come from the sentineld node that handles the request.`,
+The values come from the sentineld node that handles the request. In synchronous mode, the list also
+shows whether each replica is a member of the in-sync set or is joining it.`,
 		Example:           "  sentinelctl replicas mymaster",
 		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completer{a}.master,
@@ -158,22 +162,28 @@ The values come from the sentineld node that handles the request.`,
 			if err != nil {
 				return err
 			}
-			return r.Print(all, func() *render.Table { return replicasTable(all.GetReplicas()) })
+			return r.Print(all, func() *render.Table { return replicasTable(all.GetReplicas(), all.GetSyncSet()) })
 		},
 	}
 }
 
 // replicasTable returns one row for each replica. It has a MAINTENANCE column only if a replica is
-// in maintenance mode.
-func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
+// in maintenance mode, and an IN-SYNC SET column only if set is not nil.
+func replicasTable(replicas []*sentinelv1.Instance, set *sentinelv1.SyncSet) *render.Table {
 	head := []string{"ADDRESS", "STATUS", "LINK", "REPLICA OF", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY"}
 	some := slices.ContainsFunc(replicas, func(in *sentinelv1.Instance) bool { return in.GetMaintenance() != nil })
+	if set != nil {
+		head = append(head, "IN-SYNC SET")
+	}
 	if some {
 		head = append(head, "MAINTENANCE")
 	}
 	t := render.NewTable(head...)
 	for _, in := range replicas {
 		row := replicaRow(in)
+		if set != nil {
+			row = append(row, render.Membership(set, in.GetAddress()))
+		}
 		if some {
 			row = append(row, render.Maintenance(in.GetMaintenance()))
 		}

@@ -109,7 +109,7 @@ func TestUnknownIsAQuestionMark(t *testing.T) {
 	var out strings.Builder
 	rows := replicasTable([]*sentinelv1.Instance{{
 		Address: addr("h", 1), Observation: &sentinelv1.Observation{Connected: true, InfoAgeMs: 5, LagBytes: -1},
-	}})
+	}}, nil)
 	if err := rows.Write(&out); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func TestLastWordsOfAReplica(t *testing.T) {
 			Down: true, InfoAgeMs: 61000, LinkUp: true, Follows: addr("m", 1), OffsetBytes: 700,
 			LagBytes: 5, PingMs: 0.25,
 		},
-	}})
+	}}, nil)
 	if err := rows.Write(&out); err != nil {
 		t.Fatal(err)
 	}

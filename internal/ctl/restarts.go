@@ -5,6 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -50,6 +53,37 @@ func reportRestarts(ctx context.Context, a *app, master string, failovers []*sen
 	if more := len(all) - maxRestartsShown; more > 0 {
 		a.console.Noticef("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)
 	}
+}
+
+// reportSyncResets lists on stderr the last restart of each master that no member of its in-sync set
+// survived. If name is not empty, it reports only that master.
+func reportSyncResets(ctx context.Context, a *app, name string) {
+	masters, err := mastersNamed(ctx, a, name)
+	if err != nil {
+		a.console.Noticef("restarts in synchronous mode are not shown because the masters could not be read: %v", err)
+		return
+	}
+	for _, m := range masters {
+		if at := m.GetSyncSet().GetResetAt(); at != nil {
+			a.console.Noticef("%s: master %s continued after a restart that no member of its in-sync set survived. "+
+				"That is outside the promise of synchronous mode, and acknowledged writes may have been lost",
+				render.Time(at), render.Printable(m.GetName()))
+		}
+	}
+}
+
+// mastersNamed reads the named master, or all masters if name is empty. A master that has been
+// removed is not an error.
+func mastersNamed(ctx context.Context, a *app, name string) ([]*sentinelv1.Master, error) {
+	if name == "" {
+		all, err := a.session.Reader().Masters(ctx)
+		return all.GetMasters(), err
+	}
+	one, err := a.session.Reader().Master(ctx, name)
+	if status.Code(err) == codes.NotFound {
+		return nil, nil
+	}
+	return []*sentinelv1.Master{one.GetMaster()}, err
 }
 
 // retainedEvents returns the events that the cluster still has for a master, or for all masters if

@@ -97,7 +97,7 @@ func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRe
 	case f.GetSwitched():
 		_, err = fmt.Fprintf(a.console.Out, "%s is now the master of %s, replacing %s (took %s); writes lost: %s\n",
 			client.HostPort(f.GetTo()), render.Printable(f.GetMaster()), client.HostPort(f.GetFrom()),
-			render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
+			render.SwitchDuration(f), render.FailoverLoss(f))
 	}
 	if err != nil {
 		return err

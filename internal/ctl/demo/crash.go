@@ -206,7 +206,7 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 		d.printf("  %11s  %12s  %s\n", fmt.Sprintf("%+.1f ms", s.GetAtMs()), fmt.Sprintf("%.1f ms", s.GetTookMs()),
 			render.Printable(what))
 	}
-	if lost := render.Loss(f.GetLossKind(), f.GetLossBytes()); lost != "" {
+	if lost := render.FailoverLoss(f); lost != "" {
 		d.printf("  %11s  %12s  writes lost, as measured by the cluster: %s\n", "", "", lost)
 	}
 }

@@ -47,7 +47,8 @@ func AwaitReplication(
 }
 
 // notReplicating returns the instances that the contacted node does not see replicating from their
-// master. It skips masters, and instances that were removed or quarantined.
+// master. In synchronous mode, it also returns the promotable ones that are not members of the
+// in-sync set yet. It skips masters, and instances that were removed or quarantined.
 func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
 	var left []string
 	for _, m := range masters {
@@ -56,7 +57,10 @@ func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Addres
 			if in == nil || in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetQuarantine() != nil {
 				continue
 			}
-			if o := in.GetObservation(); o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {
+			o := in.GetObservation()
+			joining := m.GetSyncSet() != nil && o.GetPriority() > 0 && in.GetMaintenance() == nil &&
+				!render.IsSyncMember(m, a)
+			if joining || o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {
 				left = append(left, client.HostPort(a))
 			}
 		}

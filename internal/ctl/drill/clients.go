@@ -135,6 +135,10 @@ func (d *Runner) findRoutes(ctx context.Context) error {
 			d.Master,
 		)
 	}
+	if d.original.GetSyncSet() != nil && len(proxies) == 0 {
+		d.Console.Noticef("warning: the drill found no proxy for %s, so it may not test synchronous mode; "+
+			"specify a proxy with --proxy HOST:PORT", d.Master)
+	}
 	return nil
 }
 

@@ -210,6 +210,9 @@ func (d *Runner) recordFailover(ctx context.Context, s *stage, f *sentinelv1.Fai
 		s.Happened = fmt.Sprintf("%s replaced %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()),
 			f.GetReason())
 	}
+	if f.GetDurability() != sentinelv1.Durability_DURABILITY_UNSPECIFIED {
+		s.Happened += "; writes lost: " + render.FailoverLoss(f)
+	}
 	err := poll.Until(ctx, func() error {
 		_, err := d.API.MarkDrill(ctx, &sentinelv1.MarkDrillRequest{Name: d.Master, Epoch: f.GetEpoch()})
 		return err

@@ -18,7 +18,8 @@ import (
 const switchoverWait = 5 * time.Second
 
 // AwaitInSync waits until the wanted replicas of a master are replicating, and have all writes that
-// the master had when the wait began. It returns the master as last read. Only ctx limits the wait.
+// the master had when the wait began. In synchronous mode, the promotable ones must also be members
+// of the in-sync set. It returns the master as last read. Only ctx limits the wait.
 //
 // It ignores replicas in maintenance mode or quarantine, and succeeds if wanted matches no replica.
 func (t *Tracker) AwaitInSync(
@@ -55,6 +56,10 @@ func (t *Tracker) AwaitInSync(
 			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
 				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name,
 					text.Args(name))
+			}
+			if m.GetSyncSet() != nil && c.GetRejection() != "priority" && !render.IsSyncMember(m, c.GetAddress()) {
+				return poll.NotYet("replica %s of %s has not joined the in-sync set; see sentinelctl replicas %s", at,
+					name, text.Args(name))
 			}
 		}
 		return err

@@ -29,7 +29,7 @@ func Failover(f *sentinelv1.Failover) *Table {
 	}
 	t.Add("started", Time(f.GetBegunAt()))
 	t.Add("switched after", SwitchDuration(f))
-	t.Add("lost writes", Loss(f.GetLossKind(), f.GetLossBytes()))
+	t.Add("lost writes", FailoverLoss(f))
 	if f.GetKeptWrites() != "" {
 		t.Add("saved writes", f.GetKeptWrites())
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // API is the part of the gRPC API that a rolling restart uses.
@@ -96,6 +97,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.printPlan(plan); err != nil {
 		return err
 	}
+	if err := checkStrictMasters(plan, masters); err != nil {
+		return err
+	}
 	for _, s := range plan.Steps {
 		if len(s.Unprotected) > 0 && !r.Force {
 			return exit.With(
@@ -121,6 +125,27 @@ func (r *Runner) Run(ctx context.Context) error {
 			fmt.Errorf("the rolling restart stopped: %s\nresume with: %s", r.Console.Describe(err), r.ResumeCommand))
 	}
 	r.Console.Progressf("done: all instances were restarted, and all replicas have caught up")
+	return nil
+}
+
+// checkStrictMasters refuses a plan that leaves a master with sync-replication strict without a
+// member of its in-sync set. Force does not override this, because the cluster would refuse the
+// maintenance of the last member.
+func checkStrictMasters(plan roll.Plan, masters []*sentinelv1.Master) error {
+	strict := map[string]bool{}
+	for _, m := range masters {
+		strict[m.GetName()] = m.GetOptions().GetSyncReplication() == raftfsm.SyncStrict
+	}
+	for _, s := range plan.Steps {
+		for _, name := range s.Unprotected {
+			if strict[name] {
+				return exit.With(exit.Refused, fmt.Errorf(
+					"nothing was changed: during step %d, no replica of %s would be in sync, so with "+
+						"sync-replication strict its clients would get no replies. Add a replica on another host, "+
+						"or first run: sentinelctl set %s", s.Number, name, text.Args(name, "sync-replication=on")))
+			}
+		}
+	}
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/roll"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -49,5 +50,15 @@ func TestRollDoesNotEndOtherMaintenance(t *testing.T) {
 	r.Plan.Reason = "sentinelctl roll"
 	if err := r.endMaintenance(t.Context(), "cache", replica); exit.Code(err, true, false) != exit.CheckFailed {
 		t.Errorf("got %v; want a failed check", err)
+	}
+}
+
+func TestRollDoesNotStallAStrictMaster(t *testing.T) {
+	plan := roll.Plan{Steps: []roll.Step{{Number: 1, Unprotected: []string{"cache"}}}}
+	for mode, refused := range map[string]bool{"on": false, "strict": true} {
+		m := &sentinelv1.Master{Name: "cache", Options: &sentinelv1.MasterOptions{SyncReplication: &mode}}
+		if err := checkStrictMasters(plan, []*sentinelv1.Master{m}); (err != nil) != refused {
+			t.Errorf("%s: got %v; want a refusal: %v", mode, err, refused)
+		}
 	}
 }

@@ -35,6 +35,9 @@ func (m *Model) masterPage() []line {
 		out = append(out, m.wrap(bad, 1, d.Err)...)
 	}
 	out = append(out, m.instanceTable(r.m, d.Master)...)
+	if set := r.m.GetSyncSet(); set != nil {
+		out = append(out, m.wrap(plain, 1, "in-sync set: "+render.SyncSet(set))...)
+	}
 	out = append(out, m.fenceLines(r, d)...)
 	out = append(out, m.candidateLines(d.Explain)...)
 	out = append(out, failoverTable(d.Failovers)...)
@@ -131,7 +134,7 @@ func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 		out = append(out, line{bad, " no replica can take over now"})
 	default:
 		text := " " + client.HostPort(e.GetWinner())
-		if loss := render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()); loss != "" {
+		if loss := render.PredictedLoss(e); loss != "" {
 			text += "; writes lost: " + loss
 		}
 		out = append(out, line{good, text})
@@ -159,7 +162,7 @@ func failoverTable(all []*sentinelv1.Failover) []line {
 		rows = append(rows, []string{
 			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), render.Enum(f.GetKind()),
 			client.HostPort(f.GetTo()),
-			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.Loss(f.GetLossKind(), f.GetLossBytes()),
+			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.FailoverLoss(f),
 			client.HostPort(f.GetFrom()),
 		})
 		styles = append(styles, plain)

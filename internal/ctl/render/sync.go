@@ -1,0 +1,82 @@
+package render
+
+import (
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// These texts replace the size of a loss in synchronous mode, where offsets also count barriers.
+const (
+	noAcknowledgedLoss = "0 acknowledged through a proxy"
+	lossOutsidePromise = "unknown, outside the promise of synchronous mode"
+)
+
+// FailoverLoss describes the writes that a failover lost. It returns "" if the record does not have
+// that information.
+func FailoverLoss(f *sentinelv1.Failover) string {
+	switch f.GetDurability() {
+	case sentinelv1.Durability_DURABILITY_GUARANTEED:
+		return noAcknowledgedLoss
+	case sentinelv1.Durability_DURABILITY_NOT_GUARANTEED:
+		return lossOutsidePromise
+	case sentinelv1.Durability_DURABILITY_UNSPECIFIED:
+	}
+	return Loss(f.GetLossKind(), f.GetLossBytes())
+}
+
+// PredictedLoss describes the writes that a failover would lose now.
+func PredictedLoss(e *sentinelv1.ExplainMasterResponse) string {
+	switch {
+	case e.GetSyncSet() == nil || e.GetWinner() == nil:
+		return Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes())
+	case Membership(e.GetSyncSet(), e.GetWinner()) == member:
+		return noAcknowledgedLoss
+	}
+	return lossOutsidePromise
+}
+
+const member = "member"
+
+// Membership returns the state of the replica at a in an in-sync set: "member", "joining" or "no".
+func Membership(set *sentinelv1.SyncSet, a *sentinelv1.Address) string {
+	switch r := syncReplicaAt(set, a); {
+	case r == nil:
+		return "no"
+	case r.GetJoining():
+		return "joining"
+	}
+	return member
+}
+
+// IsSyncMember reports whether the process that was last seen at a is a member of the in-sync set
+// of m.
+func IsSyncMember(m *sentinelv1.Master, a *sentinelv1.Address) bool {
+	r := syncReplicaAt(m.GetSyncSet(), a)
+	return r != nil && !r.GetJoining() && r.GetRunId() == InstanceAt(m, a).GetRunId()
+}
+
+// syncReplicaAt returns the entry of the set for the replica at a, or nil.
+func syncReplicaAt(set *sentinelv1.SyncSet, a *sentinelv1.Address) *sentinelv1.SyncReplica {
+	for _, r := range set.GetReplicas() {
+		if proto.Equal(r.GetAddress(), a) {
+			return r
+		}
+	}
+	return nil
+}
+
+// SyncSet lists the replicas of an in-sync set, and marks those that are joining.
+func SyncSet(set *sentinelv1.SyncSet) string {
+	var all []string
+	for _, r := range set.GetReplicas() {
+		all = append(all, client.HostPort(r.GetAddress())+" ("+Membership(set, r.GetAddress())+")")
+	}
+	if len(all) == 0 {
+		return "empty"
+	}
+	return strings.Join(all, ", ")
+}
