@@ -1,6 +1,7 @@
 import type { Failover } from "./types"
-import { at, isOpen, kindOf, loss, seenDown, stepDetail, stepName, time, took, word } from "./format"
+import { at, isOpen, kindOf, seenDown, stepDetail, stepName, time, took, word } from "./format"
 import { Candidates } from "./master"
+import { failoverLoss } from "./sync"
 
 /** Lists the recent failovers, newest first, with the newest one expanded. */
 export function Failovers({ list }: { list: Failover[] }) {
@@ -23,7 +24,7 @@ export function Outcome({ f }: { f: Failover }) {
 }
 
 function Story({ f }: { f: Failover }) {
-  const lost = loss(f.loss_kind, f.loss_bytes)
+  const lost = failoverLoss(f)
   const end = Math.max(1, ...f.steps.map(s => s.at_ms))
   return <>
     {f.reason && <p>Reason: {f.reason}.</p>}

@@ -2,8 +2,9 @@ import { Failovers } from "./failovers"
 import { colour, Findings, isProblem } from "./findings"
 import { live } from "./live"
 import { MasterOrders, ReplicaOrders } from "./orders"
+import { membership, predictedLoss } from "./sync"
 import type { Candidate, Detail, Explanation, Finding, Instance, Master, Observation } from "./types"
-import { at, by, bytes, count, loss, seenDown, span, word } from "./format"
+import { at, by, bytes, count, seenDown, span, word } from "./format"
 
 export function MasterPage({ name }: { name: string }) {
   const d = live.detail
@@ -127,6 +128,7 @@ function Card({ i, m }: { i: Instance; m: Master }) {
     <p>{top ? "master" : "replica"}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
       : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, version {o.version}</span>}</>)}</p>
     {top !== isMaster(i, m) && <p>The cluster expects this instance to be {top ? "a replica" : "the master"}.</p>}
+    {m.sync_set && !isMaster(i, m) && <p>{membership(m, i.address)}</p>}
     {i.votes.length > 0 && <p>{seenDown(i.votes)}.</p>}
     {o?.tls_error ? <p>TLS: {o.tls_error}</p> : o?.last_error && <p>Last error: {o.last_error}</p>}
     {i.maintenance && <p>Maintenance mode enabled {by(i.maintenance)}.</p>}
@@ -153,7 +155,7 @@ function Explained({ m, x }: { m: Master; x: Explanation }) {
   const blockers = x.failover_blockers.filter(b => b.code !== "in_progress") // the state line already shows this
   if (m.hold || down && (blockers.length === 0 || m.failover && !isStuck(m))) return null
   const besides = x.switchover_blockers.filter(b => !down && !blockers.some(f => f.code === b.code))
-  const lost = loss(x.predicted_loss_kind, x.predicted_loss_bytes)
+  const lost = predictedLoss(m, x)
   return <section>
     <h2>{down ? "Failover blockers" : "If the master failed now"}</h2>
     {blockers.length > 0 ? <>

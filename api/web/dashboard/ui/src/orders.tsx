@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks"
 import { live, send } from "./live"
+import { promiseWarning } from "./sync"
 import type { Address, Failover, Instance, Master, Refusal } from "./types"
 import { at, count } from "./format"
 
@@ -38,7 +39,7 @@ export function MasterOrders({ m }: { m: Master }) {
       force: { refusal: "MASTER_HEALTHY", text: "Force: fail over even though the master is up. Unreplicated writes will be lost." },
       says: a => moves(a) + (m.instances.some(i => i.quarantine && a.failover && at(i.address) === at(a.failover.to))
         ? " The new master is quarantined: its data will replace the data on the current master and the replicas. All writes that it is missing will be permanently lost."
-        : " Unreplicated writes will be lost."),
+        : " Unreplicated writes will be lost.") + promiseWarning(m, a.failover),
     },
     m.pause ? { name: "resume", title: "Resume", request, says: () => "Automatic failover will be enabled again for this master." }
       : { name: "pause", title: "Pause", request, lasts: true, says: () => "The cluster will keep monitoring this master, but will not fail it over until you resume it or the pause expires." },

@@ -139,7 +139,10 @@ export interface Failover {
   actor: string
   kept_writes: string
   drill: boolean
+  durability: string
 }
+
+export interface SyncSet { replicas: { address: Address; joining: boolean }[] }
 
 export interface Master {
   name: string
@@ -152,6 +155,7 @@ export interface Master {
   pause: Pause | null
   hold: Pause | null
   failover: Failover | null
+  sync_set: SyncSet | null
 }
 
 export interface Blocker { code: string; detail: string }
