@@ -7,6 +7,9 @@ masterName: mymaster
 # Master options, applied only at the first install (see docs/reference/configuration.md). To change them later, use `sentinelctl set`.
 masterOptions:
   down-after-milliseconds: 5000
+# If true, the master starts with `sync-replication on` and `announce-proxy yes`: acknowledged writes survive a failover, and Sentinel clients use the proxies.
+# masterOptions can override either option. Like masterOptions, this value applies only at the first install (see docs/guides/kubernetes.md).
+synchronous: false
 # Name of an existing Secret with the keys `password` (for Redis and the nodes), `cluster-secret` (at least 32 bytes) and `password-NAME` for each user.
 # Passwords must not contain quotes, backslashes or line breaks. If empty, the chart generates a Secret. Set it if you render manifests without cluster access.
 existingSecret: ""

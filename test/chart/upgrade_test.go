@@ -62,7 +62,7 @@ func TestReuseValues(t *testing.T) {
 	must(t, os.Rename(releasedChart(t)+"/values.yaml", reused+"/values.yaml"))
 	for _, values := range []string{
 		"", allObjects, withExporter, "metrics.enabled=true", "auth.enabled=false", "service.type=NodePort",
-		"existingSecret=own,auth.existingSecretPasswordKey=p",
+		"existingSecret=own,auth.existingSecretPasswordKey=p", "synchronous=true",
 	} {
 		t.Run(values, func(t *testing.T) {
 			set := "nodes.image=same," + values

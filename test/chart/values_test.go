@@ -173,6 +173,27 @@ func TestFence(t *testing.T) {
 	render(t, chartDir, "masterOptions.fence=on").wantLine(t, nodeConf, "sentinel fence mymaster on")
 }
 
+func TestSynchronous(t *testing.T) {
+	render(t, chartDir, "").wantNowhere(t, "sync-replication", "announce-proxy")
+
+	m := render(t, chartDir, "synchronous=true")
+	m.wantLine(t, nodeConf, "sentinel sync-replication mymaster on")
+	m.wantLine(t, nodeConf, "sentinel announce-proxy mymaster yes")
+	m.wantLine(t, nodeConf, "sentinel down-after-milliseconds mymaster 5000")
+	m.wantLine(t, nodeConf, "proxy mymaster 26779")
+
+	m = render(t, chartDir,
+		"synchronous=true,masterOptions.sync-replication=strict,masterOptions.announce-proxy=cache.example.org:6379")
+	m.wantLine(t, nodeConf, "sentinel sync-replication mymaster strict")
+	m.wantLine(t, nodeConf, "sentinel announce-proxy mymaster cache.example.org:6379")
+	m.wantNowhere(t, "sync-replication mymaster on", "announce-proxy mymaster yes")
+
+	const noEffect = "synchronous=true has no effect"
+	wantRejected(t, chartDir, "synchronous=true,redis.enabled=false", noEffect)
+	wantRejected(t, chartDir,
+		"synchronous=true,nodes.enabled=false,existingSecret=own,redis.endpoints={nodes:26479}", noEffect)
+}
+
 func TestInvalidValues(t *testing.T) {
 	wantRejected(t, chartDir, "service.type=Public", "/service/type")
 	wantRejected(t, chartDir, "redis.imagePullPolicy=Sometimes", "/redis/imagePullPolicy")

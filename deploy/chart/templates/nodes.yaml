@@ -1,3 +1,6 @@
+{{- if and .Values.synchronous (not (and .Values.nodes.enabled .Values.redis.enabled)) }}
+{{- fail (printf "synchronous=true has no effect unless the release has both the nodes and Redis; remove the value, and run this command on the nodes: sentinelctl set %s sync-replication=on announce-proxy=yes" .Values.masterName) }}
+{{- end }}
 {{- if .Values.nodes.enabled }}
 {{- $component := list . "nodes" }}
 {{- $name := printf "%s-nodes" (include "sentineld.fullname" .) }}
@@ -98,7 +101,11 @@ sentinel monitor {{ .Values.masterName }} {{ $redis }}-0.{{ $redis }}.{{ $domain
 {{- range $i := untilStep 1 (int .Values.redis.replicas) 1 }}
 sentinel known-replica {{ $.Values.masterName }} {{ $redis }}-{{ $i }}.{{ $redis }}.{{ $domain }} 6379
 {{- end }}
-{{- range $option, $value := .Values.masterOptions }}
+{{- $options := deepCopy (.Values.masterOptions | default dict) }}
+{{- if .Values.synchronous }}
+{{- $options = merge $options (dict "sync-replication" "on" "announce-proxy" "yes") }}
+{{- end }}
+{{- range $option, $value := $options }}
 sentinel {{ $option }} {{ $.Values.masterName }} {{ if kindIs "float64" $value }}{{ int64 $value }}{{ else }}{{ $value }}{{ end }}
 {{- end }}
 {{- end }}
