@@ -121,8 +121,10 @@ func (s *adminService) awaitPromise(ctx context.Context, name string) *apierror.
 	for obstacle != nil {
 		select {
 		case <-ctx.Done():
-			return syncRefusal("%s is set, but acknowledged writes are not protected yet: %v; "+
-				"repeat the command to check again", raftfsm.SyncOption, obstacle)
+			// This is no refusal, because the change has been committed.
+			return apierror.New(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+				"%s is set, but acknowledged writes are not protected yet: %v; "+
+					"repeat the command to check again", raftfsm.SyncOption, obstacle)
 		case <-time.After(promisePollInterval):
 		}
 		// A check that was interrupted would blame the nodes.

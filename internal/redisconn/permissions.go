@@ -79,14 +79,19 @@ func (c *Conn) MissingBarrierRules(ctx context.Context, version string) (rules [
 		{args: []string{"WAIT", "0", "1"}},
 	}
 	if waitNeedsOwnWrite(version) {
-		checks = append(checks, commandCheck{args: []string{"SPUBLISH", BarrierChannel, ""}})
+		// Only the reply shows whether the command or the channel is denied. Redis rejects a channel
+		// rule for a user that has all channels, so the rule must not be suggested needlessly.
+		_, err := c.Do(ctx, "SPUBLISH", BarrierChannel, "")
+		switch refusal, _ := errors.AsType[ReplyError](err); {
+		case refusal.isNoPerm() && strings.Contains(refusal.Text, "channel"):
+			rules = append(rules, "&"+BarrierChannel)
+		case refusal.isNoPerm(), refusal.isUnknown():
+			rules = append(rules, "+spublish")
+		}
 	}
 	r, err := c.checkCommands(ctx, checks)
 	for _, name := range slices.Concat(r.Denied, r.Missing) {
 		rules = append(rules, "+"+strings.ReplaceAll(name, " ", "|"))
-		if name == "spublish" { // The refusal does not show whether the command or the channel is denied.
-			rules = append(rules, "&"+BarrierChannel)
-		}
 	}
 	return rules, err
 }

@@ -9,6 +9,7 @@ import (
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // announcedSite is a site in which every node but the first has a proxy, and its clients.
@@ -24,6 +25,9 @@ type announcedSite struct {
 func TestAnnouncedProxy(t *testing.T) {
 	if *useRedisSentinel {
 		t.Skip("Redis Sentinel has no proxy")
+	}
+	if !tier.Long() {
+		tier.Elsewhere(t, "make test-long")
 	}
 	a := newAnnouncedSite(t)
 	warnings := a.set(t, &sentinelv1.MasterOptions{AnnounceProxy: new("yes")})

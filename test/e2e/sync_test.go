@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -233,4 +234,46 @@ func countBarriers(ctx context.Context, s *group, v *server) int {
 	list, err := v.Client.ClientList(ctx).Result()
 	s.must(err)
 	return strings.Count(list, "name="+redisconn.BarrierPrefix)
+}
+
+// TestTurningSyncOn checks the refusals of set, and that it returns only when the promise applies.
+func TestTurningSyncOn(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.newGroup("m", groupOptions{replicas: 1})
+	master := s.Servers[0]
+	refused := func(mode, want string) {
+		t.Helper()
+		err := l.tryCtl("set", "m", "sync-replication", mode)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("set %s: got %v, want a refusal with %q", mode, err, want)
+		}
+	}
+	refused("strict", "needs two replicas")
+
+	l.must(master.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-role").Err())
+	refused("on", "ACL SETUSER default +role")
+	l.must(master.Client.Do(t.Context(), "ACL", "SETUSER", "default", "+role").Err())
+
+	p := l.startStandaloneProxy("with-credentials", "", "--redis-no-password")
+	p.waitRoutesTo(master)
+	l.ctl(l.Nodes[0], 0, "set", "m", "sync-replication", "on")
+	if got := countBarriers(t.Context(), s, master); got != 1 {
+		t.Errorf("set returned with %d barrier connections, want 1", got)
+	}
+
+	l.ctl(l.Nodes[0], 0, "set", "m", "sync-replication", "off")
+	l.startStandaloneProxy("without-credentials", "")
+	l.eventually("a node knows the second proxy", waitLimit, func(ctx context.Context) error {
+		for _, n := range l.Nodes {
+			list, _ := n.Admin.ListProxies(ctx, &sentinelv1.ListProxiesRequest{})
+			if slices.ContainsFunc(list.GetStandaloneProxies(), func(p *sentinelv1.StandaloneProxy) bool {
+				return !p.GetHasCredentials()
+			}) {
+				return nil
+			}
+		}
+		return errors.New("no node lists it")
+	})
+	refused("on", "has no Redis credentials")
 }

@@ -149,4 +149,12 @@ var mutants = []mutant{
 		"a member that has restarted counts as having every acknowledged write", "failover/lineage/sync.go",
 		"return i.RunID == r.RunID && !i.Loading", "return !i.Loading",
 	},
+	{
+		"a barrier counts acknowledgements instead of checking the replicas by name", "proxy/barrier.go",
+		"if len(lagging) == 0 {", "if countAcknowledged(acks, offset) >= len(b.set.Replicas) {",
+	},
+	{
+		"a broken barrier connection is redialed for the same clients", "proxy/supervise.go",
+		"g.dropLinks(everyLink)", "",
+	},
 }
