@@ -29,7 +29,7 @@ var allowed = map[string][]string{
 	"cmd/sentineld/standalone": {
 		"api/access", "api/client", "api/web", "cmd/sentineld/logging", "cmd/sentineld/ports", "cmd/sentineld/setup",
 		"internal/certs", "internal/conf", "internal/dnscache", "internal/redisconn", "internal/version", "proxy",
-		"proxy/source", "raftfsm",
+		"proxy/source", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentineld/systemd": {"internal/text"},
 	"internal/diskusage":    {"doctor"},

@@ -26,7 +26,7 @@ const noPermission = ""
 // only an administrator is allowed. An RPC that is not listed is refused to every caller except the
 // nodes.
 var requiredCommands = map[string]string{
-	sentinelv1.SentinelService_ReportProxy_FullMethodName:  "sentinel|get-master-addr-by-name",
+	sentinelv1.SentinelService_ReportProxy_FullMethodName:  "subscribe",
 	sentinelv1.SentinelService_GetMaster_FullMethodName:    "sentinel|get-master-addr-by-name",
 	sentinelv1.SentinelService_ListMasters_FullMethodName:  "sentinel|masters",
 	sentinelv1.SentinelService_ListReplicas_FullMethodName: "sentinel|replicas",
@@ -89,6 +89,7 @@ var requiredCommands = map[string]string{
 // addition to the command in requiredCommands.
 var requiredChannels = map[string]string{
 	sentinelv1.SentinelService_WatchMasters_FullMethodName: "+switch-master",
+	sentinelv1.SentinelService_ReportProxy_FullMethodName:  "+switch-master",
 	sentinelv1.SentinelService_WatchEvents_FullMethodName:  "*",
 }
 

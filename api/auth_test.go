@@ -49,6 +49,7 @@ func TestEachCallWantsARight(t *testing.T) {
 		mayLookUp := map[string]bool{
 			sentinelv1.SentinelService_GetMaster_FullMethodName:    true,
 			sentinelv1.SentinelService_WatchMasters_FullMethodName: true,
+			sentinelv1.SentinelService_ReportProxy_FullMethodName:  true,
 		}
 		g := grpc.NewServer()
 		r.server.Register(g)

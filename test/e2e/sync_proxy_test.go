@@ -95,7 +95,7 @@ func TestStandaloneProxyInSynchronousMode(t *testing.T) {
 	})
 	l.must(refusing.process.Stop())
 
-	l.ctl(l.Nodes[0], 0, "switchover", "m", "--yes")
+	l.ctl(l.Nodes[0], 0, "switchover", "m")
 	master := s.waitNewMaster(s.Servers[0])
 	p.waitRoutesTo(master)
 	s.waitForTwoMembers()
