@@ -194,7 +194,7 @@ func TestChanges(t *testing.T) {
 			[]string{"proxy", "add", "cache", "[::1]:6380", "Replicas"},
 			"port [::1]:6380 on every node routes to cache (replicas)\n",
 			"port [::1]:6380 already has this proxy; nothing was changed\n",
-			`{"proxy":{"name":"cache","host":"::1","port":6380,"to":"replicas","from_file":false,"error":"","connections":0},"validate_only":false}`,
+			`{"proxy":{"name":"cache","host":"::1","port":6380,"to":"replicas","from_file":false,"error":"","connections":0,"sync_version":0,"sync_error":""},"validate_only":false}`,
 		},
 		{
 			[]string{"proxy", "remove", "6380"},

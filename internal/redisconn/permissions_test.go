@@ -114,7 +114,7 @@ func TestRights(t *testing.T) {
 		strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy,replica-read-only" ||
 		got["maxmemory"] != "104857600" || got["replica-read-only"] != "yes" {
 		t.Errorf(
-			"without CONFIG: %v, %v, %v; want appendonly, maxmemory, maxmemory-policy and replica-read-only, and why the others are unknown",
+			"without CONFIG: %v, %v, %v; want the five settings that INFO shows, and why the others are unknown",
 			got,
 			unknown,
 			err,
