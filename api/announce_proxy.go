@@ -47,9 +47,14 @@ func (pc *proxyChecker) checkAnnounced(
 	}
 	fix := "sentinelctl proxy add " + text.Args(name) + " 6400"
 	if len(missing)+len(unknown) == len(nodes) {
-		problem := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+		problem := apierror.New(
+			codes.FailedPrecondition,
+			sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
 			"no reachable node has a proxy for master %s, so with announce-proxy yes, Sentinel clients get no address. "+
-				"Add a proxy with %s", name, fix)
+				"Add a proxy with %s",
+			name,
+			fix,
+		)
 		if monitored && !report.Force {
 			return problem.AsRefusal(apierror.ForceHint)
 		}
@@ -59,7 +64,10 @@ func (pc *proxyChecker) checkAnnounced(
 	if len(missing) > 0 {
 		report.Warnings = append(report.Warnings, fmt.Sprintf(
 			"these nodes have no proxy for master %s, so Sentinel clients must use the other nodes: %s. Add a proxy with %s",
-			name, text.JoinFirstFew(missing, ", "), fix))
+			name,
+			text.JoinFirstFew(missing, ", "),
+			fix,
+		))
 	}
 	if len(unknown) > 0 {
 		report.Warnings = append(report.Warnings, fmt.Sprintf(

@@ -88,7 +88,10 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 // all of them, its effect does not claim that writes were lost.
 func reportRepeatedFailovers(rep *reporter, all []*raftfsm.Failover, what string) *Finding {
 	found := rep.add("failovers_repeat", "%s", what)
-	if !slices.ContainsFunc(all, func(f *raftfsm.Failover) bool { return f.Durability != raftfsm.DurabilityGuaranteed }) {
+	if !slices.ContainsFunc(
+		all,
+		func(f *raftfsm.Failover) bool { return f.Durability != raftfsm.DurabilityGuaranteed },
+	) {
 		found.Effect = effectSomeClients
 	}
 	return found

@@ -123,7 +123,8 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 		return Blocker{BlockMasterLoading, fmt.Sprintf("master %s is loading its data", m.Address)}, true
 	case lineage.SyncMasterRestarted(v):
 		return Blocker{
-			BlockMasterDown, fmt.Sprintf("master %s was restarted, so it may be missing acknowledged writes", m.Address),
+			BlockMasterDown,
+			fmt.Sprintf("master %s was restarted, so it may be missing acknowledged writes", m.Address),
 		}, true
 	case o.Info.FailoverState != "" && o.Info.FailoverState != noFailover:
 		return Blocker{

@@ -176,7 +176,10 @@ func (c *cluster) admit(step steps.Admit) {
 // acknowledged write. That includes the writes which a stale proxy acknowledged after a failover.
 func (c *cluster) checkAcknowledgedWrites() {
 	m := c.master()
-	if head := c.server(m.Address); m.Sync != nil && head.runID == m.Sync.MasterRunID && !c.hasAcknowledgedWrites(head) {
+	if head := c.server(
+		m.Address,
+	); m.Sync != nil && head.runID == m.Sync.MasterRunID &&
+		!c.hasAcknowledgedWrites(head) {
 		c.t.Fatalf("the master %s is missing acknowledged writes", head.addr)
 	}
 }

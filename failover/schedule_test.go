@@ -468,7 +468,10 @@ func (c *cluster) unpromotable() bool {
 	if _, member := m.Instance(head.of); head.up && head.role == raftfsm.RoleReplica && !member && !head.lost.IsZero() {
 		return true
 	}
-	memberGone := slices.ContainsFunc(m.Sync.Members(), func(r raftfsm.SyncReplica) bool { return c.server(r.Addr).absent })
+	memberGone := slices.ContainsFunc(
+		m.Sync.Members(),
+		func(r raftfsm.SyncReplica) bool { return c.server(r.Addr).absent },
+	)
 	if memberGone && head.runID != m.Sync.MasterRunID {
 		return true // the restarted master waits for that member
 	}

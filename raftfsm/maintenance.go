@@ -27,9 +27,13 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
 	if m.Options.SyncReplication == SyncStrict && m.Sync.HasMember(a) && len(m.Sync.Members()) == 1 {
-		return refuse(BadCandidate,
+		return refuse(
+			BadCandidate,
 			"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it: wait until another replica is in sync, or set the option to on",
-			a, m.Name, SyncOption)
+			a,
+			m.Name,
+			SyncOption,
+		)
 	}
 	p := Pause{
 		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(),

@@ -152,7 +152,15 @@ func (c *Checker) checkOptionPermissions(
 	values []*raftlogv1.OptionValue,
 ) error {
 	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence && !o.Synchronous() ||
-		!setsAnyOption(values, "fence", "keep-lost-writes", raftfsm.SyncOption, "auth-user", "auth-pass", "rename-command") {
+		!setsAnyOption(
+			values,
+			"fence",
+			"keep-lost-writes",
+			raftfsm.SyncOption,
+			"auth-user",
+			"auth-pass",
+			"rename-command",
+		) {
 		return nil
 	}
 	ctx, cancel := WithTimeout(ctx)

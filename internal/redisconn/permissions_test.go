@@ -111,7 +111,7 @@ func TestRights(t *testing.T) {
 	}
 	slices.Sort(names)
 	if err != nil || unknown == nil ||
-		strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy,replica-read-only" ||
+		strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy,repl-backlog-size,replica-read-only" ||
 		got["maxmemory"] != "104857600" || got["replica-read-only"] != "yes" {
 		t.Errorf(
 			"without CONFIG: %v, %v, %v; want the five settings that INFO shows, and why the others are unknown",

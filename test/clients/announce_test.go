@@ -115,7 +115,13 @@ func (a *announcedSite) survive(t *testing.T, name string, fault func() error) {
 	}
 	for _, c := range a.clients {
 		outage := c.outage(begun, time.Now())
-		t.Logf("%s: %s wrote nothing for %d ms; errors: %v", name, c.prefix, outage.Milliseconds(), c.errorCounts(begun))
+		t.Logf(
+			"%s: %s wrote nothing for %d ms; errors: %v",
+			name,
+			c.prefix,
+			outage.Milliseconds(),
+			c.errorCounts(begun),
+		)
 		if outage > maxOutage {
 			t.Errorf("%s: %s wrote nothing for %v, want at most %v", name, c.prefix, outage, maxOutage)
 		}
