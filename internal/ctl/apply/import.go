@@ -110,7 +110,7 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 			return nil, ctx.Err()
 		case errors.Is(err, errAnnouncesProxy):
 			return nil, exit.With(exit.Refused, fmt.Errorf("cannot import from %s: %w; nothing was imported; "+
-				"to copy masters from a sentineld cluster, use sentinelctl export and sentinelctl apply", at[i], err))
+				"add the master with sentinelctl monitor instead", at[i], err))
 		case redis.HasErrorPrefix(err, "NOAUTH"), redis.HasErrorPrefix(err, "WRONGPASS"),
 			redis.HasErrorPrefix(err, "NOPERM"):
 			return nil,
