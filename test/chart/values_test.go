@@ -174,19 +174,22 @@ func TestFence(t *testing.T) {
 }
 
 func TestSynchronous(t *testing.T) {
-	render(t, chartDir, "").wantNowhere(t, "sync-replication", "announce-proxy")
+	render(t, chartDir, "").wantNowhere(t, "sync-replication", "announce-proxy", "repl-backlog-size")
 
 	m := render(t, chartDir, "synchronous=true")
 	m.wantLine(t, nodeConf, "sentinel sync-replication mymaster on")
 	m.wantLine(t, nodeConf, "sentinel announce-proxy mymaster yes")
 	m.wantLine(t, nodeConf, "sentinel down-after-milliseconds mymaster 5000")
 	m.wantLine(t, nodeConf, "proxy mymaster 26779")
+	m.wantLine(t, redisConf, "repl-backlog-size 16mb")
 
 	m = render(t, chartDir,
 		"synchronous=true,masterOptions.sync-replication=strict,masterOptions.announce-proxy=cache.example.org:6379")
 	m.wantLine(t, nodeConf, "sentinel sync-replication mymaster strict")
 	m.wantLine(t, nodeConf, "sentinel announce-proxy mymaster cache.example.org:6379")
 	m.wantNowhere(t, "sync-replication mymaster on", "announce-proxy mymaster yes")
+
+	wantRejected(t, chartDir, "synchronous=true,nodes.image=example:0.13.0", "0.14 or later")
 
 	const noEffect = "synchronous=true has no effect"
 	wantRejected(t, chartDir, "synchronous=true,redis.enabled=false", noEffect)

@@ -57,6 +57,9 @@
             protected-mode no
             {{- end }}
             repl-diskless-sync-delay 0
+            {{- if .Values.synchronous }}
+            repl-backlog-size 16mb
+            {{- end }}
             {{ .Values.redis.persistence.enabled | ternary "appendonly yes" `save ""` }}
             {{- range $user, $rules := .Values.users }}
             user {{ $user }} on ">$(PASSWORD_{{ $user }})" {{ $rules }}
