@@ -47,7 +47,7 @@ func newSyncSite(t *testing.T, replicaConfigs ...string) *syncSite {
 	t.Helper()
 	t.Parallel()
 	if _, err := harness.FindRedis(t.TempDir()); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	h, err := harness.New(t.TempDir())
 	must(t, err)
