@@ -71,7 +71,7 @@ var allowed = map[string][]string{
 		"failover/topology", "failover/fence",
 	},
 	"doctor":             {"raftfsm", "detector", "failover", "internal/text"},
-	"internal/redisconn": {"raftfsm", "detector", "internal/text"},
+	"internal/redisconn": {"raftfsm", "detector", "internal/socket", "internal/text"},
 	"detector/probe":     {"raftfsm", "detector", "internal/redisconn", "internal/watchdog", "proto/raftlog/v1"},
 	"failover/executor": {
 		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -230,6 +231,10 @@ func (b *barrier) adopt() error {
 // round has stalled and no reply is held any more.
 func (b *barrier) runRound() error {
 	b.markPending()
+	if b.queue.length() > 1 {
+		// Let the other relays run first, so that the round covers more replies.
+		runtime.Gosched()
+	}
 	round := b.queue.begin()
 	offset, acks, err := b.begin()
 	for err == nil {

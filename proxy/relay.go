@@ -63,7 +63,7 @@ func closeBoth(client, server net.Conn) {
 // forward copies one direction until EOF or an error, and adds the number of bytes to count. It
 // returns nil at EOF. replies is the link if its replies are copied, and nil for its commands.
 func forward(to, from net.Conn, count *atomic.Int64, replies *link) error {
-	write := writerTo(to)
+	write := socket.WriterTo(to)
 	r, err := newReader(from)
 	for err == nil {
 		err = r.read()
@@ -93,37 +93,6 @@ func (l *link) awaitRelease(b *barrier, r *reader) error {
 		l.limitWrite()
 	}
 	return err
-}
-
-// writerTo returns a write function for a connection. For TCP, the function first tries the
-// cheaper, non-blocking [socket.Write], and falls back to the connection's Write for any remainder
-// or error.
-func writerTo(to net.Conn) func([]byte) (int, error) {
-	tcp, ok := to.(*net.TCPConn)
-	if !ok {
-		return to.Write
-	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return to.Write
-	}
-	var rest []byte
-	send := func(fd uintptr) {
-		if n, errno := socket.Write(fd, rest); errno == 0 {
-			rest = rest[n:]
-		}
-	}
-	return func(b []byte) (int, error) {
-		rest = b
-		err := raw.Control(send)
-		sent := len(b) - len(rest)
-		rest = nil // do not keep the buffer alive while idle
-		if err != nil || sent == len(b) {
-			return sent, err
-		}
-		n, err := to.Write(b[sent:])
-		return sent + n, err
-	}
 }
 
 // reader reads from a connection. For TCP, it holds a pooled buffer only from the arrival of data

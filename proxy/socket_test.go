@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/socket"
 	polling "github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -157,7 +158,7 @@ func TestWriteToAFullSocket(t *testing.T) {
 	if err := c.SetWriteBuffer(128 << 10); err != nil {
 		t.Fatal(err)
 	}
-	write := writerTo(c)
+	write := socket.WriterTo(c)
 	if n, err := write(want); n != len(want) || err != nil {
 		t.Fatalf("got %d, %v; want %d", n, err, len(want))
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"time"
 
@@ -14,12 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-const (
-	// busyRetryDelay is the delay before commands are sent again to a master that runs a long script.
-	busyRetryDelay = 10 * time.Millisecond
-	// wakeDelay is how long after its timeout WAIT may be overdue before the master is woken.
-	wakeDelay = 2 * time.Millisecond
-)
+// busyRetryDelay is the delay before commands are sent again to a master that runs a long script.
+const busyRetryDelay = 10 * time.Millisecond
 
 var errNotMaster = errors.New("it is not a master")
 
@@ -43,10 +38,9 @@ type Barrier struct {
 	// role and publish are the encoded commands. publish is empty if the server does not need it.
 	role, publish []byte
 	waitName      string
-	// wakeAfter is the time until the master is woken again, while a WAIT is outstanding.
-	wakeAfter time.Duration
-	acks      []Ack
-	scratch   []byte
+	wire          *wakingConn
+	acks          []Ack
+	scratch       []byte
 }
 
 // DialBarrier connects to a master, names the connection with [BarrierName], and then reads the
@@ -66,7 +60,8 @@ func (d *Dialer) DialBarrier(ctx context.Context, t Target, version uint64, prox
 		return nil, err
 	}
 	b.role = appendCommand(nil, conn.commandName("ROLE"), nil)
-	conn.in.src = wakingReader{b}
+	b.wire = newWakingConn(conn.net)
+	conn.in.src = b.wire
 	return b, nil
 }
 
@@ -118,6 +113,9 @@ func (b *Barrier) SetVersion(version uint64) error {
 		return nil
 	}
 	b.version = version
+	if err := b.wire.stopWaking(); err != nil { // SetName clears the deadline without telling b.wire.
+		return err
+	}
 	return retryWhileBusy(func() error {
 		return b.nameRefusal("CLIENT SETNAME", b.conn.SetName(context.Background(), BarrierName(version, b.proxy)))
 	})
@@ -174,44 +172,15 @@ func (b *Barrier) appendWait(n int, timeout time.Duration) {
 func (b *Barrier) exchange(waitTimeout time.Duration, read func() error) error {
 	c := b.conn
 	return retryWhileBusy(func() error {
-		var wakeAt time.Time
-		if waitTimeout > 0 {
-			b.wakeAfter, wakeAt = waitTimeout, time.Now().Add(waitTimeout+wakeDelay)
-		}
 		c.in.limit = maxReply
 		if err := c.in.begin(); err != nil {
 			return err
 		}
-		if _, err := c.net.Write(c.out); err != nil {
-			return err
-		}
-		if err := c.net.SetReadDeadline(wakeAt); err != nil {
+		if err := b.wire.send(c.out, waitTimeout); err != nil {
 			return err
 		}
 		return read()
 	})
-}
-
-// wakingReader reads from a barrier connection, and wakes the master if a WAIT is overdue. An idle
-// Redis notices an expired timeout only at its next timer tick, up to 100 ms later. An empty line
-// wakes its event loop and gets no reply.
-type wakingReader struct{ *Barrier }
-
-func (r wakingReader) Read(p []byte) (int, error) {
-	conn := r.conn.net
-	for {
-		n, err := conn.Read(p)
-		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
-			return n, err
-		}
-		if _, err := conn.Write([]byte("\r\n")); err != nil {
-			return 0, err
-		}
-		if err := conn.SetReadDeadline(time.Now().Add(r.wakeAfter)); err != nil {
-			return 0, err
-		}
-		r.wakeAfter *= 2
-	}
 }
 
 // retryWhileBusy calls try until it returns anything other than a BUSY reply.
