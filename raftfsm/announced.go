@@ -10,7 +10,8 @@ import (
 // announce-hostnames is off, and the name's IP address has been committed, the result has that IP
 // address. Otherwise the result is a.
 func (s *State) Announced(a Addr) Addr {
-	if s.Settings().AnnounceHostnames {
+	// Every lookup calls this method, so it must not parse all settings.
+	if s.settings[announceHostnames] == "yes" {
 		return a
 	}
 	return s.ResolvedAddr(a)

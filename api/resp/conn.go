@@ -80,7 +80,9 @@ type conn struct {
 	// pinnedState is the state from which consecutive lookups of one socket read are served. If it
 	// is nil, the next lookup uses the latest state.
 	pinnedState *raftfsm.State
-	traffic     traffic
+	// masterAddr holds the reply to an address lookup until it is encoded, which saves an allocation.
+	masterAddr addrReply
+	traffic    traffic
 
 	mu   sync.Mutex
 	info clientInfo

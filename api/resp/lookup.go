@@ -62,7 +62,8 @@ func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
 	if errReply != nil {
 		return errReply
 	}
-	return addrReply(addr)
+	c.masterAddr = addrReply(addr)
+	return &c.masterAddr
 }
 
 // addrReply encodes an address as an array of host and port.
