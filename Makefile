@@ -177,9 +177,9 @@ simulate: ## whole clusters under random faults and commands, in virtual time; S
 
 .PHONY: chaos
 CHAOS ?= 0s
-chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, RS=1 for redis-sentinel
+chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, SYNC=1 for synchronous mode, RS=1 for redis-sentinel
 	@$(GO) build -o bin/ ./test/chaos && bin/chaos -check
-	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(RS),-redis-sentinel) $$servers
+	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(SYNC),-sync) $(if $(RS),-redis-sentinel) $$servers
 
 .PHONY: test-compose
 test-compose: ## deploy/compose with docker-compose; needs root, Debian and micromamba

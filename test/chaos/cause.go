@@ -19,6 +19,8 @@ type history struct {
 	restarted []string
 	// kept is the set of keys in the files that keep-lost-writes wrote.
 	kept map[string]bool
+	// syncSetReset is true if the in-sync set's reset_at is within the step.
+	syncSetReset bool
 }
 
 // cause is the reason to which a lost write is attributed.
@@ -44,6 +46,10 @@ type stepFacts struct {
 	wiped bool
 	// keepsLostWrites is true if the group has keep-lost-writes enabled.
 	keepsLostWrites bool
+	// synchronous is true if the group is in synchronous mode.
+	synchronous bool
+	// outsidePromise is true if synchronous mode does not cover the step's fault.
+	outsidePromise bool
 }
 
 // losses summarizes the lost writes of one group in one step.
@@ -86,14 +92,17 @@ func attributeLosses(lost []write, h history, c stepFacts) losses {
 	}
 	for _, p := range promises {
 		if ws := wrong[p]; len(ws) > 0 {
-			first, last := ws[0], ws[len(ws)-1]
-			out.violations = append(out.violations,
-				violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
-					len(ws), first.Key, first.Server, formatTime(first.Acked), last.Key, last.Server,
-					formatTime(last.Acked), h)})
+			out.violations = append(out.violations, lossViolation(p, ws, h))
 		}
 	}
 	return out
+}
+
+// lossViolation describes lost writes, of which there must be at least one, as a violation of p.
+func lossViolation(p promise, lost []write, h history) violation {
+	first, last := lost[0], lost[len(lost)-1]
+	return violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
+		len(lost), first.Key, first.Server, formatTime(first.Acked), last.Key, last.Server, formatTime(last.Acked), h)}
 }
 
 // findExplainingFailover returns the first failover that could have lost w and whose reported loss

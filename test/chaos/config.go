@@ -12,6 +12,7 @@ import (
 )
 
 // guards selects which options from docs/concepts/data-loss.md a group enables: none, one or all.
+// Synchronous mode counts as a guard, but is not part of allGuards.
 type guards string
 
 const (
@@ -22,11 +23,23 @@ const (
 	fence        guards = "fence"
 	keepLost     guards = "keep-lost-writes"
 	allGuards    guards = "all"
+	syncOn       guards = "sync on"
+	syncStrict   guards = "sync strict"
 )
 
 var everyGuard = []guards{noGuard, crashAfter, restartGuard, maxLoss, fence, keepLost, allGuards}
 
 func (g guards) has(one guards) bool { return g == one || g == allGuards }
+
+// syncMode returns the value of the option sync-replication.
+func (g guards) syncMode() string {
+	if mode, ok := strings.CutPrefix(string(g), "sync "); ok {
+		return mode
+	}
+	return "off"
+}
+
+func (g guards) synchronous() bool { return g == syncOn || g == syncStrict }
 
 // program is a Redis or Valkey binary.
 type program struct{ path, version string }
@@ -50,6 +63,9 @@ func (p groupConfig) String() string {
 // losesByRestart reports whether the documentation allows the replicas to resync from a master that
 // restarted with less data. empty selects between a restart without data and a restart from disk.
 func (p groupConfig) losesByRestart(empty bool) bool {
+	if p.guards.synchronous() {
+		return false // See judgeDurability.
+	}
 	if empty {
 		return !p.guards.has(restartGuard)
 	}
@@ -67,6 +83,24 @@ func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
 		out = append(out, groupConfig{g, of[r.IntN(len(of))], (appendOnly+(i+1)/2+i/8)%2 == 0})
 	}
 	return out
+}
+
+// syncGroupConfigs returns one group for each synchronous mode. The seed decides which of them runs
+// Redis 7.0, and which Valkey 9. In mode on, the master may be the only server that has a write, so
+// that group uses an append-only file.
+func syncGroupConfigs(seed uint64, programs []program) ([]groupConfig, error) {
+	var chosen []program
+	for _, version := range []string{"Redis 7.0.", "Valkey 9."} {
+		i := slices.IndexFunc(programs, func(p program) bool { return strings.HasPrefix(p.version, version) })
+		if i < 0 {
+			return nil, fmt.Errorf("-sync needs %sx; pass the directories that scripts/get-servers.sh prints", version)
+		}
+		chosen = append(chosen, programs[i])
+	}
+	return []groupConfig{
+		{guards: syncOn, program: chosen[seed%2], appendOnly: true},
+		{guards: syncStrict, program: chosen[1-seed%2]},
+	}, nil
 }
 
 // findPrograms returns the Redis and Valkey binaries in dirs, in the order of dirs.

@@ -27,6 +27,8 @@ type fault struct {
 	// inSync is true if the fault at most crashes a master whose replicas are in sync. No instance
 	// may be quarantined.
 	inSync bool
+	// outsidePromise is true if synchronous mode does not promise to keep writes through the fault.
+	outsidePromise bool
 }
 
 var faults = []fault{
@@ -218,8 +220,8 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 	}
 	wait.Sleep(ctx, 2*downAfter)
 	_ = s.forEachGroup(func(g *group) error {
-		// The fence may have dropped both replicas.
-		if !g.guards.has(maxLoss) && !g.guards.has(fence) {
+		// The fence may have dropped both replicas, and so may the in-sync set.
+		if !g.guards.has(maxLoss) && !g.guards.has(fence) && !g.guards.synchronous() {
 			s.reportIfError(g, writesUnavailable, s.awaitGroupServed(ctx, g, isNewMaster))
 		}
 		return nil
@@ -313,9 +315,13 @@ func setSyncDelay(ctx context.Context, s *server, seconds string) error {
 	})
 }
 
-// faultsNamed returns the faults whose names contain text.
-func faultsNamed(text string) ([]fault, error) {
-	some := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !strings.Contains(f.name, text) })
+// faultsNamed returns the faults whose names contain text. It includes syncFaults if sync is true.
+func faultsNamed(text string, sync bool) ([]fault, error) {
+	all := slices.Clone(faults)
+	if sync {
+		all = append(all, syncFaults...)
+	}
+	some := slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, text) })
 	if len(some) == 0 {
 		return nil, fmt.Errorf("no fault has %q in its name", text)
 	}

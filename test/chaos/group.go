@@ -27,7 +27,10 @@ type group struct {
 
 	// carried holds the writes of earlier steps that are to be verified again.
 	carried []write
-	tracker masterTracker
+	reads   readLog
+	// durability counts the group's writes, reads and losses in the whole run.
+	durability durability
+	tracker    masterTracker
 	// restart is the master that this step restarted in a case that no guard covers, or nil. wiped
 	// is true if that master lost its disk.
 	restart *server

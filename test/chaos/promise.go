@@ -18,11 +18,13 @@ const (
 	writesUnavailable  promise = "writers found no master while the fault lasted"
 	needlessQuarantine promise = "an instance was quarantined although the replicas were in sync"
 	notStabilized      promise = "a group did not come to rest after the fault"
+	syncWriteLost      promise = "a synchronous group lost acknowledged writes"
+	syncReadLost       promise = "a synchronous group lost values that were read"
 )
 
 var promises = []promise{
 	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,
-	misrouted, writesUnavailable, needlessQuarantine, notStabilized,
+	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost,
 }
 
 // violation is a broken promise with its details.

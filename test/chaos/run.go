@@ -20,7 +20,10 @@ var switchovers = fault{name: "switchover", planned: true, inject: func(ctx cont
 // run performs one run and prints its tables. It does not stop the processes, which exit with the
 // namespaces.
 func run(ctx context.Context, out io.Writer, dir string, o options) error {
-	kinds, err := faultsNamed(o.only)
+	if o.sync && o.redisSentinel {
+		return errors.New("redis-sentinel has no synchronous mode; use either SYNC=1 or RS=1")
+	}
+	kinds, err := faultsNamed(o.only, o.sync)
 	if err != nil {
 		return err
 	}
@@ -39,6 +42,11 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		for _, a := range g.writers {
 			a.start(clients, w)
 		}
+		if o.sync {
+			for _, n := range w.nodes {
+				wg.Go(func() { w.readThrough(clients, n, g) })
+			}
+		}
 	}
 	r := &runner{world: w, options: o, checked: began}
 	err = r.runFaults(ctx, kinds, began.Add(o.length))
@@ -55,6 +63,9 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 			w.tally.checkSwitchoverRate())
 	}
 	w.tally.write(out, o, time.Since(began))
+	if o.sync {
+		writeDurabilityTable(out, w.groups)
+	}
 	if o.redisSentinel && w.tally.isBroken(notStabilized) {
 		fmt.Fprintln(out, "\nThe run has ended early:", err)
 		return nil

@@ -36,7 +36,10 @@ func newSentineld(ctx context.Context, w *world, binary, ctl string) (*sentineld
 	o := harness.ClusterOptions{Binary: binary, Config: []string{"protected-mode no", "cluster-secret-file " + secret}}
 	for _, g := range w.groups {
 		o.Config = append(o.Config, fmt.Sprint("proxy ", g.Name, " ", g.proxyPort))
-		w.addWriters(g, bySentinel)
+		// Synchronous mode promises nothing to clients that connect to the master directly.
+		if !g.guards.synchronous() {
+			w.addWriters(g, bySentinel)
+		}
 		w.addWriters(g, byProxy)
 	}
 	for _, n := range w.nodes {
@@ -77,7 +80,7 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 			FailoverCooldownMs: new(int64(0)),
 			CrashAfterMs:       milliseconds(crashAfter, 500), MaxFailoverLossMs: milliseconds(maxLoss, 1000),
 			RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)),
-			KeepLostWrites: new(g.guards.has(keepLost)),
+			KeepLostWrites: new(g.guards.has(keepLost)), SyncReplication: new(g.guards.syncMode()),
 		},
 	})
 	return err
@@ -103,18 +106,39 @@ func (d *sentineld) switchover(ctx context.Context, at *node, g *group) error {
 	return err
 }
 
+// master returns the committed record of a group, as read through a node.
+func (d *sentineld) master(ctx context.Context, at *node, g *group) (*sentinelv1.Master, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	r, err := d.api[at].Masters.GetMaster(ctx,
+		&sentinelv1.GetMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	return r.GetMaster(), err
+}
+
+// checkMembers returns an error unless the in-sync set has want replicas, and none is still joining.
+func checkMembers(set *sentinelv1.SyncSet, want int) error {
+	replicas := set.GetReplicas()
+	if len(replicas) != want || slices.ContainsFunc(replicas, (*sentinelv1.SyncReplica).GetJoining) {
+		return fmt.Errorf("the in-sync set has %v, want %d members", replicas, want)
+	}
+	return nil
+}
+
 func (d *sentineld) checkStable(ctx context.Context, g *group, master *server) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, n := range d.nodes {
-		r, err := d.api[n].Masters.GetMaster(ctx,
-			&sentinelv1.GetMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+		m, err := d.master(ctx, n, g)
 		if err != nil {
 			return fmt.Errorf("%s: %w", n.Name(), err)
 		}
-		m := r.GetMaster()
 		if err := errors.Join(g.Stable(m, g.Server(master.addr)), g.Complete(m)); err != nil {
 			return fmt.Errorf("%s: %w", n.Name(), err)
+		}
+		if g.guards.synchronous() {
+			if err := checkMembers(m.GetSyncSet(), len(g.servers)-1); err != nil {
+				return fmt.Errorf("%s: %w", n.Name(), err)
+			}
 		}
 		for _, in := range m.GetInstances() {
 			if in.GetMaintenance() != nil {
@@ -206,6 +230,13 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 		if h.restarted, err = restartsIn(text, since); err != nil {
 			return h, err
 		}
+	}
+	if g.guards.synchronous() {
+		m, err := d.master(ctx, d.nodes[0], g)
+		if err != nil {
+			return h, err
+		}
+		h.syncSetReset = m.GetSyncSet().GetResetAt().AsTime().After(since)
 	}
 	h.kept, err = d.readKeptKeys(g, since)
 	return h, err

@@ -236,10 +236,13 @@ func (s *step) discardQuarantined(ctx context.Context, g *group) {
 // check verifies the group's writes, attributes the losses, and checks that the writers reached the
 // right servers.
 func (s *step) check(ctx context.Context, g *group) error {
-	writes, arrivals := g.takeWrites(), g.tracker.takeArrivals()
-	var found, lost []write
+	writes, reads, arrivals := g.takeWrites(), g.reads.take(), g.tracker.takeArrivals()
+	var found, lost, foundReads, lostReads []write
 	if err := until(ctx, "all servers have the same writes", func() (err error) {
-		found, lost, err = g.verifyWrites(ctx, writes)
+		if found, lost, err = g.verifyWrites(ctx, writes); err != nil {
+			return err
+		}
+		foundReads, lostReads, err = g.verifyWrites(ctx, reads)
 		return err
 	}); err != nil {
 		return err
@@ -261,16 +264,26 @@ func (s *step) check(ctx context.Context, g *group) error {
 	}) {
 		s.hitSwitchover.Store(true)
 	}
-	c := stepFacts{planned: s.fault.planned, keepsLostWrites: g.guards.has(keepLost)}
+	c := stepFacts{
+		planned: s.fault.planned, keepsLostWrites: g.guards.has(keepLost),
+		synchronous: g.guards.synchronous(), outsidePromise: s.fault.outsidePromise,
+	}
 	if g.restart != nil {
 		c.restarted, c.wiped, g.restart, g.wiped = g.restart.addr, g.wiped, nil, false
 	}
-	l := attributeLosses(lost, h, c)
-	s.reportViolations(g, l.violations...)
+	var l losses
+	if !c.synchronous {
+		l = attributeLosses(lost, h, c)
+	}
+	excused, violations := judgeDurability(lost, lostReads, h, c)
+	g.durability.writes.add(writes, lost, excused)
+	g.durability.reads.add(reads, lostReads, excused)
+	s.reportViolations(g, slices.Concat(l.violations, violations)...)
 	s.reportViolations(g, g.tracker.takeViolations(arrivals, g.tracker.epochAt(s.nodes[0]))...)
 	s.lost.Add(int64(len(lost)))
 	s.tally.add(s.fault.name, g.guards, writes, l,
 		[numRoutes]time.Duration{longestGap(found, bySentinel, s.injectedAt), longestGap(found, byProxy, s.injectedAt)})
 	g.carryOver(ctx, found)
+	g.reads.carryOver(foundReads)
 	return nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -107,7 +108,7 @@ func (t *tally) isBroken(p promise) bool {
 // faults returns the number of completed fault steps, excluding switchover steps.
 func (t *tally) faults() int {
 	n := 0
-	for _, f := range faults {
+	for _, f := range slices.Concat(faults, syncFaults) {
 		n += t.taken[f.name]
 	}
 	return n
@@ -138,6 +139,9 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 	if o.redisSentinel {
 		watcher, tellsRestart, columns = "redis-sentinel", "+reboot", []guards{noGuard}
 	}
+	if o.sync {
+		columns = slices.Concat(columns, []guards{syncOn, syncStrict})
+	}
 	fmt.Fprintf(
 		out,
 		"\n%s, seed %d, %v, down-after %v: %d faults; %d of %d switchovers moved the master; groups held for a person: %d\n",
@@ -151,7 +155,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		t.holds.Load(),
 	)
 	var names []string
-	for _, f := range append([]fault{switchovers}, faults...) {
+	for _, f := range slices.Concat([]fault{switchovers}, faults, syncFaults) {
 		if t.taken[f.name] > 0 {
 			names = append(names, f.name)
 		}
@@ -169,7 +173,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 	}
 	writes("all", t.faults()+t.taken[switchovers.name], t.sum(""))
 
-	byGuards := func(title string, show func(*cell) string) {
+	byGuards := func(title string, columns []guards, show func(*cell) string) {
 		titles := []any{title}
 		for _, g := range columns {
 			titles = append(titles, g)
@@ -184,14 +188,18 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		}
 	}
 	if o.redisSentinel {
-		byGuards("longest time without a master, s; guards:", func(c *cell) string {
+		byGuards("longest time without a master, s; guards:", columns, func(c *cell) string {
 			return fmt.Sprintf("%.1f", c.gap[bySentinel].Seconds())
 		})
 	} else {
-		byGuards("longest time without a master, s, by Sentinel / through a proxy; guards:", func(c *cell) string {
+		const title = "longest time without a master, s, by Sentinel / through a proxy; guards:"
+		byGuards(title, columns, func(c *cell) string {
+			if c.gap[bySentinel] == 0 { // A synchronous group has no such writers.
+				return fmt.Sprintf("- / %.1f", c.gap[byProxy].Seconds())
+			}
 			return fmt.Sprintf("%.1f / %.1f", c.gap[bySentinel].Seconds(), c.gap[byProxy].Seconds())
 		})
-		byGuards("writes that one fault lost in one group, on average; guards:", func(c *cell) string {
+		byGuards("writes that one fault lost in one group, on average; guards:", everyGuard, func(c *cell) string {
 			return fmt.Sprintf(
 				"%.0f",
 				float64(

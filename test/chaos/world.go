@@ -94,7 +94,15 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		}
 		w.nodes = append(w.nodes, n)
 	}
-	for i, p := range groupConfigs(rand.New(rand.NewPCG(o.seed, 0)), redises, valkeys) {
+	configs := groupConfigs(rand.New(rand.NewPCG(o.seed, 0)), redises, valkeys)
+	if o.sync {
+		synchronous, err := syncGroupConfigs(o.seed, slices.Concat(redises, valkeys))
+		if err != nil {
+			return nil, err
+		}
+		configs = append(configs, synchronous...)
+	}
+	for i, p := range configs {
 		if o.redisSentinel {
 			p.guards = noGuard
 		}
@@ -169,8 +177,11 @@ func (w *world) hostsExcept(hosts []string) []string {
 }
 
 // forEachGroup calls do for all groups concurrently.
-func (w *world) forEachGroup(do func(*group) error) error {
-	return lab.Each(w.groups, func(g *group) error {
+func (w *world) forEachGroup(do func(*group) error) error { return forEach(w.groups, do) }
+
+// forEach calls do for the given groups concurrently.
+func forEach(groups []*group, do func(*group) error) error {
+	return lab.Each(groups, func(g *group) error {
 		if err := do(g); err != nil {
 			return fmt.Errorf("%s: %w", g.Name, err)
 		}

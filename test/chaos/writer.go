@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -39,6 +40,8 @@ type application struct {
 	route route
 	// node is the node whose proxy the writer uses. The writer runs on that node's app host.
 	node *node
+	// sent is the write that was sent last. It may be unacknowledged.
+	sent atomic.Pointer[writer.Write]
 
 	// These fields belong to the writer's goroutine.
 	client *redis.Client
@@ -55,22 +58,29 @@ func (w *world) addWriters(g *group, r route) {
 
 func (w *application) String() string { return fmt.Sprintf("writer %s (%s)", w.name, w.route) }
 
-func (w *application) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+// dial connects from the host of the node's writers and readers.
+func (n *node) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 400*time.Millisecond)
 	defer cancel()
-	return network.Dial(ctx, w.node.app, addr)
+	return network.Dial(ctx, n.app, addr)
+}
+
+// connectToProxy returns a client of the node's proxy for a group.
+func (n *node) connectToProxy(g *group) *redis.Client {
+	o := lab.Plain(fmt.Sprint(n.host, ":", g.proxyPort))
+	o.Dialer, o.ReadTimeout, o.PoolSize, o.PipelinePoolSize = n.dial, 2*downAfter, 1, -1
+	return redis.NewClient(o)
 }
 
 func (w *application) connect(nodes []*node) *redis.Client {
 	if w.route == byProxy {
-		o := lab.Plain(fmt.Sprint(w.node.host, ":", w.group.proxyPort))
-		o.Dialer, o.ReadTimeout, o.PoolSize, o.PipelinePoolSize = w.dial, 2*downAfter, 1, -1
-		return redis.NewClient(o)
+		return w.node.connectToProxy(w.group)
 	}
 	// DialTimeout includes the master lookup. It is long enough for go-redis to give up on an
 	// unresponsive node and query the others.
 	o := &redis.FailoverOptions{
-		MasterName: w.group.Name, Dialer: w.dial, Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1,
+		MasterName: w.group.Name, Dialer: w.node.dial, Protocol: 2, DisableIdentity: true,
+		MaxRetries: -1, DialerRetries: 1,
 		PoolSize: lab.Plain("").PoolSize, PipelinePoolSize: -1, DialTimeout: 3 * time.Second,
 		ReadTimeout: 500 * time.Millisecond,
 	}
@@ -109,6 +119,7 @@ func (w *application) stop() {
 
 // send sets a key, and records the server that responded, even if that server rejected the write.
 func (w *application) send(ctx context.Context, next *writer.Write) error {
+	w.sent.Store(new(*next))
 	p := w.client.Pipeline()
 	set, port := p.Set(ctx, next.Key, next.Value(), 0), p.ConfigGet(ctx, "port")
 	_, err := p.Exec(ctx)

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"io"
+	"slices"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// durability counts a group's acknowledged writes and the values that its readers received.
+type durability struct{ writes, reads lossCount }
+
+// lossCount counts values and their losses. A loss is counted either as lost or as excused.
+type lossCount struct{ total, lost, excused int }
+
+// add counts the values that one step has verified, and those of them that were lost.
+func (c *lossCount) add(verified, lost []write, excused bool) {
+	for _, w := range verified {
+		if w.found == 0 {
+			c.total++
+		}
+	}
+	if excused {
+		c.excused += len(lost)
+	} else {
+		c.lost += len(lost)
+	}
+}
+
+// judgeDurability returns a violation for each kind of loss in a synchronous group. The losses are
+// excused only if the fault was outside the promise and the cluster has also reported that.
+func judgeDurability(lostWrites, lostReads []write, h history, c stepFacts) (excused bool, violations []violation) {
+	if !c.synchronous {
+		return false, nil
+	}
+	if c.outsidePromise && h.reportsNoGuarantee() {
+		return true, nil
+	}
+	if len(lostWrites) > 0 {
+		violations = append(violations, lossViolation(syncWriteLost, lostWrites, h))
+	}
+	if len(lostReads) > 0 {
+		violations = append(violations, lossViolation(syncReadLost, lostReads, h))
+	}
+	return false, violations
+}
+
+// reportsNoGuarantee reports whether the cluster has stated that acknowledged writes may be lost.
+func (h history) reportsNoGuarantee() bool {
+	return h.syncSetReset || slices.ContainsFunc(h.failovers, func(f *sentinelv1.Failover) bool {
+		return f.GetDurability() == sentinelv1.Durability_DURABILITY_NOT_GUARANTEED
+	})
+}
+
+// writeDurabilityTable writes the losses of each group as a Markdown table.
+func writeDurabilityTable(out io.Writer, groups []*group) {
+	writeTableHeader(out, "group", "server", "guards", "acknowledged writes", "of these lost", "values read",
+		"of these lost", "writes lost outside the promise", "read values lost outside the promise")
+	for _, g := range groups {
+		writes, reads := g.durability.writes, g.durability.reads
+		writeTableRow(out, g.Name, g.program.version, g.guards, writes.total, writes.lost, reads.total, reads.lost,
+			writes.excused, reads.excused)
+	}
+}
