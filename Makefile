@@ -104,6 +104,7 @@ test-long: ## before a release: more seeds, rounds and server versions, mutants 
 	TEST_LONG=1 $(MAKE) test-units test-race e2e-long test-clients test-browser test-upgrade test-systemd test-chart test-kube
 	$(MAKE) simulate mutants test-servers soak
 	$(MAKE) chaos CHAOS=10m
+	$(MAKE) chaos CHAOS=10m SYNC=1
 
 .PHONY: test-fresh
 ONLY ?=

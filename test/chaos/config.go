@@ -85,22 +85,23 @@ func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
 	return out
 }
 
-// syncGroupConfigs returns one group for each synchronous mode. The seed decides which of them runs
-// Redis 7.0, and which Valkey 9. In mode on, the master may be the only server that has a write, so
-// that group uses an append-only file.
-func syncGroupConfigs(seed uint64, programs []program) ([]groupConfig, error) {
-	var chosen []program
-	for _, version := range []string{"Redis 7.0.", "Valkey 9."} {
+// syncGroupConfigs returns the groups of a run with -sync. Redis 7.0 and Valkey 9 each get one group
+// without guards and one for each synchronous mode. In mode on, the master may be the only server
+// that has a write, so those groups use an append-only file.
+func syncGroupConfigs(r *rand.Rand, programs []program) ([]groupConfig, error) {
+	var out []groupConfig
+	appendOnly := r.IntN(2)
+	for place, version := range []string{"Redis 7.0.", "Valkey 9."} {
 		i := slices.IndexFunc(programs, func(p program) bool { return strings.HasPrefix(p.version, version) })
 		if i < 0 {
 			return nil, fmt.Errorf("-sync needs %sx; pass the directories that scripts/get-servers.sh prints", version)
 		}
-		chosen = append(chosen, programs[i])
+		out = append(out,
+			groupConfig{guards: noGuard, program: programs[i], appendOnly: place == appendOnly},
+			groupConfig{guards: syncOn, program: programs[i], appendOnly: true},
+			groupConfig{guards: syncStrict, program: programs[i]})
 	}
-	return []groupConfig{
-		{guards: syncOn, program: chosen[seed%2], appendOnly: true},
-		{guards: syncStrict, program: chosen[1-seed%2]},
-	}, nil
+	return out, nil
 }
 
 // findPrograms returns the Redis and Valkey binaries in dirs, in the order of dirs.

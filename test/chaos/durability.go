@@ -54,11 +54,12 @@ func (h history) reportsNoGuarantee() bool {
 
 // writeDurabilityTable writes the losses of each group as a Markdown table.
 func writeDurabilityTable(out io.Writer, groups []*group) {
-	writeTableHeader(out, "group", "server", "guards", "acknowledged writes", "of these lost", "values read",
-		"of these lost", "writes lost outside the promise", "read values lost outside the promise")
+	writeTableHeader(out, "group", "server", "sync-replication", "acknowledged writes", "acknowledged writes lost",
+		"values read", "values read and lost", "writes lost when all servers were killed",
+		"values read and lost when all servers were killed")
 	for _, g := range groups {
 		writes, reads := g.durability.writes, g.durability.reads
-		writeTableRow(out, g.Name, g.program.version, g.guards, writes.total, writes.lost, reads.total, reads.lost,
-			writes.excused, reads.excused)
+		writeTableRow(out, g.Name, g.program.version, g.guards.syncMode(), writes.total, writes.lost, reads.total,
+			reads.lost, writes.excused, reads.excused)
 	}
 }

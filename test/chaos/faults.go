@@ -27,7 +27,8 @@ type fault struct {
 	// inSync is true if the fault at most crashes a master whose replicas are in sync. No instance
 	// may be quarantined.
 	inSync bool
-	// outsidePromise is true if synchronous mode does not promise to keep writes through the fault.
+	// outsidePromise is true if the fault kills all servers of a group. Synchronous mode does not
+	// promise to keep writes then.
 	outsidePromise bool
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -64,6 +65,10 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 		if p.appendOnly {
 			o.Config = append(o.Config[:1], "appendonly yes", "auto-aof-rewrite-min-size 4mb")
 		}
+		if p.guards.synchronous() {
+			o.Config = append(o.Config, "repl-backlog-size 16mb")
+			s.beforeRestart = func() error { return configureUnusedMaster(filepath.Join(w.lab.Dir(), name)) }
+		}
 		if i > 0 {
 			o.ReplicaOf = g.servers[0].addr
 		}
@@ -79,6 +84,17 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 	}
 	g.master = g.servers[0]
 	return g, nil
+}
+
+// configureUnusedMaster makes the server in dir start as a replica of an unused address, as the guide
+// to synchronous mode prescribes. The last replicaof line of a configuration file applies.
+func configureUnusedMaster(dir string) error {
+	path := filepath.Join(dir, "redis.conf")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, append(text, "\nreplicaof 127.0.0.1 1\n"...), 0o600)
 }
 
 // replicas returns the servers that were replicas when the group was last stable.

@@ -47,7 +47,7 @@ func main() {
 	flag.StringVar(&o.ctl, "sentinelctl", "", "the program that shows their history; by default it is built")
 	flag.BoolVar(&o.redisSentinel, "redis-sentinel", false,
 		"run redis-sentinel in their place, and report what would fail")
-	flag.BoolVar(&o.sync, "sync", false, "add groups in synchronous mode, readers, and faults that change the in-sync set")
+	flag.BoolVar(&o.sync, "sync", false, "test synchronous mode instead of the data-loss guards")
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes, too")
 	check := flag.Bool("check", false, "only say whether this machine can run it")
 	flag.Parse()

@@ -1,6 +1,9 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // promise is a guarantee that the run checks. Its text describes a violation.
 type promise string
@@ -25,6 +28,16 @@ const (
 var promises = []promise{
 	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,
 	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost,
+}
+
+// checkedPromises returns the promises that the groups of a run can violate. A run has either groups
+// with guards or, if sync is true, synchronous groups.
+func checkedPromises(sync bool) []promise {
+	unchecked := []promise{syncWriteLost, syncReadLost}
+	if sync {
+		unchecked = []promise{notKept, unfenced, lossLimitExceeded, crashIgnored}
+	}
+	return slices.DeleteFunc(slices.Clone(promises), func(p promise) bool { return slices.Contains(unchecked, p) })
 }
 
 // violation is a broken promise with its details.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
@@ -14,49 +15,65 @@ import (
 
 // syncFaults are the faults that are added for the groups in synchronous mode.
 var syncFaults = []fault{
-	{name: "stale proxy: frozen, replica crashes", inject: staleProxy{frozen: true}.inject},
-	{name: "stale proxy: frozen, replica rejoins", inject: staleProxy{frozen: true, rejoins: true}.inject},
-	{name: "stale proxy: partitioned, replica crashes", inject: staleProxy{}.inject},
-	{name: "stale proxy: partitioned, replica rejoins", inject: staleProxy{rejoins: true}.inject},
+	{name: "stale proxy: frozen, replica crashes", inject: staleProxy{frozen: true, change: crashes}.inject},
+	{name: "stale proxy: frozen, replica hangs", inject: staleProxy{frozen: true, change: hangs}.inject},
+	{name: "stale proxy: frozen, replica rejoins", inject: staleProxy{frozen: true, change: rejoins}.inject},
+	{name: "stale proxy: partitioned, replica crashes", inject: staleProxy{change: crashes}.inject},
+	{name: "stale proxy: partitioned, replica hangs", inject: staleProxy{change: hangs}.inject},
+	{name: "stale proxy: partitioned, replica rejoins", inject: staleProxy{change: rejoins}.inject},
+	{name: "restart: master, empty, no leader", inject: restartWithoutLeader},
 	{name: "no promise: all servers restart", outsidePromise: true, inject: restartAllServers},
-	{name: "no promise: empty master, no leader", outsidePromise: true, inject: restartWithoutLeader},
 }
+
+// setChange is the event that makes a replica leave or join the in-sync set.
+type setChange int
+
+const (
+	// crashes kills a member.
+	crashes setChange = iota
+	// hangs freezes a member. It resumes on the old master's side of the partition, and acknowledges
+	// that master's writes again.
+	hangs
+	// rejoins restarts a replica that had left the set. The other replica, which is the only member
+	// of the old set, stays on the old master's side of the partition.
+	rejoins
+)
 
 // staleProxy is a fault in which the in-sync set changes while one node cannot learn of it. That
 // node and its clients are then partitioned together with the master, so that its proxy still has
-// the old set during the failover. The groups without guards get the same fault, for comparison.
+// the old set during the failover. The asynchronous groups get the same fault, for comparison.
 type staleProxy struct {
 	// frozen is true if the node is frozen during the change. Otherwise it is partitioned from the
 	// other nodes, and still reaches all servers.
 	frozen bool
-	// rejoins is true if a replica joins the set. The other replica, which is the only member of the
-	// old set, then stays with the old master. Otherwise a replica crashes and leaves the set.
-	rejoins bool
+	change setChange
 }
 
 func (f staleProxy) inject(ctx context.Context, s *step) error {
-	groups := slices.DeleteFunc(slices.Clone(s.groups), func(g *group) bool {
-		return g.guards != noGuard && !g.guards.synchronous()
-	})
 	which := s.rand.IntN(2)
 	side := []string{s.node.host, s.node.app}
+	resuming := []*member{&s.node.member}
 	var changing []*member
-	for _, g := range groups {
+	for _, g := range s.groups {
 		replicas := g.replicas()
 		changing, side = append(changing, &replicas[which].member), append(side, g.master.host)
-		if f.rejoins {
+		switch f.change {
+		case hangs:
+			side, resuming = append(side, replicas[which].host), append(resuming, &replicas[which].member)
+		case rejoins:
 			side = append(side, replicas[1-which].host)
+		case crashes:
 		}
 	}
 	if err := f.changeSet(ctx, s, changing); err != nil {
 		return err
 	}
 	s.downNode, s.isolatedHost = s.node, s.node.app
-	if err := errors.Join(s.net.Part(side, s.hostsExcept(side)), s.node.Thaw(),
+	if err := errors.Join(s.net.Part(side, s.hostsExcept(side)), lab.Each(resuming, (*member).Thaw),
 		checkUnreachable(ctx, s.otherNodes()[0].host, []*member{&s.node.member})); err != nil {
 		return err
 	}
-	_ = forEach(groups, func(g *group) error {
+	_ = s.forEachGroup(func(g *group) error {
 		s.reportIfError(g, writesUnavailable, s.awaitFailover(ctx, g))
 		return nil
 	})
@@ -66,9 +83,19 @@ func (f staleProxy) inject(ctx context.Context, s *step) error {
 
 // changeSet isolates the step's node, and then makes the replicas leave or join their in-sync sets.
 func (f staleProxy) changeSet(ctx context.Context, s *step, replicas []*member) error {
-	if !f.rejoins {
+	switch f.change {
+	case crashes:
 		return errors.Join(f.isolate(ctx, s), kill(replicas...), s.awaitMembers(ctx, s.otherNodes()[0], 1))
+	case hangs:
+		return errors.Join(f.isolate(ctx, s), stop(ctx, replicas...), s.awaitMembers(ctx, s.otherNodes()[0], 1))
+	default:
+		return f.rejoin(ctx, s, replicas)
 	}
+}
+
+// rejoin kills the replicas, isolates the step's node once it knows the smaller sets, and restarts
+// the replicas.
+func (f staleProxy) rejoin(ctx context.Context, s *step, replicas []*member) error {
 	if err := errors.Join(kill(replicas...), s.awaitMembers(ctx, s.node, 1), f.isolate(ctx, s)); err != nil {
 		return err
 	}
@@ -155,7 +182,7 @@ func restartAllServers(_ context.Context, s *step) error {
 }
 
 // restartWithoutLeader kills all nodes, and restarts the masters of the synchronous groups without
-// their data. The nodes stay down until the replicas have resynced from the empty masters.
+// their data. The nodes stay down until the empty masters have received two requests for a resync.
 func restartWithoutLeader(ctx context.Context, s *step) error {
 	if err := lab.Each(s.nodes, func(n *node) error { return kill(&n.member) }); err != nil {
 		return err
@@ -164,8 +191,11 @@ func restartWithoutLeader(ctx context.Context, s *step) error {
 		if err := restart(ctx, g, true); err != nil {
 			return err
 		}
-		return until(ctx, "the replicas resync", func() error {
-			_, err := g.Intact(ctx)
+		return until(ctx, "the replicas request a resync", func() error {
+			stats, err := g.Server(g.master.addr).Info(ctx, "commandstats", "cmdstat_psync")
+			if err == nil && strings.HasPrefix(stats, "calls=1,") {
+				return errNoEffect
+			}
 			return err
 		})
 	})

@@ -123,10 +123,10 @@ func (t *tally) checkSwitchoverRate() error {
 	return nil
 }
 
-// sum returns the statistics of one fault, or of all faults if fault is empty.
+// sum returns the asynchronous groups' statistics of one fault, or of all faults if fault is empty.
 func (t *tally) sum(fault string) (c cell) {
 	for p, one := range t.cells {
-		if fault == "" || p.fault == fault {
+		if !p.guards.synchronous() && (fault == "" || p.fault == fault) {
 			c.add(*one)
 		}
 	}
@@ -139,8 +139,10 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 	if o.redisSentinel {
 		watcher, tellsRestart, columns = "redis-sentinel", "+reboot", []guards{noGuard}
 	}
+	scope, asynchronous := "fault, in all groups at once", everyGuard
 	if o.sync {
-		columns = slices.Concat(columns, []guards{syncOn, syncStrict})
+		scope, asynchronous = "fault; asynchronous groups only", []guards{noGuard}
+		columns = []guards{noGuard, syncOn, syncStrict}
 	}
 	fmt.Fprintf(
 		out,
@@ -161,7 +163,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		}
 	}
 
-	writeTableHeader(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers",
+	writeTableHeader(out, scope, "times", "acknowledged writes", "lost by switchovers",
 		"lost by a failover, told by history", "of these kept in a file",
 		"lost by a restart, told by "+tellsRestart, "lost, not told", "quarantines")
 	writes := func(name string, times int, c cell) {
@@ -199,7 +201,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 			}
 			return fmt.Sprintf("%.1f / %.1f", c.gap[bySentinel].Seconds(), c.gap[byProxy].Seconds())
 		})
-		byGuards("writes that one fault lost in one group, on average; guards:", everyGuard, func(c *cell) string {
+		byGuards("writes that one fault lost in one group, on average; guards:", asynchronous, func(c *cell) string {
 			return fmt.Sprintf(
 				"%.0f",
 				float64(
@@ -212,7 +214,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 	}
 
 	writeTableHeader(out, "what must not happen", "times, in one group")
-	for _, p := range promises {
+	for _, p := range checkedPromises(o.sync) {
 		writeTableRow(out, p, t.broken[p])
 	}
 }

@@ -48,6 +48,18 @@ type member struct {
 	host string
 	addr string
 	disk disk
+	// beforeRestart, if not nil, runs before every start except the first.
+	beforeRestart func() error
+}
+
+// Start starts the process and waits until it responds.
+func (m *member) Start(ctx context.Context) error {
+	if m.beforeRestart != nil && m.PID() != 0 {
+		if err := m.beforeRestart(); err != nil {
+			return err
+		}
+	}
+	return m.Process.Start(ctx)
 }
 
 // node is a sentineld or redis-sentinel process.
@@ -94,13 +106,11 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		}
 		w.nodes = append(w.nodes, n)
 	}
-	configs := groupConfigs(rand.New(rand.NewPCG(o.seed, 0)), redises, valkeys)
-	if o.sync {
-		synchronous, err := syncGroupConfigs(o.seed, slices.Concat(redises, valkeys))
-		if err != nil {
-			return nil, err
-		}
-		configs = append(configs, synchronous...)
+	var configs []groupConfig
+	if r := rand.New(rand.NewPCG(o.seed, 0)); !o.sync {
+		configs = groupConfigs(r, redises, valkeys)
+	} else if configs, err = syncGroupConfigs(r, slices.Concat(redises, valkeys)); err != nil {
+		return nil, err
 	}
 	for i, p := range configs {
 		if o.redisSentinel {
