@@ -162,6 +162,9 @@ var events = []event{
 	{form("I restarts as a master"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now)
 	}},
+	{form("I restarts as a replica of an unused address"), func(c *cluster, w eventArgs) {
+		w.redis(0).configure(raftfsm.RoleReplica, raftfsm.Addr{Host: "127.0.0.1", Port: 1}).start(c.now)
+	}},
 	{form("I restarts as a replica of I"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now)
 	}},

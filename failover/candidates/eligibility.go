@@ -73,7 +73,8 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectLoading, "it is loading its data"
 	case lineage.OutsideDataReason(v, i) != "":
 		return RejectOtherMaster, lineage.OutsideDataReason(v, i)
-	case lineage.ResyncedAfterLoss(v, i):
+	case lineage.ResyncedAfterLoss(v, i) && !lineage.HasAcknowledgedWrites(v, in.Addr, i):
+		// A master that restarts as a replica takes the members' replication ID from its RDB file.
 		return RejectSyncing, "it resynced from the master after the master lost its data in a restart"
 	case lineage.StillHasLostData(v, in, i):
 	case i.SyncInProgress && in.SyncedReplID == "":
