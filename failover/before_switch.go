@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -76,6 +77,9 @@ func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 		return ""
 	case lineage.ReplacesLossyMaster(v, f) && !promoted && bothRespond && lineage.FindRestartLoss(v).RunID == "":
 		return "no replica still has the data that the master lost"
+	case !promoted && bothRespond && fence.AllMembersLostData(v):
+		// the set cannot change while the failover is open
+		return "no member of the in-sync set still has its data"
 	case m.Pause != nil && !promoted:
 		return "the master is paused: " + m.Pause.Reason
 	case !m.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica && !lineage.MasterLostCandidateData(v, f) &&

@@ -28,6 +28,14 @@ func DropLostReplicas(v observed.View) steps.Step {
 	return changeSet(v, set.MasterRunID, kept)
 }
 
+// AllMembersLostData reports whether the master has restarted, and its in-sync set has only members
+// that have restarted or resynced too. It is false for a set without members.
+func AllMembersLostData(v observed.View) bool {
+	members := v.Master.Sync.Members()
+	return lineage.SyncMasterRestarted(v) && len(members) > 0 &&
+		!slices.ContainsFunc(members, func(r raftfsm.SyncReplica) bool { return !hasLostData(v, r) })
+}
+
 // MaintainSyncSet returns the next step that brings the in-sync set in line with the replicas of a
 // serving master, or nil if there is none. Removals come first, because clients are waiting.
 func MaintainSyncSet(v observed.View) steps.Step {
