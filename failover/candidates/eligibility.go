@@ -147,7 +147,7 @@ func syncObstacle(v observed.View, a raftfsm.Addr, i *detector.Info) string {
 	}
 	masterGone := v.MasterRecord().Role == raftfsm.RoleReplica || !m.IsODown() && lineage.GuardReplacesMaster(v)
 	switch r, inSet := m.Sync.Replica(a); {
-	case masterGone && len(m.Sync.Members()) == 0:
+	case masterGone && len(m.Sync.Members()) == 0 && !loneMasterHasAOF(v):
 		return ""
 	case !inSet:
 		return "it is not in the in-sync set, so it may be missing acknowledged writes"
@@ -155,6 +155,14 @@ func syncObstacle(v observed.View, a raftfsm.Addr, i *detector.Info) string {
 		return "it is still joining the in-sync set, so it may be missing acknowledged writes"
 	}
 	return "it has restarted or resynced since it joined the in-sync set, so it may be missing acknowledged writes"
+}
+
+// loneMasterHasAOF reports whether a master that may acknowledge writes alone has restarted as a
+// replica, and has loaded its AOF or is still loading it. No other instance has those writes.
+func loneMasterHasAOF(v observed.View) bool {
+	master, _ := v.Info(v.Master.Address)
+	return v.Master.Options.SyncReplication == raftfsm.SyncOn && master != nil && master.Role == raftfsm.RoleReplica &&
+		(master.Loading && master.AOF || ReappointRelation(v, master) == lineage.FromAOF)
 }
 
 // AwaitsFullResync reports whether the master lists a replica as waiting for, or receiving, a full
