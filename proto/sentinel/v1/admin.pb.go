@@ -3022,9 +3022,10 @@ func (x *ExplainMasterResponse) GetSyncSet() *SyncSet {
 // Blocker is a condition that prevents a failover or switchover.
 type Blocker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// paused, held, in_progress, feature_level, no_replica, no_good_replica, syncing, lineage, replication, rights, replica_down,
-	// quorum_impossible, no_leader, voters_unheard, not_probed, cooldown, backoff, waiting, votes_unconfirmed, brake, master_down,
-	// master_unseen, master_role, master_loading, master_busy, saving or sentinels_active.
+	// paused, held, in_progress, feature_level, no_replica, no_good_replica, no_sync_replica, syncing, lineage,
+	// replication, rights, replica_down, quorum_impossible, no_leader, voters_unheard, not_probed, cooldown, backoff,
+	// waiting, votes_unconfirmed, brake, master_down, master_unseen, master_role, master_loading, master_busy, saving or
+	// sentinels_active.
 	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -169,6 +169,9 @@ const (
 	ErrorReason_ERROR_REASON_TOO_MANY ErrorReason = 38
 	// FAILED_PRECONDITION: the instance is not quarantined.
 	ErrorReason_ERROR_REASON_NOT_QUARANTINED ErrorReason = 39
+	// DEADLINE_EXCEEDED: sync-replication has been set, but acknowledged writes are not protected yet; repeat the request
+	// to check again.
+	ErrorReason_ERROR_REASON_SYNC_PENDING ErrorReason = 40
 )
 
 // Enum value maps for ErrorReason.
@@ -214,6 +217,7 @@ var (
 		37: "ERROR_REASON_NOT_PERMITTED",
 		38: "ERROR_REASON_TOO_MANY",
 		39: "ERROR_REASON_NOT_QUARANTINED",
+		40: "ERROR_REASON_SYNC_PENDING",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":          0,
@@ -256,6 +260,7 @@ var (
 		"ERROR_REASON_NOT_PERMITTED":        37,
 		"ERROR_REASON_TOO_MANY":             38,
 		"ERROR_REASON_NOT_QUARANTINED":      39,
+		"ERROR_REASON_SYNC_PENDING":         40,
 	}
 )
 
@@ -549,7 +554,7 @@ const file_proto_sentinel_v1_common_proto_rawDesc = "" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
-	"\x11CONSISTENCY_LOCAL\x10\x02*\xa1\n" +
+	"\x11CONSISTENCY_LOCAL\x10\x02*\xc0\n" +
 	"\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12!\n" +
@@ -592,7 +597,8 @@ const file_proto_sentinel_v1_common_proto_rawDesc = "" +
 	"\x1bERROR_REASON_LOGIN_REJECTED\x10$\x12\x1e\n" +
 	"\x1aERROR_REASON_NOT_PERMITTED\x10%\x12\x19\n" +
 	"\x15ERROR_REASON_TOO_MANY\x10&\x12 \n" +
-	"\x1cERROR_REASON_NOT_QUARANTINED\x10'*\x9f\x01\n" +
+	"\x1cERROR_REASON_NOT_QUARANTINED\x10'\x12\x1d\n" +
+	"\x19ERROR_REASON_SYNC_PENDING\x10(*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +
