@@ -49,7 +49,8 @@ var syncEntries = map[string]Entry{
 		Effect:   effectSomeClients,
 		Condition: "A node's proxy has been unable to release the replies of a master in synchronous mode for 3 " +
 			"seconds, and no finding about that master explains it. Standalone proxies are not checked; use their " +
-			"`/proxyz` endpoint.",
+			"`/proxyz` endpoint. If the master denies a command of the barrier, the finding shows the `ACL SETUSER` " +
+			"command that grants the permission.",
 		Why: "clients of this proxy get no replies, and their connections are closed after proxy-wait",
 		Advice: "fix the cause that the finding names. The proxy of node {node} must reach the master and a leader, " +
 			"and all replicas in the in-sync set must acknowledge. Until then, send clients to another node",

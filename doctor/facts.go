@@ -23,6 +23,8 @@ type Facts struct {
 	Groups []Group
 	// Proxies lists the cluster-wide proxies.
 	Proxies []raftfsm.Proxy
+	// SyncErrors has, by master name, the reason why the queried node's proxy cannot release replies.
+	SyncErrors map[string]string
 	// Known lists the findings that the nodes have reported without an examination. A check that
 	// covers one of them does not pass.
 	Known []Finding

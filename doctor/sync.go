@@ -5,14 +5,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// usualJoinTime is the longest that a connected replica normally takes to become a member of the
+// UsualJoinTime is the longest that a connected replica normally takes to become a member of the
 // in-sync set.
-const usualJoinTime = 10 * time.Second
+const UsualJoinTime = 10 * time.Second
 
 // replicaBlockerCodes are the blockers that explain why no replica could take over.
 var replicaBlockerCodes = []string{
@@ -66,13 +67,17 @@ func reportNoMember(rep *reporter, w MasterView, causes []failover.Blocker) {
 	}
 	f := rep.addVerbatim(raftfsm.Addr{}, code, "failover_blocked",
 		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, cause)
-	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < usualJoinTime &&
+	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < UsualJoinTime &&
 		slices.ContainsFunc(m.Replicas(), w.mayJoinSyncSet)
 }
 
-// mayJoinSyncSet reports whether a replica can join the in-sync set without an operator's help.
 func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
-	o := w.Seen(in.Addr)
+	return MayJoinSyncSet(in, w.Seen(in.Addr))
+}
+
+// MayJoinSyncSet reports whether a replica with the observation o can join the in-sync set without an
+// operator's help.
+func MayJoinSyncSet(in raftfsm.Instance, o detector.Observation) bool {
 	zeroPriority := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && o.Info.Priority == 0
 	return !o.Down && !zeroPriority && in.Maintenance == nil && in.Quarantine == nil
 }

@@ -38,7 +38,8 @@ func checkRoutes(rep *reporter, f Facts, g Group) {
 		return p.Name == m.Name && p.To == raftfsm.ProxyMaster
 	})
 	// Proxies open their barrier connections shortly after the option is set or the master changes.
-	connecting := m.Failover != nil || len(m.Sync.Members()) == 0
+	// A proxy that reports an error may be unable to keep its connection open.
+	connecting := m.Failover != nil || len(m.Sync.Members()) == 0 || f.SyncErrors[m.Name] != ""
 	switch {
 	case !clusterWide && routes.Barriers == 0 && !connecting:
 		rep.add("sync_no_proxy", "sync-replication is %s, but no proxy routes to this master, so no write is protected",

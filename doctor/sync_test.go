@@ -124,6 +124,9 @@ func syncSetupCases() []findingCase {
 		{"no barrier connection right after a switch", syncSetupFindings(func(f *Facts, master *Instance) {
 			f.Groups[0].Master.Failover, master.Routes = &raftfsm.Failover{Switched: true}, &Routes{}
 		}), "", ""},
+		{"a proxy whose barrier connection fails", syncSetupFindings(func(f *Facts, master *Instance) {
+			f.SyncErrors, master.Routes = map[string]string{"m": "NOPERM"}, &Routes{}
+		}), "", ""},
 		{"direct clients", syncSetupFindings(func(_ *Facts, master *Instance) {
 			master.Routes.Direct = direct
 		}), "sync_direct_clients/", "10.0.0.9 shop (2 connections)"},
@@ -137,7 +140,7 @@ func syncSetupCases() []findingCase {
 }
 
 func blockedProxyCases() []findingCase {
-	blockedFor := func(d time.Duration, mode string) []Finding {
+	blockedFor := func(d time.Duration, mode, reason string) []Finding {
 		st := stateWithVoters("a", "b", "c")
 		for _, c := range []*raftlogv1.Command{
 			{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}},
@@ -149,11 +152,20 @@ func blockedProxyCases() []findingCase {
 			c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a"}
 			st, _ = raftfsm.Apply(st, st.Index()+1, c)
 		}
-		return CheckBlockedProxies(st, "a", []BlockedProxy{{Master: "m", Reason: "NOPERM", Since: now.Add(-d)}}, now)
+		return CheckBlockedProxies(st, "a", []BlockedProxy{{Master: "m", Reason: reason, Since: now.Add(-d)}}, now)
 	}
+	denied := func(reply string) []Finding { return blockedFor(time.Minute, raftfsm.SyncOn, "NOPERM "+reply) }
+	const blocked = "sync_proxy_blocked/"
+	const grant = "-h r1 -p 6379 ACL SETUSER default '+client|setname' +info +role +wait"
 	return []findingCase{
-		{"a briefly blocked proxy", blockedFor(2*time.Second, raftfsm.SyncOn), "", ""},
-		{"a blocked proxy", blockedFor(time.Minute, raftfsm.SyncOn), "sync_proxy_blocked/", "master m (NOPERM)"},
-		{"a proxy of a strict master without a member", blockedFor(time.Minute, raftfsm.SyncStrict), "", ""},
+		{"a briefly blocked proxy", blockedFor(2*time.Second, raftfsm.SyncOn, "timeout"), "", ""},
+		{"a blocked proxy", blockedFor(time.Minute, raftfsm.SyncOn, "timeout"), blocked, "master m (timeout)"},
+		{"a strict master without a member", blockedFor(time.Minute, raftfsm.SyncStrict, "timeout"), "", ""},
+		{"ROLE is denied", denied("no permissions to run the 'role' command"), blocked, grant},
+		{"SPUBLISH is denied", denied("no permissions to run the 'spublish' command"), blocked, grant + " +spublish"},
+		{
+			"the barrier channel is denied", denied("No permissions to access a channel"),
+			blocked, grant + " '&__sentineld__:barrier'",
+		},
 	}
 }

@@ -6,7 +6,17 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
+
+// syncErrorsFor returns the reasons why this node's proxies cannot release replies, by master name.
+// That reads every proxy, so it returns nil unless one of the masters is in synchronous mode.
+func (s *Service) syncErrorsFor(masters ...*raftfsm.Master) map[string]string {
+	if s.syncErrors == nil || !slices.ContainsFunc(masters, func(m *raftfsm.Master) bool { return m.Sync != nil }) {
+		return nil
+	}
+	return s.syncErrors()
+}
 
 // blockedSince records, by master name, since when this node's proxy has been unable to release
 // replies.

@@ -85,6 +85,7 @@ func (s *Service) diagnose(
 	masters []*raftfsm.Master,
 ) ([]doctor.Finding, *sentinelv1.DiagnosisSummary) {
 	facts := s.baseFacts(st)
+	facts.SyncErrors = s.syncErrorsFor(masters...)
 	var wg sync.WaitGroup
 	wg.Go(func() { facts.Nodes = s.examineAllNodes(ctx, st, names) })
 	wg.Go(func() { facts.Groups = s.checkGroups(ctx, masters) })

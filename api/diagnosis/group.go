@@ -29,6 +29,7 @@ func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 // [Service.recordSentinels].
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCheck) examination {
 	m, facts := t.master, s.baseFacts(st)
+	facts.SyncErrors = s.syncErrorsFor(m)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
 	expired := t.last.incomplete || facts.Now.Sub(t.last.at) >= fullCheckInterval
 	troubled := doctor.NeedsEarlyRecheck(t.last.findings) || !t.last.copies.Since.IsZero()
