@@ -4,6 +4,7 @@
 package drain
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -85,7 +86,7 @@ func (d *Drain) Run(ctx context.Context, names []string) error {
 // first. Then the replicas on the host are put into maintenance mode one by one, the former master
 // last.
 func (d *Drain) drainGroup(ctx context.Context, name string) error {
-	m, promotable, err := d.Cluster.Group(ctx, name)
+	m, promotable, err := d.awaitMembers(ctx, name)
 	if err != nil || m == nil {
 		return err
 	}
@@ -119,7 +120,8 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 
 // switchOver moves the master off the host and waits for the switchover. It returns the result for
 // the former master and the replicas that are promotable afterwards, which include the former
-// master. A refusal is reported in the result, not as an error.
+// master unless it has yet to join the in-sync set. A refusal is reported in the result, not as an
+// error.
 func (d *Drain) switchOver(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -146,7 +148,10 @@ func (d *Drain) switchOver(
 		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " +
 			result.GetSwitchover().GetEndReason()
 	}
-	return result, promotable, nil
+	if m.Sync != nil {
+		_, promotable, err = d.awaitMembers(ctx, m.Name)
+	}
+	return result, promotable, err
 }
 
 // beginBestSwitchover starts a switchover to the best replica on another host, and returns that
@@ -183,9 +188,9 @@ func (d *Drain) beginBestSwitchover(
 	return nil, raftfsm.Addr{}, best
 }
 
-// takeOutOfService puts an instance into maintenance mode, unless it is the last promotable replica
-// or is quarantined with data that may be unsaved. It records the outcome in result and returns the
-// replicas that remain promotable. A refusal is an outcome, not an error.
+// takeOutOfService puts an instance into maintenance mode, unless it is the last promotable replica,
+// strict mode needs it, or it is quarantined with data that may be unsaved. It records the outcome in
+// result and returns the replicas that remain promotable. A refusal is an outcome, not an error.
 func (d *Drain) takeOutOfService(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -193,10 +198,9 @@ func (d *Drain) takeOutOfService(
 	promotable []raftfsm.Addr,
 	result *sentinelv1.DrainHostResponse,
 ) ([]raftfsm.Addr, error) {
-	if result.Refusal = d.quarantineRefusal(m, a); result.Refusal != "" {
-		return promotable, nil
-	}
-	if result.Refusal = refusalMessage(policy.CheckNotLastReplica(m, a, promotable)); result.Refusal != "" {
+	result.Refusal = cmp.Or(d.quarantineRefusal(m, a), d.strictRefusal(m, a, promotable),
+		refusalMessage(policy.CheckNotLastReplica(m, a, promotable)))
+	if result.Refusal != "" {
 		return promotable, nil
 	}
 	left := slices.DeleteFunc(slices.Clone(promotable), func(x raftfsm.Addr) bool { return x == a })
