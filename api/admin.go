@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/access"
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/policy"
 	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -84,6 +85,9 @@ func (s *adminService) MonitorMaster(
 		master:  name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		preflight: func(ctx context.Context, st *raftfsm.State) error {
 			if err := s.proxyChecker.checkAnnounced(ctx, st, &report, name, opts); err != nil {
+				return err
+			}
+			if err := s.checkStandaloneProxies(ctx, st, &report, name, opts); err != nil {
 				return err
 			}
 			return s.checker.CheckMonitor(ctx, st, &report, monitor, opts)
@@ -234,11 +238,8 @@ func (s *adminService) UpdateMaster(
 			if err := s.proxyChecker.checkAnnounced(ctx, st, &report, m.Name, wanted); err != nil {
 				return err
 			}
-			if refusal := s.checkSyncMode(ctx, st, m, wanted); refusal != nil {
-				if !report.Force {
-					return refusal.AsRefusal(apierror.ForceHint)
-				}
-				report.Warnings = append(report.Warnings, refusal.Text)
+			if err := s.checkSyncMode(ctx, st, &report, m, wanted); err != nil {
+				return err
 			}
 			return s.checker.CheckUpdate(ctx, &report, m, wanted, set)
 		},
@@ -247,7 +248,7 @@ func (s *adminService) UpdateMaster(
 		return nil, err
 	}
 	s.committer.logChange(ctx, "set", m.Name, out, req.GetValidateOnly())
-	if wanted.Synchronous() && setsSyncOption(values) && !req.GetValidateOnly() {
+	if wanted.Synchronous() && preflight.SetsAnyOption(values, raftfsm.SyncOption) && !req.GetValidateOnly() {
 		if unmet := s.awaitPromise(ctx, m.Name); unmet != nil {
 			if !report.Force {
 				return nil, unmet
@@ -390,8 +391,17 @@ func (s *adminService) ResetMasters(
 
 // ForgetReplica removes a replica from the records of its master, even if it is quarantined. The
 // replica is rediscovered if the master still lists it. If the request names no master, the master
-// is found by the replica's address. An unknown address is not an error.
+// is found by the replica's address. An unknown address is not an error. The last member of the
+// in-sync set may be refused; see [policy.CheckForget].
 func (s *adminService) ForgetReplica(
+	ctx context.Context,
+	req *sentinelv1.ForgetReplicaRequest,
+) (*sentinelv1.ForgetReplicaResponse, error) {
+	return RetryStale(func() (*sentinelv1.ForgetReplicaResponse, error) { return s.forgetReplica(ctx, req) })
+}
+
+// forgetReplica makes one attempt at ForgetReplica.
+func (s *adminService) forgetReplica(
 	ctx context.Context,
 	req *sentinelv1.ForgetReplicaRequest,
 ) (*sentinelv1.ForgetReplicaResponse, error) {
@@ -411,11 +421,26 @@ func (s *adminService) ForgetReplica(
 		}
 		name = owner.Name
 	}
+	m, monitored := base.Master(name)
+	if !monitored {
+		return nil, masterNotFound(name)
+	}
+	revision := req.GetExpectedRevision()
+	if revision == 0 && m.Sync.HasMember(addr) {
+		revision = m.Revision // Otherwise two concurrent requests could remove the last two members.
+	}
 	out, err := s.committer.commit(ctx, base, change{
 		command: &raftlogv1.Command{
 			Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: name, Address: addr.Proto()}},
 		},
-		master: name, expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
+		master: name, expectedRevision: revision, validateOnly: req.GetValidateOnly(),
+		preflight: func(context.Context, *raftfsm.State) error {
+			var observedRunID string
+			if info := s.reader.observe(m.Address).Info; info != nil {
+				observedRunID = info.RunID
+			}
+			return policy.CheckForget(m, addr, observedRunID)
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -425,7 +450,7 @@ func (s *adminService) ForgetReplica(
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
 		Master: s.committer.masterAfter(out, name),
 	}
-	if m, ok := base.Master(name); ok && m.Quarantined(addr) {
+	if m.Quarantined(addr) {
 		resp.Quarantine = quarantineMessage(m.InstanceRef(addr).Quarantine)
 	}
 	return resp, nil

@@ -243,11 +243,18 @@ func (au *authorizer) actor(ctx context.Context) string {
 	if named, ok := ctx.Value(actorContextKey{}).(string); ok {
 		return named
 	}
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return "local"
+	if from := clientAddress(ctx); from != nil {
+		return Actor("", from)
 	}
-	return Actor("", p.Addr)
+	return "local"
+}
+
+// clientAddress returns the network address of the caller, or nil for an in-process call.
+func clientAddress(ctx context.Context) net.Addr {
+	if p, ok := peer.FromContext(ctx); ok {
+		return p.Addr
+	}
+	return nil
 }
 
 type actorContextKey struct{}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/peer"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
@@ -56,8 +55,8 @@ func (i *interceptor) stream(
 	if err != nil {
 		return err
 	}
-	if p, ok := peer.FromContext(ctx); ok {
-		leave, err := i.streams.acquire(p.Addr.String())
+	if from := clientAddress(ctx); from != nil {
+		leave, err := i.streams.acquire(from.String())
 		if err != nil {
 			return err
 		}

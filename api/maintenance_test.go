@@ -53,6 +53,8 @@ func (p *willing) ExplainCached(_ *raftfsm.State, m *raftfsm.Master) Explanation
 			c.Rejection, c.Detail = candidates.RejectMaintenance, "is in maintenance"
 		case p.sick[in.Addr.Host]:
 			c.Rejection, c.Detail = candidates.RejectDown, "it is down"
+		case m.Sync != nil && !m.Sync.HasMember(in.Addr):
+			c.Rejection, c.Detail = candidates.RejectNotInSync, "it is not a member"
 		case x.Choice.Best.IsZero():
 			x.Choice.Best = in.Addr
 		default:

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,7 +11,6 @@ import (
 	"unicode"
 
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -55,7 +55,7 @@ func (s *sentinelService) ReportProxy(
 	ctx context.Context,
 	req *sentinelv1.ReportProxyRequest,
 ) (*sentinelv1.ReportProxyResponse, error) {
-	from := clientAddress(ctx)
+	from := fmt.Sprint(clientAddress(ctx))
 	for _, p := range req.GetProxies() {
 		p.Address, p.Name, p.SyncError = from, printable(p.GetName()), printable(p.GetSyncError())
 		p.Unidentified = false
@@ -83,7 +83,7 @@ func (all *standaloneProxies) trackWatch(ctx context.Context, req *sentinelv1.Wa
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.unidentified[req] = clientAddress(ctx)
+	all.unidentified[req] = fmt.Sprint(clientAddress(ctx))
 	return func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
@@ -113,12 +113,4 @@ func (all *standaloneProxies) list() (out []*sentinelv1.StandaloneProxy) {
 // dropExpired forgets the proxies that have stopped reporting. The caller must hold mu.
 func (all *standaloneProxies) dropExpired() {
 	maps.DeleteFunc(all.reports, func(_ string, r proxyReport) bool { return time.Since(r.at) > proxyReportLifetime })
-}
-
-// clientAddress returns the network address of the caller, or "" for an in-process call.
-func clientAddress(ctx context.Context) string {
-	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil {
-		return p.Addr.String()
-	}
-	return ""
 }

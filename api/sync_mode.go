@@ -13,8 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/preflight"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/text"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -57,59 +58,68 @@ func (s *adminService) listAllProxies(
 	return lists, unreachable
 }
 
-// checkSyncMode returns an error if the master m cannot work with the wanted value of
-// sync-replication: strict mode has too few replicas, or a standalone proxy could not hold replies.
+// checkSyncMode refuses a change of sync-replication, unless forced, if the master m cannot work with
+// the wanted value: strict mode has too few replicas, or a standalone proxy could not hold replies.
 func (s *adminService) checkSyncMode(
 	ctx context.Context,
 	st *raftfsm.State,
+	report *preflight.Report,
 	m *raftfsm.Master,
 	wanted raftfsm.Options,
-) *apierror.Error {
-	if !wanted.Synchronous() || wanted.SyncReplication == m.Options.SyncReplication {
+) error {
+	if wanted.SyncReplication == m.Options.SyncReplication {
 		return nil
 	}
-	if n := s.countPromotable(m); wanted.SyncReplication == raftfsm.SyncStrict && n < 2 {
-		return syncRefusal("%s strict needs two replicas that can be promoted, but master %s has %d, so replies "+
-			"would stop after a failover; add a replica, or set the option to on", raftfsm.SyncOption, m.Name, n)
+	if err := report.CheckStrictReplicas(m.Name, wanted, s.countPromotable(m)); err != nil {
+		return err
+	}
+	return s.checkStandaloneProxies(ctx, st, report, m.Name, wanted)
+}
+
+// checkStandaloneProxies refuses synchronous mode, unless forced, if a standalone proxy of the named
+// master could not hold replies.
+func (s *adminService) checkStandaloneProxies(
+	ctx context.Context,
+	st *raftfsm.State,
+	report *preflight.Report,
+	name string,
+	wanted raftfsm.Options,
+) error {
+	if !wanted.Synchronous() {
+		return nil
+	}
+	refuse := func(format string, args ...any) error {
+		return report.RefuseUnlessForced(
+			apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, format, args...))
 	}
 	lists, _ := s.listAllProxies(ctx, st)
 	for _, list := range lists {
 		for _, p := range list.GetStandaloneProxies() {
 			switch {
-			case p.GetMaster() != m.Name:
+			case p.GetMaster() != name:
 			case p.GetUnidentified():
-				return syncRefusal("the client at %s watches master %s through node %s, and may be a standalone "+
+				return refuse("the client at %s watches master %s through node %s, and may be a standalone "+
 					"proxy of v0.13.0 or earlier, which would not hold replies; upgrade it, unless it is an application",
-					p.GetAddress(), m.Name, list.GetNodeId())
+					p.GetAddress(), name, list.GetNodeId())
 			case !p.GetHasCredentials():
-				return syncRefusal("standalone proxy %s (%s) has no Redis credentials, so it would stop serving "+
+				return refuse("standalone proxy %s (%s) has no Redis credentials, so it would stop serving "+
 					"master %s; restart it with --redis-password-file FILE or --redis-no-password",
-					p.GetName(), p.GetAddress(), m.Name)
+					p.GetName(), p.GetAddress(), name)
 			}
 		}
 	}
 	return nil
 }
 
-func syncRefusal(format string, args ...any) *apierror.Error {
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, format, args...)
-}
-
 // countPromotable returns how many replicas of m are in service, and are not known to be down or to
 // have priority 0.
 func (s *adminService) countPromotable(m *raftfsm.Master) (n int) {
 	for _, in := range m.Replicas() {
-		o := s.reader.observe(in.Addr)
-		if in.Maintenance == nil && in.Quarantine == nil && !o.Down && (o.Info == nil || o.Info.Priority > 0) {
+		if doctor.MayJoinSyncSet(in, s.reader.observe(in.Addr)) {
 			n++
 		}
 	}
 	return n
-}
-
-// setsSyncOption reports whether values include the option sync-replication.
-func setsSyncOption(values []*raftlogv1.OptionValue) bool {
-	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm.SyncOption })
 }
 
 // awaitPromise waits until synchronous mode is in effect for the named master. If that takes too
@@ -122,7 +132,7 @@ func (s *adminService) awaitPromise(ctx context.Context, name string) *apierror.
 		select {
 		case <-ctx.Done():
 			// This is no refusal, because the change has been committed.
-			return apierror.New(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+			return apierror.New(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_SYNC_PENDING,
 				"%s is set, but acknowledged writes are not protected yet: %v; "+
 					"repeat the command to check again", raftfsm.SyncOption, obstacle)
 		case <-time.After(promisePollInterval):

@@ -83,6 +83,25 @@ func CheckNotLastReplica(m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm
 	)
 }
 
+// CheckForget refuses to forget the last member of the in-sync set in strict mode. It allows that if
+// the master is down or has restarted, because clients then get no replies anyway, and forgetting
+// the members is a way to recover. observedRunID is the run ID from this node's latest probe of the
+// master, or "". It shows a restart before the state does.
+func CheckForget(m *raftfsm.Master, a raftfsm.Addr, observedRunID string) error {
+	if m.Options.SyncReplication != raftfsm.SyncStrict || !m.Sync.HasMember(a) || len(m.Sync.Members()) > 1 {
+		return nil
+	}
+	master, _ := m.Instance(m.Address)
+	restarted := master.RunID != m.Sync.MasterRunID || observedRunID != "" && observedRunID != m.Sync.MasterRunID
+	if restarted || m.IsODown() {
+		return nil
+	}
+	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
+		"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it; "+
+			"nothing was changed. Wait until another replica is in sync, or first run: sentinelctl set %s",
+		a, m.Name, raftfsm.SyncOption, text.Args(m.Name, raftfsm.SyncOption+"="+raftfsm.SyncOn))
+}
+
 // CheckDiscard refuses to discard a quarantine if the request names another master or generation,
 // if the instance is not quarantined, or if the master is down. In the last case the quarantined
 // instance may have the only copy of the data.

@@ -63,7 +63,7 @@ func (c *Checker) checkNewMaster(
 	}
 	switch oppositeWorks := <-oppositeTLS; {
 	case err != nil && oppositeWorks:
-		return v.refuseUnlessForced(
+		return v.RefuseUnlessForced(
 			apierror.Invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v",
 				o.TLS, a, err),
 		)
@@ -79,7 +79,7 @@ func (c *Checker) checkNewMaster(
 			text.Args(name))
 		return nil
 	case seen.AuthRejected != "":
-		return v.refuseUnlessForced(authFailedError([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
+		return v.RefuseUnlessForced(authFailedError([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
 	case seen.IsSentinel:
 		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors",
@@ -110,9 +110,12 @@ func (c *Checker) checkNewMaster(
 				return nil
 			}
 		}
-		return v.refuseUnlessForced(notMasterError(a, seen.Info))
+		return v.RefuseUnlessForced(notMasterError(a, seen.Info))
 	}
-	return checkLoopbackMaster(v, a, seen.Info)
+	if err := checkLoopbackMaster(v, a, seen.Info); err != nil {
+		return err
+	}
+	return c.checkSyncReplicas(ctx, v, name, seen.Info, o)
 }
 
 // respondsWithOppositeTLS reports whether an instance responds if the TLS option is inverted. An
@@ -188,7 +191,7 @@ func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 	if len(remote) == 0 {
 		return nil
 	}
-	return v.refuseUnlessForced(apierror.New(
+	return v.RefuseUnlessForced(apierror.New(
 		codes.FailedPrecondition,
 		sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
 		"%s is a loopback address, which its remote replicas (%s) could not replicate from; use the master's network address",

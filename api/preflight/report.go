@@ -36,9 +36,9 @@ type Report struct {
 // overrides.
 const IncompleteHint = " (incomplete overrides)"
 
-// refuseUnlessForced returns e as a refusal. If Force is set, it adds a warning instead and returns
+// RefuseUnlessForced returns e as a refusal. If Force is set, it adds a warning instead and returns
 // nil.
-func (v *Report) refuseUnlessForced(e *apierror.Error) error {
+func (v *Report) RefuseUnlessForced(e *apierror.Error) error {
 	if !v.Force {
 		return e.AsRefusal(apierror.ForceHint)
 	}
@@ -129,7 +129,7 @@ func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectR
 	if first.Grant != "" {
 		fix = "run this Redis command there: " + first.Grant
 	}
-	return v.refuseUnlessForced(apierror.New(codes.FailedPrecondition,
+	return v.RefuseUnlessForced(apierror.New(codes.FailedPrecondition,
 		sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
 		"the option %s needs an ACL permission that sentineld does not have on %s; %s",
 		first.Option, text.JoinFirstFew(addrs, ", "), fix))

@@ -45,7 +45,7 @@ func (c *Checker) checkCredentials(
 	o raftfsm.Options,
 	set *raftlogv1.Set,
 ) error {
-	if c.Inspector == nil || !setsAnyOption(set.GetOptions(), "auth-user", "auth-pass", "tls") {
+	if c.Inspector == nil || !SetsAnyOption(set.GetOptions(), "auth-user", "auth-pass", "tls") {
 		return nil
 	}
 	inspectCtx, cancel := WithTimeout(ctx)
@@ -103,8 +103,8 @@ func (c *Checker) checkCredentials(
 	return v.resolveObjections()
 }
 
-// setsAnyOption reports whether values contains any of the named options.
-func setsAnyOption(values []*raftlogv1.OptionValue, options ...string) bool {
+// SetsAnyOption reports whether values contains any of the named options.
+func SetsAnyOption(values []*raftlogv1.OptionValue, options ...string) bool {
 	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool {
 		return slices.Contains(options, v.GetName())
 	})
@@ -133,7 +133,7 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	if len(broken) == 0 {
 		return nil
 	}
-	return v.refuseUnlessForced(
+	return v.RefuseUnlessForced(
 		apierror.Invalid(
 			"rename-command: the new name for PING or INFO does not work on %s, which would then be considered down",
 			text.JoinFirstFew(broken, ", "),
@@ -152,7 +152,7 @@ func (c *Checker) checkOptionPermissions(
 	values []*raftlogv1.OptionValue,
 ) error {
 	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence && !o.Synchronous() ||
-		!setsAnyOption(
+		!SetsAnyOption(
 			values,
 			"fence",
 			"keep-lost-writes",

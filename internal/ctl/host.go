@@ -43,6 +43,9 @@ The command skips any master that cannot be switched over. It also skips a repli
 master's only promotable replica. If the command skips an instance, it still drains the other
 instances, and exits with code 4.
 
+In synchronous mode, only the members of the in-sync set are promotable. If a master needs another
+member for the drain, the command waits up to 10 seconds for a replica to join the set.
+
 If a drain is interrupted, run the command again.`,
 		Example: `  # Show what would happen to each instance
   sentinelctl host drain 10.0.0.1 --dry-run

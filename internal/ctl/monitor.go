@@ -291,7 +291,10 @@ func forgetCmd(a *app) *cobra.Command {
 		Use:   "forget HOST:PORT",
 		Short: "Stop monitoring a replica",
 		Long: `Remove a replica from the known replicas of its master, for example after you decommission it. If
-the master still lists the replica in INFO replication, sentineld discovers the replica again.`,
+the master still lists the replica in INFO replication, sentineld discovers the replica again.
+
+With sync-replication strict, the command refuses the last member of the in-sync set, unless the
+master is down or has restarted.`,
 		Example:     "  sentinelctl forget 10.0.0.7:6379",
 		Args:        argsBetween(1, 1),
 		Annotations: changesState,

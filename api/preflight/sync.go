@@ -1,0 +1,55 @@
+package preflight
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/detector"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// CheckStrictReplicas refuses sync-replication strict, unless forced, if the named master has fewer
+// than two promotable replicas.
+func (v *Report) CheckStrictReplicas(name string, o raftfsm.Options, promotable int) error {
+	if o.SyncReplication != raftfsm.SyncStrict || promotable >= 2 {
+		return nil
+	}
+	return v.RefuseUnlessForced(apierror.New(
+		codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
+		"%s strict needs two replicas that can be promoted, but master %s has %d, so replies "+
+			"would stop after a failover; add a replica, or set the option to on", raftfsm.SyncOption, name, promotable))
+}
+
+// checkSyncReplicas checks the replicas that a new master in synchronous mode lists in its INFO. They
+// must grant the ACL permissions, and strict mode needs enough of them. A replica that does not
+// respond counts as promotable, because the master is connected to it.
+func (c *Checker) checkSyncReplicas(
+	ctx context.Context,
+	v *Report,
+	name string,
+	master *detector.Info,
+	o raftfsm.Options,
+) error {
+	if !o.Synchronous() {
+		return nil
+	}
+	var replicas []raftfsm.Instance
+	for _, r := range master.Replicas {
+		if !r.RDBChannel && !r.Addr.IsZero() {
+			replicas = append(replicas, raftfsm.Instance{Addr: r.Addr})
+		}
+	}
+	found, promotable := c.inspectAll(ctx, replicas, o), 0
+	for _, f := range found {
+		if info := f.inspection.Info; info == nil || info.Priority != 0 {
+			promotable++
+		}
+	}
+	if err := v.CheckStrictReplicas(name, o, promotable); err != nil {
+		return err
+	}
+	return v.checkPermissions(replicas, found)
+}
