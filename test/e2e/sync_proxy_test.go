@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
-	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // standaloneProxy is a process of `sentineld proxy` for the master m.
@@ -57,19 +56,6 @@ func (p *standaloneProxy) waitProxyz(code int, text string) {
 	})
 }
 
-// waitForTwoMembers waits until the in-sync set has two members.
-func (s *group) waitForTwoMembers() {
-	s.t.Helper()
-	s.eventually("the in-sync set has two members", waitLimit, func(ctx context.Context) error {
-		m, err := s.Nodes[0].Master(ctx, s.Name)
-		replicas := m.GetSyncSet().GetReplicas()
-		if err == nil && (len(replicas) != 2 || slices.ContainsFunc(replicas, (*sentinelv1.SyncReplica).GetJoining)) {
-			err = fmt.Errorf("it is %v", replicas)
-		}
-		return err
-	})
-}
-
 // TestStandaloneProxyInSynchronousMode checks that a standalone proxy serves a synchronous master
 // only with Redis credentials, follows a switchover, and needs no majority while the members
 // acknowledge.
@@ -82,7 +68,7 @@ func TestStandaloneProxyInSynchronousMode(t *testing.T) {
 	p := l.startStandaloneProxy("with-credentials", password, "--redis-password-file", file, "--proxy-wait", "60")
 	p.waitRoutesTo(s.Servers[0])
 	l.ctl(l.Nodes[0], 0, "set", "m", "sync-replication", "on")
-	s.waitForTwoMembers()
+	s.waitMembers(s.Servers[1:]...)
 	l.must(p.Set(t.Context(), "k", "before", 0).Err())
 
 	refusing := l.startStandaloneProxy("without-credentials", password)
@@ -98,7 +84,7 @@ func TestStandaloneProxyInSynchronousMode(t *testing.T) {
 	l.ctl(l.Nodes[0], 0, "switchover", "m")
 	master := s.waitNewMaster(s.Servers[0])
 	p.waitRoutesTo(master)
-	s.waitForTwoMembers()
+	s.waitMembers(s.others(master)...)
 
 	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	l.must(p.Set(t.Context(), "k", "without a majority", 0).Err())

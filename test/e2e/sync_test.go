@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
@@ -38,7 +39,7 @@ func (l *testLab) newSyncGroup(mode string, o groupOptions) *syncGroup {
 }
 
 // waitMembers waits until the leader's in-sync set consists of the given members.
-func (s *syncGroup) waitMembers(want ...*server) {
+func (s *group) waitMembers(want ...*server) {
 	s.t.Helper()
 	s.eventually("the in-sync set has the expected members", waitLimit, func(ctx context.Context) error {
 		m, err := s.leader().Master(ctx, s.Name)
@@ -59,7 +60,7 @@ func (s *syncGroup) waitMembers(want ...*server) {
 }
 
 // others returns the servers of the group except one.
-func (s *syncGroup) others(but *server) []*server {
+func (s *group) others(but *server) []*server {
 	return slices.DeleteFunc(slices.Clone(s.Servers), func(v *server) bool { return v == but })
 }
 
@@ -205,6 +206,42 @@ func TestSyncPauses(t *testing.T) {
 	s.checkGuaranteed()
 }
 
+// TestSyncDrainAndRoll drains both hosts of a strict group and restarts every instance, under writes.
+// The in-sync set must have a member all the time.
+func TestSyncDrainAndRoll(t *testing.T) {
+	tier.Extended(t)
+	const alone, shared = "127.0.0.2", "127.0.0.1"
+	l := newLab(t)
+	s := l.newSyncGroup("strict", groupOptions{masterHost: alone, replicaHost: shared, downAfter: 30 * time.Second})
+	first, w := s.Servers[0], s.writeThrough(s.proxies[0])
+	earlier := len(l.events(s.Name))
+
+	l.start("host", "drain", alone).expectExit(0, "master moves to", "in maintenance")
+	l.must(first.Restart(t.Context()))
+	l.start("host", "undrain", alone).expectExit(0)
+	// This drain must wait until the only replica on another host is a member again.
+	l.start("host", "drain", shared).expectExit(4, "master moves to "+first.Addr(), "in maintenance",
+		"is the last healthy replica", "1 of 2 instances")
+	l.start("host", "undrain", shared, "--wait").expectExit(0)
+	s.eventually("writes continue after the drains", waitLimit, w.Progress(20))
+
+	s.waitUptime()
+	command, restarts := s.restartCommand(func(*server) error { return nil })
+	l.start("roll", s.Name, "--exec", command, "--return").expectExit(0)
+	if got := restarts(); !slices.Equal(got, []int{1, 1, 1}) {
+		t.Errorf("got %v restarts; want one of each", got)
+	}
+	s.finish(w, first)
+	s.checkCleanRoll()
+	s.checkGuaranteed()
+	for _, e := range l.events(s.Name)[earlier:] {
+		replicas, joining := strings.Count(e.GetDetail(), "127.0.0."), strings.Count(e.GetDetail(), "(joining)")
+		if e.GetKind() == raftfsm.EventSyncSet && replicas == joining {
+			t.Errorf("the in-sync set had no member: %v", e)
+		}
+	}
+}
+
 // TestSyncLocksOutAFrozenProxy adds a member while a node and its proxy are frozen with the old set.
 func TestSyncLocksOutAFrozenProxy(t *testing.T) {
 	tier.Extended(t)
@@ -236,7 +273,8 @@ func countBarriers(ctx context.Context, s *group, v *server) int {
 	return strings.Count(list, "name="+redisconn.BarrierPrefix)
 }
 
-// TestTurningSyncOn checks the refusals of set, and that it returns only when the promise applies.
+// TestTurningSyncOn checks the refusals of set and monitor, and that set returns only when the promise
+// applies.
 func TestTurningSyncOn(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
@@ -276,4 +314,13 @@ func TestTurningSyncOn(t *testing.T) {
 		return errors.New("no node lists it")
 	})
 	refused("on", "has no Redis credentials")
+
+	l.ctl(l.Nodes[0], 0, "remove", "m", "--yes")
+	monitor := func(name, mode string) *runningCommand {
+		return l.start("monitor", name, "127.0.0.1", fmt.Sprint(master.Port()), "2", "--set", "sync-replication="+mode)
+	}
+	monitor("m", "on").expectExit(4, "has no Redis credentials")
+	monitor("other", "strict").expectExit(4, "needs two replicas")
+	l.must(s.Servers[1].Client.Do(t.Context(), "ACL", "SETUSER", "default", "-wait").Err())
+	monitor("other", "on").expectExit(4, s.Servers[1].Addr(), "ACL SETUSER default +wait")
 }
