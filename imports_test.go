@@ -112,9 +112,11 @@ var allowed = map[string][]string{
 	"internal/ctl/render": {"api/client", "doctor", "raftfsm", "proto/sentinel/v1"},
 	"internal/harness":    {},
 	"internal/ctl/top":    {"api/client", "internal/ctl/render", "proto/sentinel/v1"},
-	"internal/ctl/demo":   {"api/client", "internal/ctl/render", "internal/harness", "proto/sentinel/v1"},
 	"internal/terminal":   {},
 	"internal/version":    {},
+	"internal/ctl/demo": {
+		"api/client", "internal/ctl/render", "internal/harness", "internal/redisconn", "proto/sentinel/v1",
+	},
 	"cmd/sentineld/daemon": {
 		"api", "api/access", "api/diagnosis", "api/notify", "api/resp", "api/web", "cmd/sentineld/logging",
 		"cmd/sentineld/ports", "cmd/sentineld/setup", "cmd/sentineld/systemd", "detector", "detector/probe",

@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
 )
 
-// demoCmd returns "demo", which starts a temporary cluster on this host and demonstrates a failover
-// and a switchover.
+// demoCmd returns "demo", which starts a temporary cluster on this host and demonstrates failovers,
+// a switchover and a network partition.
 func demoCmd(a *app) *cobra.Command {
 	o := demo.Options{Out: a.console.Out, Logf: a.console.Noticef}
 	if before, called := strings.CutSuffix(os.Args[0], "sentinelctl"); called {
@@ -21,13 +21,15 @@ func demoCmd(a *app) *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Demonstrate a failover and a switchover with real processes on this machine",
+		Short: "Demonstrate failovers, a switchover and a partition with real processes on this machine",
 		Long: `Start three sentineld nodes and three Redis servers on free loopback ports. The demo kills the
 master, shows the failover, restarts the old master, and performs a switchover without losing
-writes. Then it cleans up. The exit code is 0 only if every step succeeded.
+writes. It ends with a network partition, once without and once with synchronous mode, and counts
+the lost writes of each. Then it cleans up. The exit code is 0 only if every step succeeded. The
+demo does not need root.
 
 In a terminal, the demo shows a live view of the cluster, like "sentinelctl top". A report of the
-steps is printed when the demo ends, or when you press q.`,
+steps replaces the view when the partitions begin, or when you press q.`,
 		Example: `  sentinelctl demo
 
   # Keep the cluster running afterwards, to try other commands on it

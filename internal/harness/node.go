@@ -122,6 +122,9 @@ func (n *Node) addrWithPort(port int) string {
 // Dir returns the directory that contains sentineld.conf, the log and the data directory.
 func (n *Node) Dir() string { return n.dir }
 
+// Binary returns the absolute path of sentineld.
+func (n *Node) Binary() string { return n.options.Binary }
+
 // ConfigPath returns the path of sentineld.conf.
 func (n *Node) ConfigPath() string { return filepath.Join(n.dir, "sentineld.conf") }
 

@@ -231,7 +231,7 @@ func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p prog
 func (d *demo) awaitMaster(ctx context.Context, f *sentinelv1.Failover) error {
 	to := client.HostPort(f.GetTo())
 	if err := await(ctx, "every node reports the new master", 5*time.Second, func(ctx context.Context) error {
-		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error {
+		return d.checkEveryNode(ctx, masterName, func(m *sentinelv1.Master) error {
 			if got := client.HostPort(m.GetAddress()); got != to || m.GetEpoch() != f.GetEpoch() {
 				return fmt.Errorf("the node reports %s in epoch %d", got, m.GetEpoch())
 			}
@@ -320,7 +320,5 @@ func (d *demo) awaitReplica(ctx context.Context, master string) error {
 	}); err != nil {
 		return err
 	}
-	return await(ctx, "every node sees all replicas again", 20*time.Second, func(ctx context.Context) error {
-		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error { return checkAllUp(m, master, 2) })
-	})
+	return d.awaitSync(ctx, master)
 }

@@ -1,6 +1,6 @@
-// Package demo implements "sentinelctl demo", which shows a failover and a switchover with real
-// processes on this machine. It prints only what the cluster, Redis and clients actually reported,
-// and fails if an expected result is missing.
+// Package demo implements "sentinelctl demo", which shows failovers, a switchover and a network
+// partition with real processes on this machine. It prints only what the cluster, Redis and clients
+// actually reported, and fails if an expected result is missing.
 package demo
 
 import (
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -26,7 +27,7 @@ const (
 	quorum     = 2
 	downAfter  = time.Second
 	// demoTimeout is the timeout of the whole demo, which usually takes less than half as long.
-	demoTimeout = time.Minute
+	demoTimeout = 90 * time.Second
 	// logTailBytes is how many bytes of each node's log are shown if the demo fails.
 	logTailBytes = 3000
 	// pollInterval is the interval at which [await] checks its condition.
@@ -46,8 +47,8 @@ type Options struct {
 	Programs string
 	// Keep leaves all processes running after the demo, until the context is canceled.
 	Keep bool
-	// Show, if not nil, displays the cluster live during the demo. The report is buffered meanwhile
-	// and is written to Out afterwards.
+	// Show, if not nil, displays the cluster live until the partitions begin. The report is buffered
+	// meanwhile and is written to Out afterwards.
 	Show ShowFunc
 }
 
@@ -56,8 +57,9 @@ type Options struct {
 type ShowFunc func(ctx context.Context, cluster *client.Client, master string, captions <-chan string) error
 
 // Run starts a temporary cluster with real Redis servers, and demonstrates a crash, a switchover,
-// an empty restart and fast crash detection. With o.Keep, it then blocks until signals is canceled.
-// If signals is canceled before the demo finishes, the error is [context.Canceled].
+// an empty restart, fast crash detection, and a partition without and with synchronous mode. With
+// o.Keep, it then blocks until signals is canceled. If signals is canceled before the demo finishes,
+// the error is [context.Canceled].
 //
 // All processes that Run started have exited when it returns. It disables the logging of go-redis
 // for the whole process.
@@ -99,6 +101,11 @@ func Run(signals context.Context, o Options) (err error) {
 		},
 		d.pauseForViewer, d.crash, d.pauseForViewer, d.rejoinOldMaster, d.switchover, d.pauseForViewer, d.emptyRestart,
 		d.pauseForViewer, d.quickCrash, d.pauseForViewer,
+		func(context.Context) error {
+			endShow() // The partitions use masters that the live view does not show.
+			return nil
+		},
+		d.partitions,
 	} {
 		if err := step(ctx); err != nil {
 			if cause := context.Cause(ctx); cause != nil {
@@ -110,7 +117,6 @@ func Run(signals context.Context, o Options) (err error) {
 			return err
 		}
 	}
-	endShow()
 	d.printNextSteps(ctx, o)
 	if o.Keep {
 		<-signals.Done()
@@ -231,21 +237,10 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 // monitorAndAwaitHealthy waits until the cluster has formed, starts monitoring the master, waits until every
 // node sees all instances up, and prints the topology.
 func (d *demo) monitorAndAwaitHealthy(ctx context.Context) error {
-	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.checkReplicasOnline); err != nil {
-		return err
-	}
 	if err := await(ctx, "the cluster has formed", 15*time.Second, d.checkFormed); err != nil {
 		return err
 	}
-	if _, err := sentinelv1.NewAdminServiceClient(d.clusterClient).MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
-		Name: masterName, Address: &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(d.redis[0].Port())},
-		Options: &sentinelv1.MasterOptions{Quorum: new(int32(quorum)), DownAfterMs: new(downAfter.Milliseconds())},
-	}); err != nil {
-		return fmt.Errorf("monitor the master: %w", err)
-	}
-	if err := await(ctx, "every node sees all instances up", 20*time.Second, func(ctx context.Context) error {
-		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error { return checkAllUp(m, d.redis[0].Addr(), 2) })
-	}); err != nil {
+	if err := d.monitor(ctx, masterName, d.redis[0].Addr()); err != nil {
 		return err
 	}
 	status, err := sentinelv1.NewClusterServiceClient(d.clusterClient).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
@@ -272,10 +267,33 @@ func (d *demo) monitorAndAwaitHealthy(ctx context.Context) error {
 	return nil
 }
 
-// checkReplicasOnline returns nil if the demo's initial master lists both replicas as online in
-// INFO replication.
-func (d *demo) checkReplicasOnline(ctx context.Context) error {
-	text, err := replicationInfo(ctx, d.redis[0].Addr())
+// monitor waits until the master at addr has two replicas, starts monitoring it under name, and waits
+// until every node sees all instances up.
+func (d *demo) monitor(ctx context.Context, name, addr string) error {
+	master, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return err
+	}
+	if err := await(ctx, "the replicas are in sync", 15*time.Second, func(ctx context.Context) error {
+		return checkReplicasOnline(ctx, addr)
+	}); err != nil {
+		return err
+	}
+	if _, err := sentinelv1.NewAdminServiceClient(d.clusterClient).MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
+		Name: name, Address: &sentinelv1.Address{Host: master.Addr().String(), Port: uint32(master.Port())},
+		Options: &sentinelv1.MasterOptions{Quorum: new(int32(quorum)), DownAfterMs: new(downAfter.Milliseconds())},
+	}); err != nil {
+		return fmt.Errorf("monitor the master: %w", err)
+	}
+	return await(ctx, "every node sees all instances up", 20*time.Second, func(ctx context.Context) error {
+		return d.checkEveryNode(ctx, name, func(m *sentinelv1.Master) error { return checkAllUp(m, addr, 2) })
+	})
+}
+
+// checkReplicasOnline returns nil if the master at addr lists both replicas as online in INFO
+// replication.
+func checkReplicasOnline(ctx context.Context, addr string) error {
+	text, err := replicationInfo(ctx, addr)
 	if err != nil {
 		return err
 	}
@@ -314,12 +332,12 @@ func (d *demo) checkFormed(ctx context.Context) error {
 	return nil
 }
 
-// checkEveryNode runs check on the master as each node reports it from its local state, and returns
-// the first error.
-func (d *demo) checkEveryNode(ctx context.Context, check func(*sentinelv1.Master) error) error {
+// checkEveryNode runs check on the named master as each node reports it from its local state, and
+// returns the first error.
+func (d *demo) checkEveryNode(ctx context.Context, name string, check func(*sentinelv1.Master) error) error {
 	for i, c := range d.nodeClients {
 		r, err := sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx,
-			&sentinelv1.GetMasterRequest{Name: masterName, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+			&sentinelv1.GetMasterRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err == nil {
 			err = check(r.GetMaster())
 		}

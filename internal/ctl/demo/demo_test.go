@@ -170,10 +170,28 @@ func TestDemo(t *testing.T) {
 	for _, want := range []string{
 		"All green", "SIGKILL", "candidate", "switched: the new master is", "What clients saw", "as a replica of",
 		"Steps of switchover", " was restarted and came back with ", "without waiting for down-after",
-		"The demo succeeded",
+		"with sync-replication=off", "with sync-replication=on", "acknowledged and lost", "The demo succeeded",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q", want)
+		}
+	}
+}
+
+// The demo fails if synchronous mode loses a write, or if the partition loses none without it.
+func TestComparePartitions(t *testing.T) {
+	for _, tt := range []struct {
+		lostOff, lostOn int64
+		want            string
+	}{
+		{lostOff: 5, lostOn: 0, want: "<nil>"},
+		{lostOff: 5, lostOn: 2, want: "synchronous mode lost 2 acknowledged writes"},
+		{lostOff: 0, lostOn: 0, want: "the partition had no effect"},
+	} {
+		d := &demo{out: &strings.Builder{}}
+		err := d.comparePartitions(partitionResult{lost: tt.lostOff}, partitionResult{lost: tt.lostOn})
+		if !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("%d and %d lost writes: got %v, want %q", tt.lostOff, tt.lostOn, err, tt.want)
 		}
 	}
 }

@@ -48,15 +48,12 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	if err := errors.Join(old.Kill(), old.Launch()); err != nil {
 		return err
 	}
-	next, took, err := d.awaitReplacement(ctx, old, began)
+	next, took, err := d.awaitReplacement(ctx, masterName, old.Addr(), began)
 	if err != nil {
 		return err
 	}
-	var size int64
-	if err := withRedis(next, func(c *redis.Client) (err error) {
-		size, err = c.DBSize(ctx).Result()
-		return err
-	}); err != nil {
+	size, err := countKeys(ctx, next)
+	if err != nil {
 		return err
 	}
 	f, err := d.newestFailover(ctx)
@@ -101,7 +98,7 @@ func (d *demo) quickCrash(ctx context.Context) error {
 	if err := old.Kill(); err != nil {
 		return err
 	}
-	next, took, err := d.awaitReplacement(ctx, old, began)
+	next, took, err := d.awaitReplacement(ctx, masterName, old.Addr(), began)
 	if err != nil {
 		return err
 	}
@@ -123,23 +120,23 @@ func (d *demo) currentMaster(ctx context.Context) (*harness.Redis, error) {
 	return nil, fmt.Errorf("the master %s is not one of the three servers", m.Addr)
 }
 
-// awaitReplacement waits up to 15 s until the cluster reports a master other than old. It returns
-// that master's address and the time since began.
+// awaitReplacement waits up to 15 s until the cluster reports an address other than old for the
+// named master. It returns that address and the time since began.
 func (d *demo) awaitReplacement(
 	ctx context.Context,
-	old *harness.Redis,
+	name, old string,
 	began time.Time,
 ) (addr string, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	for {
-		m, err := d.clusterClient.Master(ctx, masterName)
-		if err == nil && m.Addr != old.Addr() {
+		m, err := d.clusterClient.Master(ctx, name)
+		if err == nil && m.Addr != old {
 			return m.Addr, time.Since(began), nil
 		}
 		select {
 		case <-ctx.Done():
-			return "", 0, fmt.Errorf("%s is still the master", old.Addr())
+			return "", 0, fmt.Errorf("%s is still the master", old)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
@@ -168,7 +165,7 @@ func (d *demo) newestFailover(ctx context.Context) (*sentinelv1.Failover, error)
 // awaitSync waits until every node sees the master with both replicas in sync.
 func (d *demo) awaitSync(ctx context.Context, master string) error {
 	return await(ctx, "every node sees all replicas again", 20*time.Second, func(ctx context.Context) error {
-		return d.checkEveryNode(ctx, func(m *sentinelv1.Master) error { return checkAllUp(m, master, 2) })
+		return d.checkEveryNode(ctx, masterName, func(m *sentinelv1.Master) error { return checkAllUp(m, master, 2) })
 	})
 }
 
