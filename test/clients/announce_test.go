@@ -1,8 +1,10 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,23 +14,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// announcedSite is a site in which every node but the first has a proxy, and its clients.
+// announcedSite is a site with proxies, and its Sentinel clients.
 type announcedSite struct {
 	*lab.Site
 	nodes   []*lab.Node
 	clients []*client
+	// worker blocks on a job queue, and writes no keys.
+	worker *client
 }
 
 // TestAnnouncedProxy checks that with announce-proxy, every client keeps writing through a
 // switchover, a crash of the master and the death of the node whose proxy it uses. The clients must
 // skip the first node, which has no proxy.
 func TestAnnouncedProxy(t *testing.T) {
-	if *useRedisSentinel {
-		t.Skip("Redis Sentinel has no proxy")
-	}
-	if !tier.Long() {
-		tier.Elsewhere(t, "make test-long")
-	}
+	skipUnlessLongWithProxies(t)
 	a := newAnnouncedSite(t)
 	warnings := a.set(t, &sentinelv1.MasterOptions{AnnounceProxy: new("yes")})
 	if !strings.Contains(warnings, "other nodes: "+a.nodes[0].Name()+".") {
@@ -50,7 +49,33 @@ func TestAnnouncedProxy(t *testing.T) {
 	a.survive(t, "a synchronous proxy's node is killed", a.busiestNode(t).Kill)
 }
 
-// newAnnouncedSite starts the site and the clients, and waits until they write.
+// TestAnnouncedLoadBalancer checks that with announce-proxy HOST:PORT, every client keeps writing
+// through a crash of the master and the death of the node that the load balancer routes to.
+func TestAnnouncedLoadBalancer(t *testing.T) {
+	skipUnlessLongWithProxies(t)
+	s, l, proxies := newProxies(t)
+	a := &announcedSite{Site: l, nodes: l.Watcher.(*lab.Sentineld).Nodes}
+	a.set(t, &sentinelv1.MasterOptions{AnnounceProxy: new(newProxyBalancer(t, s, a.nodes, proxies))})
+	a.startClients(t, s)
+	a.survive(t, "the master is killed", func() error {
+		return a.awaitPromotion(t, a.Group.KillAfterReplication(t.Context(), a.Master))
+	})
+	a.survive(t, "the proxy's node is killed", a.busiestNode(t).Kill)
+}
+
+// skipUnlessLongWithProxies puts a test into the long tier, and skips it for Redis Sentinel. These
+// tests assert [maxOutage], so they cannot save time by running in parallel.
+func skipUnlessLongWithProxies(t *testing.T) {
+	t.Helper()
+	if *useRedisSentinel {
+		t.Skip("Redis Sentinel has no proxy")
+	}
+	if !tier.Long() {
+		tier.Elsewhere(t, "make test-long")
+	}
+}
+
+// newAnnouncedSite starts a site in which every node but the first has a proxy, and its clients.
 func newAnnouncedSite(t *testing.T) *announcedSite {
 	t.Helper()
 	s := newLab(t)
@@ -68,9 +93,24 @@ func newAnnouncedSite(t *testing.T) *announcedSite {
 		}
 	}
 	a := &announcedSite{Site: startSite(t, s, d), nodes: d.Nodes}
-	a.clients = newClients(t, s, a.Addrs())
-	waitWriting(t, a.clients)
+	a.startClients(t, s)
 	return a
+}
+
+// startClients starts all Sentinel clients, and waits until they work.
+func (a *announcedSite) startClients(t *testing.T, s *lab.Lab) {
+	t.Helper()
+	a.clients = newClients(t, s, a.Addrs())
+	a.worker = startScript(t, s, "jobs", "python3", "redis_py_worker.py", a.Addrs())
+	feed(t, a.Addrs(), []*client{a.worker})
+	a.waitWorking(t)
+}
+
+// waitWorking waits until every client writes, and the worker receives jobs.
+func (a *announcedSite) waitWorking(t *testing.T) {
+	t.Helper()
+	waitWriting(t, a.clients)
+	waitProgress(t, []*client{a.worker}, time.Now(), 5)
 }
 
 // set changes options of the master, and returns the warnings.
@@ -102,13 +142,14 @@ func (a *announcedSite) survive(t *testing.T, name string, fault func() error) {
 	if err := fault(); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	waitWriting(t, a.clients)
+	a.waitWorking(t)
 	var proxied int64
 	for _, n := range a.nodes {
 		proxied += proxyConnections(t, n)
 	}
-	if proxied < int64(len(a.clients)) {
-		t.Errorf("%s: the proxies have %d connections for %d clients", name, proxied, len(a.clients))
+	// The worker and its producer are clients too.
+	if want := int64(len(a.clients) + 2); proxied < want {
+		t.Errorf("%s: the proxies have %d connections for %d clients", name, proxied, want)
 	}
 	if err := a.Settle(t.Context()); err != nil {
 		t.Fatalf("after %s: %v", name, err)
@@ -146,10 +187,9 @@ func (a *announcedSite) waitInSync(t *testing.T) {
 // busiestNode returns the node whose proxy has the most connections.
 func (a *announcedSite) busiestNode(t *testing.T) *lab.Node {
 	t.Helper()
-	if proxyConnections(t, a.nodes[1]) > proxyConnections(t, a.nodes[2]) {
-		return a.nodes[1]
-	}
-	return a.nodes[2]
+	return slices.MaxFunc(a.nodes, func(x, y *lab.Node) int {
+		return cmp.Compare(proxyConnections(t, x), proxyConnections(t, y))
+	})
 }
 
 // proxyConnections returns the number of clients of a node's proxies, or 0 if the node is dead.

@@ -272,18 +272,24 @@ func documentedConfig(t *testing.T, page string, words ...string) string {
 	return "global\n\tmaxconn 1000\ndefaults\n" + strings.NewReplacer(words...).Replace(sample)
 }
 
+// newProxyBalancer starts HAProxy in front of the nodes' proxies, with the configuration from the
+// proxy guide, and returns its address.
+func newProxyBalancer(t *testing.T, s *lab.Lab, nodes []*lab.Node, proxies []string) string {
+	t.Helper()
+	words := []string{"bind :6400", "bind 127.0.0.1:%d"}
+	for i, n := range nodes {
+		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), proxies[i]+" port "+portOf(n.HTTPAddr()))
+	}
+	return newBalancer(t, s, "haproxy", documentedConfig(t, "guides/proxy.md", words...), nil)
+}
+
 // TestOneAddress puts HAProxy in front of the proxies of all nodes. The programs must keep working
 // while nodes are killed and restarted one after the other, and without a majority.
 func TestOneAddress(t *testing.T) {
 	t.Parallel()
 	s, l, at := newProxies(t)
 	nodes := l.Watcher.(*lab.Sentineld).Nodes
-	words := []string{"bind :6400", "bind 127.0.0.1:%d"}
-	for i, n := range nodes {
-		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), at[i]+" port "+portOf(n.HTTPAddr()))
-	}
-	writers, others := startPlainClients(t, s, "",
-		newBalancer(t, s, "haproxy", documentedConfig(t, "guides/proxy.md", words...), nil))
+	writers, others := startPlainClients(t, s, "", newProxyBalancer(t, s, nodes, at))
 	feed(t, l.Addrs(), others[:2])
 	all := slices.Concat(writers, others)
 	for i, round := range []struct {
