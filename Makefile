@@ -58,7 +58,7 @@ clients: ## fetches real client libraries, HAProxy and redis_exporter for test-c
 	@scripts/get-clients.sh
 
 .PHONY: demo
-demo: redis build ## a whole cluster with real Redis on this machine, a crash, and its timeline
+demo: redis build ## a whole cluster with real Redis on this machine, a crash, a switchover and a partition
 	bin/sentinelctl demo
 
 # The test runner is go test with progress and a summary of the failures.
