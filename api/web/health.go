@@ -98,7 +98,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 // alive, have a state that it can serve, and have at least one proxy; all proxies must be
 // listening. It requires a leader only if no proxy has a target, because the last known master may
 // be healthy even when the cluster has no majority. In synchronous mode, the proxies must also be
-// able to release replies, unless the master is unavailable and the leader will replace it.
+// able to release replies; see [withoutSharedStalls] for the exceptions.
 func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	found := s.runLivenessChecks()
 	var all []proxy.Status
@@ -117,12 +117,27 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 			found = append(found, checkResult{"leader", CheckLeaderContact(s.o.Node.Status())})
 		}
 		if CheckLeaderContact(s.o.Node.Status()) == nil {
-			// Every node waits for the failover, so a load balancer has no better choice.
-			all = slices.DeleteFunc(slices.Clone(all), func(p proxy.Status) bool { return !p.HasTarget })
+			all = withoutSharedStalls(all)
 		}
 		found = append(found, checkResult{"replies", checkRepliesReleased(all)})
 	}
 	writeCheckResults(w, r, found)
+}
+
+// withoutSharedStalls returns the proxies whose stall makes a node unhealthy although it has a leader.
+// A stall then usually affects every node, so a load balancer has no better choice. It is ignored
+// during a failover, and while the node serves another master, whose clients would lose all nodes.
+func withoutSharedStalls(all []proxy.Status) []proxy.Status {
+	var out []proxy.Status
+	for _, p := range all {
+		servesOther := slices.ContainsFunc(all, func(other proxy.Status) bool {
+			return other.Name != p.Name && other.HasTarget && other.SyncError == ""
+		})
+		if p.HasTarget && !servesOther {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // checkRepliesReleased returns an error that lists the proxies that cannot release the replies of a

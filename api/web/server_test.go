@@ -118,6 +118,7 @@ func TestProxyz(t *testing.T) {
 	stalled := proxy.Status{Service: proxy.Service{Name: "m", Port: 6400}, HasTarget: true, SyncError: "no replica"}
 	masterDown := stalled
 	masterDown.HasTarget = false
+	otherMaster := proxy.Status{Service: proxy.Service{Name: "other", Port: 6401}, HasTarget: true}
 	const notReleased = "[-] replies: the proxy for m on port 6400 cannot release replies: no replica\n"
 	for _, c := range []struct {
 		name    string
@@ -129,6 +130,8 @@ func TestProxyz(t *testing.T) {
 		{"it leads", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads}, ""},
 		{"a failover is under way", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{held}, ""},
 		{"no majority", cutOff, nil, []proxy.Status{held, leads}, ""},
+		{"one master stalls", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{stalled, otherMaster}, ""},
+		{"one master stalls without a majority", cutOff, nil, []proxy.Status{stalled, otherMaster}, notReleased},
 		{
 			"no majority and no master", cutOff, nil,
 			[]proxy.Status{held},
