@@ -83,13 +83,13 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	}
 	if !sel.OK {
 		if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) &&
-			!v.Master.InMaintenance(successor) && syncAllowsAdoption(v, successor) {
+			!v.Master.InMaintenance(successor) && lineage.SyncAllowsAdoption(v, successor) {
 			return steps.Adopt{
 				Address: successor,
 				Reason:  "it was already promoted from a replica to master, and no other replica can be promoted",
 			}
 		}
-		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && syncAllowsAdoption(v, only) &&
+		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && lineage.SyncAllowsAdoption(v, only) &&
 			v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
 			return steps.Adopt{
 				Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
@@ -126,15 +126,6 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		b.Reason = frozen.NoDataReason(reason)
 	}
 	return b
-}
-
-// syncAllowsAdoption reports whether the instance at a may replace a master that is down. In
-// synchronous mode, it must have every acknowledged write, unless this node saw its running process
-// being promoted. A replica that restarted as a master looks the same otherwise, but no operator has
-// chosen it.
-func syncAllowsAdoption(v observed.View, a raftfsm.Addr) bool {
-	o, _ := v.Observe(a)
-	return v.Master.Sync == nil || lineage.HasAcknowledgedWrites(v, a, o.Info) || o.Start != nil && o.Start.Promoted
 }
 
 // rememberAttempts returns the updated record of failed attempts. Each aborted failover doubles the
@@ -182,7 +173,7 @@ func cooldownLeft(v observed.View) time.Duration {
 func adoptExternalPromotion(v observed.View) steps.Step {
 	successor, ok := lineage.PromotedSuccessor(v)
 	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) ||
-		!syncAllowsAdoption(v, successor) {
+		!lineage.SyncAllowsAdoption(v, successor) {
 		return nil
 	}
 	i, _ := v.Info(successor)

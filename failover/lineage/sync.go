@@ -28,6 +28,26 @@ func HasAcknowledgedWrites(v observed.View, a raftfsm.Addr, i *detector.Info) bo
 	return inSet && !r.Joining && i != nil && KeepsSyncedData(v, r, i)
 }
 
+// SyncAllowsAdoption reports whether the instance at a may be adopted as the master. In synchronous
+// mode, it must have every acknowledged write, unless an operator has chosen it.
+func SyncAllowsAdoption(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	return v.Master.Sync == nil || HasAcknowledgedWrites(v, a, o.Info) || promotedByOperator(v, a)
+}
+
+// promotedByOperator reports whether this node saw the running process at a being promoted, and no
+// failover explains that promotion. Replication IDs are not enough, because a replica that restarted
+// as a master has the same ones.
+func promotedByOperator(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	if o.Info == nil || o.Start == nil || !o.Start.Promoted || isFormerMaster(v, a) || LeftByFailover(v, a) {
+		return false
+	}
+	return !slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
+		return f.To == a && o.Info.History().PromotedFrom(f.OldReplID)
+	})
+}
+
 // SyncMasterRestarted reports whether the master is in synchronous mode, and is no longer the
 // process whose replies the proxies have released.
 func SyncMasterRestarted(v observed.View) bool {

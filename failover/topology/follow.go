@@ -64,7 +64,7 @@ func Reconcile(v observed.View) Plan {
 		}
 		switch {
 		case act == nil:
-		case act.Demote, m.Sync.HasMember(in.Addr): // replies wait for a member, and it needs no full resync
+		case act.Demote, m.Sync.HasMember(in.Addr): // replies wait for a member
 			r.Actions = append(r.Actions, *act)
 		default:
 			replicas = append(replicas, *act)
