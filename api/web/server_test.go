@@ -118,6 +118,7 @@ func TestProxyz(t *testing.T) {
 	stalled := proxy.Status{Service: proxy.Service{Name: "m", Port: 6400}, HasTarget: true, SyncError: "no replica"}
 	masterDown := stalled
 	masterDown.HasTarget = false
+	reads := proxy.Status{Service: proxy.Service{Name: "m", Port: 6402}, HasTarget: true}
 	otherMaster := proxy.Status{Service: proxy.Service{Name: "other", Port: 6401}, HasTarget: true}
 	const notReleased = "[-] replies: the proxy for m on port 6400 cannot release replies: no replica\n"
 	for _, c := range []struct {
@@ -151,7 +152,7 @@ func TestProxyz(t *testing.T) {
 			[]proxy.Status{leads, closed},
 			"[-] proxies: the proxy for m is not listening: port 6400 is in use\n",
 		},
-		{"replies are held", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads, stalled}, notReleased},
+		{"replies are held", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{reads, stalled}, notReleased},
 		{"a synchronous master is down", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{masterDown}, ""},
 		{"it is down without a majority", cutOff, nil, []proxy.Status{leads, masterDown}, notReleased},
 		{"no proxy", api.NodeStatus{Role: api.RoleLeader}, nil, nil, "[-] proxies: this node has no proxies\n"},
