@@ -20,7 +20,7 @@ const checksPerRead = 2
 // each writer sent last, so it also sees writes that are in progress or were never acknowledged.
 func (w *world) readThrough(ctx context.Context, n *node, g *group) {
 	client := n.connectToProxy(g)
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 	for ctx.Err() == nil {
 		sent := g.lastSent()
 		missing, err := writer.Missing(ctx, client, sent)
