@@ -150,6 +150,10 @@ var mutants = []mutant{
 		"return i.RunID == r.RunID && !i.Loading", "return !i.Loading",
 	},
 	{
+		"a former master is adopted in synchronous mode, as if an operator had promoted it", "failover/lineage/sync.go",
+		"|| promotedByOperator(v, a)", "|| o.Start != nil && o.Start.Promoted",
+	},
+	{
 		"a barrier counts acknowledgements instead of checking the replicas by name", "proxy/barrier.go",
 		"if len(lagging) == 0 {", "if countAcknowledged(acks, offset) >= len(b.set.Replicas) {",
 	},
