@@ -21,7 +21,7 @@ func demoCmd(a *app) *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Demonstrate failovers, a switchover and a partition with real processes on this machine",
+		Short: "Demonstrate failovers, a switchover and a partition on this machine",
 		Long: `Start three sentineld nodes and three Redis servers on free loopback ports. The demo kills the
 master, shows the failover, restarts the old master, and performs a switchover without losing
 writes. It ends with a network partition, once without and once with synchronous mode, and counts
