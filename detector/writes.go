@@ -52,9 +52,9 @@ const maxMarks = 512
 const pingSize = 14
 
 // Add returns the history of a master's writes, updated with a new INFO reading; w is not modified.
-// Marks older than keep are dropped. If the instance is not a master, the result is empty. A
-// reading is ignored if the instance is loading or reports no replication position.
-func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
+// Marks older than the group's failover-timeout are dropped. If the instance is not a master, the
+// result is empty. A reading is ignored if the instance is loading or reports no replication position.
+func (w Writes) Add(now time.Time, i *Info, o raftfsm.Options) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}
 	}
@@ -80,9 +80,12 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 	}
 	w.parentReplID, w.parentEnd = i.ReplID2, i.SecondOffset
 	elapsed := now.Sub(w.readAt)
-	wrote := i.Written > w.written || !couldBeOnlyPings(i.Offset-w.offset, elapsed)
+	// In synchronous mode, barriers advance the offset even if clients only read. The counter of changes
+	// then decides alone, unless a save has reset it.
+	onlyBarriers := o.Synchronous() && i.Written == w.written && !saved
+	wrote := i.Written > w.written || !onlyBarriers && !couldBeOnlyPings(i.Offset-w.offset, elapsed)
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
-		first := 0
+		first, keep := 0, o.FailoverTimeout
 		for first < len(w.marks) && (now.Sub(w.marks[first].readAt) > keep || len(w.marks)-first >= maxMarks) {
 			first++
 		}

@@ -57,7 +57,10 @@ func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
 // probe probes one instance from this node.
 func (n *node) probe(r *redis, c *cluster) {
 	o := n.obs[r.addr]
-	o.Addr = r.addr
+	o.Addr, o.LatestCause = r.addr, 0
+	if !r.up {
+		o.LatestCause = raftfsm.CauseRefused
+	}
 	n.track(r, c)
 	if !r.responds() || n.unreached[r.addr] {
 		if o.LastPingSent.IsZero() {
@@ -115,7 +118,7 @@ func (n *node) probe(r *redis, c *cluster) {
 			n.synced[r.addr] = ""
 		}
 		o = o.WithInfo(i, c.now)
-		o.Writes = o.Writes.Add(c.now, i, c.master().Options.FailoverTimeout)
+		o.Writes = o.Writes.Add(c.now, i, c.master().Options)
 		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
 			n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
 		}

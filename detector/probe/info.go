@@ -103,7 +103,7 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 		}.WithInfo(i, sent).Start
 		w.symptoms = w.symptoms.Next(w.info, i, now)
 		w.info, w.infoAt, w.infoPlan = i, sent, asked
-		w.writes = w.writes.Add(sent, i, w.plan.group.Options.FailoverTimeout)
+		w.writes = w.writes.Add(sent, i, w.plan.group.Options)
 		switch {
 		case !asked.sameRecordedFacts(w.plan), w.isLoadingMaster():
 			w.infoDue = now
