@@ -103,15 +103,19 @@ func (s *SyncSet) withNoMemberSince(nowMs int64) *SyncSet {
 }
 
 // passSyncSetOn gives the in-sync set to the master that has just been installed. If that master
-// was a member, the other members stay: they have every acknowledged write, and the new master's
-// first reply already waits for them. Otherwise their data may differ from the new master's, and
-// they must join again. A failover records its own durability, so only an adoption sets ResetAtMs.
+// was a member, or the old master handed over all its data, the other members stay: they have every
+// acknowledged write, and the new master's first reply already waits for them. Otherwise their data
+// may differ from the new master's, and they must join again. A failover records its own durability,
+// so only an adoption sets ResetAtMs.
 func (d *draft) passSyncSetOn(m *Master) {
 	if m.Sync == nil {
 		return
 	}
 	next := SyncSet{Version: d.index, MasterRunID: m.InstanceRef(m.Address).RunID, ResetAtMs: m.Sync.ResetAtMs}
-	if r, _ := m.Sync.Replica(m.Address); m.Sync.HasMember(m.Address) && r.RunID == next.MasterRunID {
+	former, _ := m.Sync.Replica(m.Address)
+	wasMember := m.Sync.HasMember(m.Address) && former.RunID == next.MasterRunID
+	lossless := m.Failover != nil && m.Failover.To == m.Address && m.Failover.Durability == DurabilityGuaranteed
+	if wasMember || lossless {
 		next.Replicas = slices.DeleteFunc(m.Sync.Members(), func(r SyncReplica) bool { return r.Addr == m.Address })
 	} else if m.Failover == nil && m.Sync.MasterRunID != "" {
 		next.ResetAtMs = d.header.GetProposedAtMs()

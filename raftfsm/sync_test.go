@@ -156,6 +156,16 @@ func TestFailoversOutsideThePromise(t *testing.T) {
 	}
 }
 
+func TestASwitchoverToANonMemberKeepsTheMembers(t *testing.T) {
+	l := synchronous(t, raftfsm.SyncStrict)
+	l.ok(l.facts("m", 901))
+	epoch := l.ok(l.begin("m", 905, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindPlanned })).Epoch
+	switched := switchTo("m", epoch, 901, 905)
+	switched.GetSwitchMaster().Steps = []*raftlogv1.Step{{Name: raftfsm.StepCheck}}
+	l.ok(switched)
+	l.wantMembers(902, 903)
+}
+
 func TestARestartWithoutAMemberIsRecorded(t *testing.T) {
 	for _, members := range [][]int{{902}, nil} {
 		l := synchronous(t, raftfsm.SyncOn)
