@@ -84,7 +84,7 @@ func (d *duties) commitSyncSet(ctx context.Context, m *raftfsm.Master, change st
 //  1. No barrier connection of an earlier version of the set is left on the master. From then on,
 //     no proxy can release a reply without the replica.
 //  2. The master's offset is read. It covers every reply that was released without the replica.
-//  3. The replica reaches that offset.
+//  3. The replica reaches that offset, and has no barrier connection from a time as the master.
 //
 // If a condition is not met yet, admit returns nil and the step is repeated later.
 func (d *duties) admit(ctx context.Context, s *group, m *raftfsm.Master, step steps.Admit) error {
@@ -99,7 +99,7 @@ func (d *duties) admit(ctx context.Context, s *group, m *raftfsm.Master, step st
 	}
 	replicas := slices.Clone(step.Set.Replicas)
 	for i, r := range replicas {
-		if slices.Contains(step.Replicas, r) && d.awaitOffset(ctx, s, m, r, master) {
+		if slices.Contains(step.Replicas, r) && d.prepareMember(ctx, s, m, r, master) {
 			replicas[i].Joining = false
 		}
 	}
@@ -132,14 +132,22 @@ func (d *duties) lockOutProxies(
 	if err != nil || len(outdated) > 0 && !step.LockOut {
 		return nil, err
 	}
-	for id, name := range outdated {
+	if err := d.closeBarriers(ctx, m, c, outdated); err != nil {
+		return nil, err
+	}
+	return c.Info(ctx)
+}
+
+// closeBarriers closes barrier connections, which are given as names by client ID.
+func (d *duties) closeBarriers(ctx context.Context, m *raftfsm.Master, c Conn, barriers map[int64]string) error {
+	for id, name := range barriers {
 		if err := c.KillClient(ctx, id); err != nil {
-			return nil, err
+			return err
 		}
 		d.e.o.Log.Warn("closed the barrier connection of a proxy with an outdated in-sync set", "master", m.Name,
 			"client", name)
 	}
-	return c.Info(ctx)
+	return nil
 }
 
 // awaitBarriersGone waits up to [barrierWait] until the instance behind c has no barrier connection
@@ -158,9 +166,12 @@ func awaitBarriersGone(ctx context.Context, c Conn, matches func(name string) bo
 	}
 }
 
-// awaitOffset reports whether the process that r describes reaches the offset of the given INFO of
-// the master within [barrierWait].
-func (d *duties) awaitOffset(
+// prepareMember closes the barrier connections on a joining replica, and reports whether the process
+// that r describes reaches the offset of the given INFO of the master within [barrierWait].
+//
+// A frozen proxy keeps its barrier connection if the instance was demoted without CLIENT KILL. After
+// the instance's next promotion, that barrier would release replies to writes that a resync discarded.
+func (d *duties) prepareMember(
 	ctx context.Context,
 	s *group,
 	m *raftfsm.Master,
@@ -174,6 +185,16 @@ func (d *duties) awaitOffset(
 		return false
 	}
 	defer s.keepConn(r.Addr, c)
+	leftover, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
+	if err == nil {
+		err = d.closeBarriers(ctx, m, c, leftover)
+	}
+	if err != nil {
+		s.memory.Sync.AdmitAt = time.Now().Add(limitsRetry)
+		d.e.o.Log.Warn("a replica cannot join the in-sync set until its barrier connections are listed and closed",
+			"master", m.Name, "instance", r.Addr.String(), "error", err)
+		return false
+	}
 	until := time.Now().Add(barrierWait)
 	for err == nil && info.RunID == r.RunID && info.InSync() {
 		if candidates.CaughtUp(master, info) {

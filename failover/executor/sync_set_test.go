@@ -158,3 +158,22 @@ func TestASwitchoverWaitsForBarriers(t *testing.T) {
 		w.untilMembers(5*time.Second, all[0], all[2])
 	})
 }
+
+// A barrier connection must not last from one term of an instance as the master to its next.
+func TestAFormerMasterJoinsWithoutItsBarriers(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.synchronous()
+		frozen := w.openBarrier()
+		all[0].Deny("client|kill")
+		w.mustOrder("a", all[1].Addr())
+		w.pass(10 * time.Second)
+		if !w.isOpen(frozen) || !w.hasMembers(all[2]) {
+			t.Fatalf("got %+v; want an open barrier connection that keeps the former master out", w.master().Sync)
+		}
+		all[0].Deny()
+		w.untilMembers(time.Minute, all[0], all[2])
+		if w.isOpen(frozen) {
+			t.Error("the former master is a member, but still has a barrier connection")
+		}
+	})
+}
