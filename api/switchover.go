@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -69,17 +70,23 @@ func (fs *failoverStarter) Switchover(
 	if order.MaxWait, err = parseMaxWait(req.GetMaxWaitMs()); err != nil {
 		return nil, err
 	}
+	// Warnings do not stop a switchover, so it does not wait for the inspection that finds them.
 	var warnings []string
+	var inspection sync.WaitGroup
 	begun, err := fs.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		check: func(m *raftfsm.Master) error {
 			if err := fs.checker.CheckSwitchover(m); err != nil {
 				return err
 			}
-			warnings = append(fs.checker.VersionWarnings(m), blockerDetails(fs.successorWarnings(ctx, m, order.To))...)
+			warnings = fs.checker.VersionWarnings(m)
+			inspection.Go(func() {
+				warnings = append(warnings, blockerDetails(fs.successorWarnings(ctx, m, order.To))...)
+			})
 			return nil
 		},
 	})
+	inspection.Wait()
 	if err != nil {
 		return nil, err
 	}

@@ -66,6 +66,12 @@ func (s *Service) CheckCandidates(ctx context.Context, m *raftfsm.Master, replic
 		if a != m.Address && !slices.Contains(replicas, a) || s.observation(a).Down {
 			return doctor.Instance{Addr: a, Unvisited: true}
 		}
-		return s.inspector.CheckUp(ctx, m, a, CheckOptions{Scope: SettingsOnly, Refused: s.cache.refusedCommands(m, a)})
+		options := CheckOptions{Scope: SettingsOnly, Refused: s.cache.refusedCommands(m, a)}
+		in := s.inspector.CheckUp(ctx, m, a, options)
+		if a == m.Address && in.ConnectError != "" {
+			// A switchover that is already running closes the master's connections when it steps down.
+			in = s.inspector.CheckUp(ctx, m, a, options)
+		}
+		return in
 	}))
 }
