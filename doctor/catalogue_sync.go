@@ -15,8 +15,9 @@ var syncEntries = map[string]Entry{
 	"sync_strict_no_member": {
 		Severity: Problem,
 		Effect:   effectNoReplies,
-		Condition: "A master has `sync-replication strict`, and its in-sync set has no member. For the first 10 " +
-			"seconds, the finding is marked as resolving automatically if a replica could still join.",
+		Condition: "A master has `sync-replication strict`, and its in-sync set has no member, or only members " +
+			"that are down or disconnected. For the first 10 seconds without a member, the finding " +
+			"is marked as resolving automatically if a replica could still join.",
 		Why: "in strict mode, the proxies release no reply until a member has acknowledged it. That includes the " +
 			"replies to reads",
 		Advice: restoreMemberAdvice + ". To serve clients before then, run sentinelctl set with " +

@@ -21,7 +21,8 @@ var replicaBlockerCodes = []string{
 }
 
 // checkSyncSet reports a master in synchronous mode that has restarted, or whose in-sync set has no
-// member. It returns the blockers that its finding does not cover. The master must not be down.
+// working member. It returns the blockers that its finding does not cover. The master must not be
+// down.
 func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (others []failover.Blocker) {
 	m := w.Master
 	if m.Sync == nil || w.Ready == nil {
@@ -40,6 +41,8 @@ func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (oth
 		reportSyncRestart(rep, w, causes)
 	case len(m.Sync.Members()) == 0:
 		reportNoMember(rep, w, causes)
+	case m.Options.SyncReplication == raftfsm.SyncStrict && !slices.ContainsFunc(m.Sync.Members(), w.mayAcknowledge):
+		reportStalledMembers(rep, w)
 	default:
 		return blockers
 	}
@@ -69,6 +72,30 @@ func reportNoMember(rep *reporter, w MasterView, causes []failover.Blocker) {
 		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, cause)
 	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < UsualJoinTime &&
 		slices.ContainsFunc(m.Replicas(), w.mayJoinSyncSet)
+}
+
+// mayAcknowledge reports whether a member is neither down nor disconnected from the master. During a
+// failover, members are expected to reconnect.
+func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
+	o := w.Seen(r.Addr)
+	disconnected := o.Info != nil && !o.Info.MasterLinkUp && w.Master.Failover == nil
+	return !o.Down && !disconnected
+}
+
+// reportStalledMembers reports a strict master whose last members have stopped acknowledging.
+func reportStalledMembers(rep *reporter, w MasterView) {
+	rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member", "failover_blocked",
+		"every member of the in-sync set of master %s is down or disconnected (%s), so its proxies release no "+
+			"replies (sync-replication strict)", w.Master.Name, joinMembers(w.Master))
+}
+
+// joinMembers lists the first members of the in-sync set.
+func joinMembers(m *raftfsm.Master) string {
+	var members []string
+	for _, r := range m.Sync.Members() {
+		members = append(members, r.Addr.String())
+	}
+	return text.JoinFirstFew(members, ", ")
 }
 
 func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
@@ -116,11 +143,7 @@ func adviseOnSyncDown(f *Finding, rep *reporter, w MasterView) {
 
 // recoverMemberAdvice is the advice that loses no acknowledged write if no member can be promoted.
 func recoverMemberAdvice(m *raftfsm.Master) string {
-	var members []string
-	for _, r := range m.Sync.Members() {
-		members = append(members, r.Addr.String())
-	}
-	return "reconnect or unblock a member of the in-sync set (" + text.JoinFirstFew(members, ", ") +
+	return "reconnect or unblock a member of the in-sync set (" + joinMembers(m) +
 		"), but do not restart it. A member that has kept running has every acknowledged write, " +
 		"and is promoted automatically"
 }

@@ -64,6 +64,11 @@ func syncSetCases() []findingCase {
 			"no member in strict mode", syncFindings(strict, aloneFor(time.Minute)),
 			"sync_strict_no_member/failover_blocked", "release no replies",
 		},
+		{
+			"the last member hangs in strict mode",
+			syncFindings(strict, unpromotable, func(s *scene) { s.replica.Down = true }),
+			"sync_strict_no_member/failover_blocked", "is down or disconnected (r2:6379)",
+		},
 		{"a member cannot be promoted", syncFindings(unpromotable), "no_promotable/failover_blocked", ""},
 		{
 			"down without a member", syncFindings(down, aloneFor(time.Minute)),

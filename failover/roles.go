@@ -184,6 +184,10 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 		return nil
 	}
 	promoted, _ := v.Info(next)
+	// Unless a member was promoted, proxies may have released replies since the readings below.
+	if v.Master.Sync != nil && !lineage.HasAcknowledgedWrites(v, next, promoted) {
+		return nil
+	}
 	if !(justBack && hasNothingPastPromotion(away.FirstInfo, promoted)) && !masterUnusedSinceRestart(v, master, next) {
 		return nil
 	}

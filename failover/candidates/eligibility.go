@@ -157,11 +157,11 @@ func syncObstacle(v observed.View, a raftfsm.Addr, i *detector.Info) string {
 	return "it has restarted or resynced since it joined the in-sync set, so it may be missing acknowledged writes"
 }
 
-// loneMasterHasAOF reports whether a master that may acknowledge writes alone has restarted as a
-// replica, and has loaded its AOF or is still loading it. No other instance has those writes.
+// loneMasterHasAOF reports whether a master without members has restarted as a replica, and has
+// loaded its AOF or is still loading it. No replica is known to have its last acknowledged writes.
 func loneMasterHasAOF(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
-	return v.Master.Options.SyncReplication == raftfsm.SyncOn && master != nil && master.Role == raftfsm.RoleReplica &&
+	return master != nil && master.Role == raftfsm.RoleReplica &&
 		(master.Loading && master.AOF || ReappointRelation(v, master) == lineage.FromAOF)
 }
 

@@ -40,19 +40,34 @@ func RememberAcks(v observed.View) observed.Sync {
 	}
 	acks := map[raftfsm.Addr]observed.Ack{}
 	for _, in := range v.Master.Replicas() {
-		offset := acknowledgedOffset(v, o.Info, in)
-		next := observed.Ack{Target: o.Info.Offset, Since: o.InfoAt, Timely: offset >= o.Info.Offset}
-		switch last, known := mem.Acks[in.Addr]; {
-		case !known:
-		case offset >= last.Target:
-			next.Timely = next.Timely || o.InfoAt.Sub(last.Since) <= maxAckDelay
-		default:
-			next = last
-		}
-		acks[in.Addr] = next
+		acks[in.Addr] = nextAck(v, o, in, mem.Acks[in.Addr])
 	}
 	mem.MasterRunID, mem.ReadAt, mem.Acks = o.Info.RunID, o.InfoAt, acks
 	return mem
+}
+
+// nextAck returns the progress of a replica after a new reading of the master. last is its previous
+// progress, or zero.
+//
+// Reaching a target is timely only if the same process has been online since it got that target. A
+// full resync reaches earlier targets too, but the master may then send nothing for up to a second.
+func nextAck(v observed.View, master detector.Observation, in raftfsm.Instance, last observed.Ack) observed.Ack {
+	offset := acknowledgedOffset(v, master.Info, in)
+	next := observed.Ack{Target: master.Info.Offset, Since: master.InfoAt, Timely: offset >= master.Info.Offset}
+	if i, _ := v.Info(in.Addr); i != nil && offset >= 0 {
+		next.OnlineRunID = i.RunID
+	}
+	if last.OnlineRunID != next.OnlineRunID {
+		last.OnlineRunID = ""
+	}
+	switch {
+	case last.Since.IsZero():
+	case offset < last.Target:
+		return last
+	case last.OnlineRunID != "" && master.InfoAt.Sub(last.Since) <= maxAckDelay:
+		next.Timely = true
+	}
+	return next
 }
 
 // acknowledgedOffset returns the offset that a replica has acknowledged to the master, or -1 if it
@@ -82,7 +97,9 @@ func isBehind(v observed.View, a raftfsm.Addr) bool {
 	return known && v.Memory.Sync.ReadAt.Sub(ack.Since) > maxAckDelay
 }
 
-// keepsUp reports whether a replica reached its last target in time, and is not late for the next.
-func keepsUp(v observed.View, a raftfsm.Addr) bool {
-	return v.Memory.Sync.Acks[a].Timely && !isBehind(v, a)
+// keepsUp reports whether the replica's process with the given run ID reached its last target in time,
+// and is not late for the next.
+func keepsUp(v observed.View, a raftfsm.Addr, runID string) bool {
+	ack := v.Memory.Sync.Acks[a]
+	return ack.Timely && ack.OnlineRunID == runID && !isBehind(v, a)
 }

@@ -90,11 +90,20 @@ func acceptProcess(v observed.View, master *detector.Info) steps.Step {
 	return changeSet(v, master.RunID, continued)
 }
 
-// keptReplicas returns the replicas that stay in the set, with their current replication IDs.
+// keptReplicas returns the replicas that stay in the set, with their current replication IDs. In
+// strict mode, stalled members stay until another member acknowledges. Removing them would release
+// no reply, and they are the only replicas that are known to have every acknowledged write.
 func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica {
+	usable := slices.DeleteFunc(slices.Clone(v.Master.Sync.Replicas), func(r raftfsm.SyncReplica) bool {
+		return hasLostData(v, r) || isUnpromotable(v, r.Addr) || isAmbiguous(master, r.Listed)
+	})
+	keepStalled := v.Master.Options.SyncReplication == raftfsm.SyncStrict &&
+		!slices.ContainsFunc(usable, func(r raftfsm.SyncReplica) bool {
+			return !r.Joining && !stoppedAcknowledging(v, master, r)
+		})
 	var kept []raftfsm.SyncReplica
-	for _, r := range v.Master.Sync.Replicas {
-		if hasLostData(v, r) || isUnpromotable(v, r.Addr) || stoppedAcknowledging(v, master, r) {
+	for _, r := range usable {
+		if stoppedAcknowledging(v, master, r) && !(keepStalled && mayResumeAsMember(v, master, r)) {
 			continue
 		}
 		if i, _ := v.Info(r.Addr); i != nil && i.RunID == r.RunID && i.ReplID == master.ReplID {
@@ -103,6 +112,20 @@ func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica 
 		kept = append(kept, r)
 	}
 	return kept
+}
+
+// mayResumeAsMember reports whether r is a member that could acknowledge again without rejoining.
+// It cannot if it has exited, is resyncing, or has reconnected from another address.
+func mayResumeAsMember(v observed.View, master *detector.Info, r raftfsm.SyncReplica) bool {
+	if r.Joining {
+		return false
+	}
+	in, _ := v.Master.Instance(r.Addr)
+	if line, listed := listing(v, master, in); listed {
+		return line.Addr == r.Listed && line.State == observed.Online
+	}
+	o, _ := v.Observe(r.Addr)
+	return o.CurrentCause() != raftfsm.CauseRefused
 }
 
 // hasLostData reports whether a replica in the set has restarted or resynced. An INFO that may be
@@ -116,6 +139,18 @@ func hasLostData(v observed.View, r raftfsm.SyncReplica) bool {
 func isUnpromotable(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	return v.Master.Quarantined(a) || i != nil && i.Role == raftfsm.RoleReplica && i.Priority == 0
+}
+
+// isAmbiguous reports whether several connections acknowledge under one listed address, as they can
+// behind NAT. If the member's connection closed, proxies would take another one for it.
+func isAmbiguous(master *detector.Info, listed raftfsm.Addr) bool {
+	connections := 0
+	for _, l := range master.Replicas {
+		if l.Addr == listed && l.State == observed.Online && l.Lag <= normalLag {
+			connections++
+		}
+	}
+	return connections > 1
 }
 
 // stoppedAcknowledging reports whether the master's replies would wait too long for a replica. A
@@ -140,7 +175,7 @@ func newReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica {
 			continue
 		}
 		direct := topology.Follows(v, in.Addr, i, master) && lineage.NamesMaster(v, i)
-		if direct && keepsUp(v, in.Addr) && !isUnpromotable(v, in.Addr) {
+		if direct && keepsUp(v, in.Addr, i.RunID) && !isUnpromotable(v, in.Addr) && !isAmbiguous(master, line.Addr) {
 			out = append(out, raftfsm.SyncReplica{
 				Addr: in.Addr, Listed: line.Addr, RunID: i.RunID, ReplID: i.ReplID, Joining: true,
 			})

@@ -161,6 +161,9 @@ type Ack struct {
 	Since  time.Time
 	// Timely is set if the replica acknowledged the previous target in time.
 	Timely bool
+	// OnlineRunID is the replica's run ID if the master has listed it as online in every reading since
+	// the target was set. Otherwise it is empty.
+	OnlineRunID string
 }
 
 // Search is the result of the last search for the master of an unverified group.

@@ -206,6 +206,34 @@ func TestSyncPauses(t *testing.T) {
 	s.checkGuaranteed()
 }
 
+// TestSyncKeepsTheLastMembers freezes both members of a strict group for longer than their removal
+// would take, and then kills the master.
+func TestSyncKeepsTheLastMembers(t *testing.T) {
+	tier.Extended(t)
+	s := newLab(t).newSyncGroup("strict", groupOptions{downAfter: 3 * time.Second})
+	master, w := s.Servers[0], s.writeThrough(s.proxies[0])
+	s.must(errors.Join(s.Servers[1].Freeze(), s.Servers[2].Freeze()))
+	s.waitFinding("sync_strict_no_member", "is down or disconnected")
+	s.must(errors.Join(master.Kill(), s.Servers[1].Thaw(), s.Servers[2].Thaw()))
+	s.finish(w, s.waitNewMaster(master))
+	s.checkGuaranteed()
+}
+
+// TestSyncCrashDrill keeps the master paused for longer than the removal of a member takes. If the
+// pause removed the members, no failover would follow the crash.
+func TestSyncCrashDrill(t *testing.T) {
+	tier.Extended(t)
+	runAlone(t)
+	s := newLab(t).newSyncGroup("on", groupOptions{})
+	master, w := s.Servers[0], s.writeThrough(s.proxies[0])
+	s.waitHealthy(master)
+	// The command must mention $PORT, because the replicas are on the same host.
+	kill := fmt.Sprint("true $PORT; sleep 2.5; kill -KILL ", master.PID())
+	s.start("drill", s.Name, "--crash", kill, "--proxy", s.proxies[1].at, "--yes").expectExit(0)
+	s.finish(w, s.waitNewMaster(master))
+	s.checkGuaranteed()
+}
+
 // TestSyncDrainAndRoll drains both hosts of a strict group and restarts every instance, under writes.
 // The in-sync set must have a member all the time.
 func TestSyncDrainAndRoll(t *testing.T) {
@@ -231,7 +259,7 @@ func TestSyncDrainAndRoll(t *testing.T) {
 	if got := restarts(); !slices.Equal(got, []int{1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
-	s.finish(w, first)
+	t.Logf("replies paused for at most %v", s.finish(w, first))
 	s.checkCleanRoll()
 	s.checkGuaranteed()
 	for _, e := range l.events(s.Name)[earlier:] {
