@@ -307,6 +307,9 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 // a replica of the candidate. It does not lift the pause, even after an error.
 func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
+	if err := h.prepareNonMember(ctx); err != nil {
+		return err
+	}
 	h.awaitProxies(ctx)
 	if err := h.pause(ctx, limit); err != nil {
 		return err

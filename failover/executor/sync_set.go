@@ -150,6 +150,17 @@ func (d *duties) closeBarriers(ctx context.Context, m *raftfsm.Master, c Conn, b
 	return nil
 }
 
+// closeLeftoverBarriers closes all barrier connections on a replica. A frozen proxy keeps its barrier
+// connection if the instance was demoted without CLIENT KILL. After the instance's next promotion,
+// that barrier would release replies to writes that a resync has discarded.
+func (d *duties) closeLeftoverBarriers(ctx context.Context, m *raftfsm.Master, c Conn) error {
+	leftover, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
+	if err != nil {
+		return err
+	}
+	return d.closeBarriers(ctx, m, c, leftover)
+}
+
 // awaitBarriersGone waits up to [barrierWait] until the instance behind c has no barrier connection
 // whose name matches. It returns the names of those that are left, by client ID.
 func awaitBarriersGone(ctx context.Context, c Conn, matches func(name string) bool) (map[int64]string, error) {
@@ -168,9 +179,6 @@ func awaitBarriersGone(ctx context.Context, c Conn, matches func(name string) bo
 
 // prepareMember closes the barrier connections on a joining replica, and reports whether the process
 // that r describes reaches the offset of the given INFO of the master within [barrierWait].
-//
-// A frozen proxy keeps its barrier connection if the instance was demoted without CLIENT KILL. After
-// the instance's next promotion, that barrier would release replies to writes that a resync discarded.
 func (d *duties) prepareMember(
 	ctx context.Context,
 	s *group,
@@ -185,11 +193,7 @@ func (d *duties) prepareMember(
 		return false
 	}
 	defer s.keepConn(r.Addr, c)
-	leftover, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
-	if err == nil {
-		err = d.closeBarriers(ctx, m, c, leftover)
-	}
-	if err != nil {
+	if err := d.closeLeftoverBarriers(ctx, m, c); err != nil {
 		s.memory.Sync.AdmitAt = time.Now().Add(limitsRetry)
 		d.e.o.Log.Warn("a replica cannot join the in-sync set until its barrier connections are listed and closed",
 			"master", m.Name, "instance", r.Addr.String(), "error", err)
@@ -207,6 +211,20 @@ func (d *duties) prepareMember(
 		info, err = c.Info(ctx)
 	}
 	return false
+}
+
+// prepareNonMember closes the barrier connections on a candidate that is not a member of the in-sync
+// set. Those of a member were closed when it joined.
+func (h *handover) prepareNonMember(ctx context.Context) error {
+	if h.m.Sync == nil || h.m.Sync.HasMember(h.f.To) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	if err := h.d.closeLeftoverBarriers(ctx, h.m, h.cand); err != nil {
+		return fmt.Errorf("cannot close the barrier connections on candidate %s: %w", h.f.To, err)
+	}
+	return nil
 }
 
 // awaitProxies gives the proxies of a master in synchronous mode time to release the replies that

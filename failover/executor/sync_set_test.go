@@ -170,6 +170,15 @@ func TestAFormerMasterJoinsWithoutItsBarriers(t *testing.T) {
 		if !w.isOpen(frozen) || !w.hasMembers(all[2]) {
 			t.Fatalf("got %+v; want an open barrier connection that keeps the former master out", w.master().Sync)
 		}
+		back := w.planned(all[0].Addr(), 5*time.Second)
+		back.OperationID = "back"
+		if _, err := w.orders("a").Begin(w.ctx, back); err != nil {
+			t.Fatal(err)
+		}
+		w.pass(10 * time.Second)
+		if w.master().Address != all[1].Addr() {
+			t.Fatal("a switchover promoted the former master with its barrier connection")
+		}
 		all[0].Deny()
 		w.untilMembers(time.Minute, all[0], all[2])
 		if w.isOpen(frozen) {
