@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"slices"
 
@@ -50,6 +51,19 @@ func (h history) reportsNoGuarantee() bool {
 	return h.syncSetReset || slices.ContainsFunc(h.failovers, func(f *sentinelv1.Failover) bool {
 		return f.GetDurability() == sentinelv1.Durability_DURABILITY_NOT_GUARANTEED
 	})
+}
+
+// checkSensitivity returns an error unless a run with all faults has shown that it would notice a loss
+// in the group: values were read, and an asynchronous group lost both writes and values that were read.
+func (g *group) checkSensitivity() error {
+	switch d := g.durability; {
+	case d.reads.total == 0:
+		return fmt.Errorf("the readers of %s received no value", g.Name)
+	case !g.guards.synchronous() && (d.writes.lost == 0 || d.reads.lost == 0):
+		return fmt.Errorf("the asynchronous group %s lost %d writes and %d values that were read; want some of each",
+			g.Name, d.writes.lost, d.reads.lost)
+	}
+	return nil
 }
 
 // writeDurabilityTable writes the losses of each group as a Markdown table.

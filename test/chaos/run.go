@@ -62,6 +62,9 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		err = errors.Join(w.forEachGroup(func(g *group) error { return last.check(ctx, g) }), r.firstViolation(),
 			w.tally.checkSwitchoverRate())
 	}
+	if err == nil && o.sync && o.only == "" {
+		err = w.forEachGroup((*group).checkSensitivity)
+	}
 	w.tally.write(out, o, time.Since(began))
 	if o.sync {
 		writeDurabilityTable(out, w.groups)
