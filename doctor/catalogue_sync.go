@@ -16,7 +16,7 @@ var syncEntries = map[string]Entry{
 		Severity: Problem,
 		Effect:   effectNoReplies,
 		Condition: "A master has `sync-replication strict`, and its in-sync set has no member, or only members " +
-			"that are down or disconnected. For the first 10 seconds without a member, the finding " +
+			"that have stopped acknowledging. For the first 10 seconds without a member, the finding " +
 			"is marked as resolving automatically if a replica could still join.",
 		Why: "in strict mode, the proxies release no reply until a member has acknowledged it. That includes the " +
 			"replies to reads",
@@ -104,4 +104,5 @@ var syncEntries = map[string]Entry{
 
 // restoreMemberAdvice is the advice for an in-sync set without a member.
 const restoreMemberAdvice = "make sure that a replica is running, replicates directly from the master, and has a " +
-	"replica-priority above 0. The replica joins the in-sync set automatically when it has caught up"
+	"replica-priority above 0. It must also announce a unique address, and allow CLIENT LIST and CLIENT KILL. " +
+	"The replica joins the in-sync set automatically when it has caught up"

@@ -15,6 +15,10 @@ import (
 // in-sync set.
 const UsualJoinTime = 10 * time.Second
 
+// maxMemberLag is the highest lag that the master reports for a working member, which acknowledges at
+// least once a second.
+const maxMemberLag = 2 * time.Second
+
 // replicaBlockerCodes are the blockers that explain why no replica could take over.
 var replicaBlockerCodes = []string{
 	failover.BlockNoSyncReplica, failover.BlockNoGoodReplica, failover.BlockSyncing, failover.BlockReplication,
@@ -42,7 +46,7 @@ func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (oth
 	case len(m.Sync.Members()) == 0:
 		reportNoMember(rep, w, causes)
 	case m.Options.SyncReplication == raftfsm.SyncStrict && !slices.ContainsFunc(m.Sync.Members(), w.mayAcknowledge):
-		reportStalledMembers(rep, w)
+		reportStalledMembers(rep, w, causes)
 	default:
 		return blockers
 	}
@@ -63,30 +67,42 @@ func reportNoMember(rep *reporter, w MasterView, causes []failover.Blocker) {
 	if m.Options.SyncReplication == raftfsm.SyncStrict {
 		code, impact = "sync_strict_no_member", "its proxies release no replies (sync-replication strict)"
 	}
-	cause := ""
-	if len(causes) > 0 {
-		// The faults of single replicas come last, and are more specific than the first blocker.
-		cause = ": " + causes[len(causes)-1].Detail
-	}
 	f := rep.addVerbatim(raftfsm.Addr{}, code, "failover_blocked",
-		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, cause)
+		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, causeSuffix(causes))
 	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < UsualJoinTime &&
 		slices.ContainsFunc(m.Replicas(), w.mayJoinSyncSet)
 }
 
-// mayAcknowledge reports whether a member is neither down nor disconnected from the master. During a
-// failover, members are expected to reconnect.
+// mayAcknowledge reports whether the master gets acknowledgements from a member. If the master's INFO
+// does not list the member, that INFO may be old, so the member must also be down or disconnected to
+// count as stalled. During a failover, members are expected to reconnect.
 func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
+	if master := w.Seen(w.Master.Address).Info; master != nil {
+		for _, line := range master.Replicas {
+			if line.Addr == r.Listed && line.State == "online" {
+				return line.Lag <= maxMemberLag
+			}
+		}
+	}
 	o := w.Seen(r.Addr)
 	disconnected := o.Info != nil && !o.Info.MasterLinkUp && w.Master.Failover == nil
 	return !o.Down && !disconnected
 }
 
 // reportStalledMembers reports a strict master whose last members have stopped acknowledging.
-func reportStalledMembers(rep *reporter, w MasterView) {
+func reportStalledMembers(rep *reporter, w MasterView, causes []failover.Blocker) {
 	rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member", "failover_blocked",
-		"every member of the in-sync set of master %s is down or disconnected (%s), so its proxies release no "+
-			"replies (sync-replication strict)", w.Master.Name, joinMembers(w.Master))
+		"every member of the in-sync set of master %s has stopped acknowledging (%s), so its proxies release no "+
+			"replies (sync-replication strict)%s", w.Master.Name, joinMembers(w.Master), causeSuffix(causes))
+}
+
+// causeSuffix returns a colon and the most specific of the causes, or "" if there is none. The faults of
+// single replicas come last, and are more specific than the first blocker.
+func causeSuffix(causes []failover.Blocker) string {
+	if len(causes) == 0 {
+		return ""
+	}
+	return ": " + causes[len(causes)-1].Detail
 }
 
 // joinMembers lists the first members of the in-sync set.

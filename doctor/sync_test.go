@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -42,6 +43,12 @@ func syncSetCases() []findingCase {
 			s.History[0].Durability = d
 		}
 	}
+	lastAck := func(lag time.Duration) func(*scene) {
+		return func(s *scene) {
+			s.Sync.Replicas[0].Listed = at("r2")
+			s.master.Info.Replicas = []detector.ReplicaLine{{Addr: at("r2"), State: "online", Lag: lag}}
+		}
+	}
 	resetAgo := func(d time.Duration) func(*scene) { return func(s *scene) { s.Sync.ResetAtMs = ago(d) } }
 	strict := func(s *scene) { s.Options.SyncReplication = raftfsm.SyncStrict }
 	restarted := func(s *scene) { s.master.Info.RunID = "run2" }
@@ -67,7 +74,12 @@ func syncSetCases() []findingCase {
 		{
 			"the last member hangs in strict mode",
 			syncFindings(strict, unpromotable, func(s *scene) { s.replica.Down = true }),
-			"sync_strict_no_member/failover_blocked", "is down or disconnected (r2:6379)",
+			"sync_strict_no_member/failover_blocked", "has stopped acknowledging (r2:6379)",
+		},
+		{"a strict member acknowledges", syncFindings(strict, lastAck(time.Second)), "", ""},
+		{
+			"the last member is partitioned from its strict master", syncFindings(strict, lastAck(3*time.Second)),
+			"sync_strict_no_member/failover_blocked", "has stopped acknowledging",
 		},
 		{"a member cannot be promoted", syncFindings(unpromotable), "no_promotable/failover_blocked", ""},
 		{

@@ -213,7 +213,7 @@ func TestSyncKeepsTheLastMembers(t *testing.T) {
 	s := newLab(t).newSyncGroup("strict", groupOptions{downAfter: 3 * time.Second})
 	master, w := s.Servers[0], s.writeThrough(s.proxies[0])
 	s.must(errors.Join(s.Servers[1].Freeze(), s.Servers[2].Freeze()))
-	s.waitFinding("sync_strict_no_member", "is down or disconnected")
+	s.waitFinding("sync_strict_no_member", "has stopped acknowledging")
 	s.must(errors.Join(master.Kill(), s.Servers[1].Thaw(), s.Servers[2].Thaw()))
 	s.finish(w, s.waitNewMaster(master))
 	s.checkGuaranteed()
