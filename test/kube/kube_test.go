@@ -114,7 +114,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestOtherValues runs Valkey without volumes, with TLS, an ACL user and an existing Secret.
+// TestOtherValues runs Valkey without volumes, with TLS, an ACL user, an existing Secret and
+// synchronous replication.
 func TestOtherValues(t *testing.T) {
 	r := newRelease(t, "b", "chart")
 	names := "DNS:" + strings.Join([]string{"*.b-redis", "*.b-nodes", "b-sentinel", "b-master", "b-replicas"},
@@ -135,11 +136,18 @@ func TestOtherValues(t *testing.T) {
 	r.tls.RootCAs.AppendCertsFromPEM([]byte(r.run(in + "cat tls.crt")))
 	r.helm(
 		"redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
+			"synchronous=true," +
 			"auth.existingSecretPasswordKey=redis-password,existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true",
 	)
 	r.startWriters()
 	r.runFaults(installed)
 	r.waitNoFindings()
+	sentinel := r.client("b-sentinel" + domain + ":26379")
+	addr, err := sentinel.Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").StringSlice()
+	if err != nil || !strings.HasSuffix(strings.Join(addr, ":"), ".b-nodes"+domain+":26779") {
+		t.Errorf("Sentinel clients get %v, %v; want the proxy of a node", addr, err)
+	}
+	_ = sentinel.Close()
 	r.runFaults(masterDeleted)
 	if tier.Long() {
 		r.runFaults(allDeletedWithoutVolumes)
