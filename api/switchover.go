@@ -3,8 +3,8 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,6 +21,10 @@ const (
 	maxSwitchoverWait     = time.Minute
 )
 
+// maxInspectionDelay is how long the inspection of a switchover's candidate waits for the switch.
+// Its warnings do not stop the switchover, and its commands would lengthen the write pause.
+const maxInspectionDelay = 50 * time.Millisecond
+
 // SwitchoverMaster starts a switchover and streams its progress from this node's state. The stream
 // therefore continues if the leader is lost and the next leader takes over the switchover.
 func (s *adminService) SwitchoverMaster(
@@ -31,6 +35,12 @@ func (s *adminService) SwitchoverMaster(
 	first, err := s.starter.Switchover(ctx, req)
 	if err != nil {
 		return err
+	}
+	if first.GetChanged() && !isForwarded(ctx) {
+		if !req.GetValidateOnly() {
+			s.starter.awaitSwitch(ctx, req.GetName(), first.GetRevision())
+		}
+		s.starter.addSuccessorWarnings(ctx, first)
 	}
 	if err := stream.Send(first); err != nil {
 		return err
@@ -70,9 +80,7 @@ func (fs *failoverStarter) Switchover(
 	if order.MaxWait, err = parseMaxWait(req.GetMaxWaitMs()); err != nil {
 		return nil, err
 	}
-	// Warnings do not stop a switchover, so it does not wait for the inspection that finds them.
 	var warnings []string
-	var inspection sync.WaitGroup
 	begun, err := fs.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		check: func(m *raftfsm.Master) error {
@@ -80,13 +88,9 @@ func (fs *failoverStarter) Switchover(
 				return err
 			}
 			warnings = fs.checker.VersionWarnings(m)
-			inspection.Go(func() {
-				warnings = append(warnings, blockerDetails(fs.successorWarnings(ctx, m, order.To))...)
-			})
 			return nil
 		},
 	})
-	inspection.Wait()
 	if err != nil {
 		return nil, err
 	}
@@ -130,9 +134,48 @@ func parseMaxWait(ms int64) (time.Duration, error) {
 	return time.Duration(ms) * time.Millisecond, nil
 }
 
+// awaitSwitch waits up to maxInspectionDelay until the switchover that began at the given revision
+// has ended, or has moved the clients to the new master.
+func (fs *failoverStarter) awaitSwitch(ctx context.Context, name string, revision uint64) {
+	ctx, cancel := context.WithTimeout(ctx, maxInspectionDelay)
+	defer cancel()
+	isMove := func(step raftfsm.Step) bool { return step.Name == raftfsm.StepMove }
+	for {
+		changed := fs.node.Changed()
+		st := fs.node.State()
+		m, ok := st.Master(name)
+		if st.Index() >= revision && (!ok || m.Failover == nil || slices.ContainsFunc(m.Failover.Steps, isMove)) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// addSuccessorWarnings compares the candidate of a switchover with the master that it replaces, and
+// adds the problems to the response. A leader of an earlier release has already added them.
+func (fs *failoverStarter) addSuccessorWarnings(ctx context.Context, resp *sentinelv1.SwitchoverMasterResponse) {
+	f := resp.GetFailover()
+	from, fromErr := parseAddress("from", f.GetFrom())
+	to, toErr := parseAddress("to", f.GetTo())
+	m, ok := fs.node.State().Master(f.GetMaster())
+	if !ok || fromErr != nil || toErr != nil {
+		return
+	}
+	before := *m
+	before.Address = from
+	for _, warning := range fs.successorWarnings(ctx, &before, to) {
+		if !slices.Contains(resp.GetWarnings(), warning.Detail) {
+			resp.Warnings = append(resp.Warnings, warning.Detail)
+		}
+	}
+}
+
 // successorWarnings inspects the instances and returns the problems that clients would have if
-// replica became the master. If replica is zero, it checks every replica of m. Without an examiner
-// it returns nil.
+// replica became the master. Without an examiner it returns nil.
 func (fs *failoverStarter) successorWarnings(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -141,14 +184,7 @@ func (fs *failoverStarter) successorWarnings(
 	if fs.examiner == nil {
 		return nil
 	}
-	replicas := []raftfsm.Addr{replica}
-	if replica.IsZero() { // The candidate is selected later, by the offsets at that time.
-		replicas = nil
-		for _, in := range m.Replicas() {
-			replicas = append(replicas, in.Addr)
-		}
-	}
-	for _, f := range fs.examiner.CheckCandidates(ctx, m, replicas) {
+	for _, f := range fs.examiner.CheckCandidates(ctx, m, []raftfsm.Addr{replica}) {
 		out = append(out, Blocker{
 			Code:   f.Code,
 			Detail: fmt.Sprintf("%s: %s; %s: %s", f.What, f.Why, f.Advice, strings.Join(f.Commands, " && ")),
