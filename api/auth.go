@@ -62,6 +62,15 @@ var requiredCommands = map[string]string{
 	sentinelv1.AdminService_AddProxy_FullMethodName:          "sentinel|config",
 	sentinelv1.AdminService_RemoveProxy_FullMethodName:       "sentinel|config",
 
+	sentinelv1.ZoneService_ListZones_FullMethodName:       "sentinel|masters",
+	sentinelv1.ZoneService_SetZone_FullMethodName:         "sentinel|config",
+	sentinelv1.ZoneService_RemoveZone_FullMethodName:      "sentinel|config",
+	sentinelv1.ZoneService_ExplainZoneLoss_FullMethodName: "sentinel|ckquorum",
+	sentinelv1.ZoneService_SuspendFailback_FullMethodName: "sentinel|failover",
+	sentinelv1.ZoneService_ResumeFailback_FullMethodName:  "sentinel|failover",
+	sentinelv1.ZoneService_DrainZone_FullMethodName:       "shutdown",
+	sentinelv1.ZoneService_UndrainZone_FullMethodName:     "shutdown",
+
 	sentinelv1.ClusterService_GetStatus_FullMethodName:          "info",
 	sentinelv1.ClusterService_ListNodes_FullMethodName:          "sentinel|sentinels",
 	sentinelv1.ClusterService_RemoveNode_FullMethodName:         "shutdown",

@@ -79,7 +79,12 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: timestampMessage(m.ODownAtMs),
 		Pause: pauseMessage(m.Pause), Hold: pauseMessage(m.Hold),
 		ReplicaCount: uint32(max(0, len(m.Instances)-1)), HistoryCount: uint32(len(m.History)),
-		SyncSet: syncSetMessage(m.Sync),
+		SyncSet: syncSetMessage(m.Sync), Zone: m.Zone(),
+	}
+	for _, p := range m.FailbackSuspensions {
+		if !p.Expired(v.now.UnixMilli()) {
+			out.FailbackSuspensions = append(out.FailbackSuspensions, pauseMessage(p))
+		}
 	}
 	if m.Failover != nil {
 		out.Failover = v.failover(m.Name, m.Failover)
@@ -152,7 +157,7 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 		Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
 		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
 		Unconfirmed: in.Unconfirmed, Maintenance: pauseMessage(in.Maintenance), ResolvedIp: in.IP,
-		Quarantine: quarantineMessage(in.Quarantine),
+		Quarantine: quarantineMessage(in.Quarantine), Zone: in.Zone, ZoneSource: sentinelv1.ZoneSource(in.ZoneSource),
 	}
 	if in.Addr == m.Address {
 		out.Role = sentinelv1.Role_ROLE_MASTER
@@ -241,7 +246,7 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 		EndedRevision: f.EndedIndex,
 		Actor:         v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
 		KeptFiles: f.KeptFiles.Paths, KeptDatabaseUnknown: f.KeptFiles.DatabaseUnknown,
-		Durability: sentinelv1.Durability(f.Durability),
+		Durability: sentinelv1.Durability(f.Durability), Failback: f.Failback,
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{
@@ -290,6 +295,7 @@ func pauseMessage(p *raftfsm.Pause) *sentinelv1.Pause {
 	}
 	return &sentinelv1.Pause{
 		Actor: p.Actor, Reason: p.Reason, Since: timestampMessage(p.SinceMs), Until: timestampMessage(p.UntilMs),
+		Zone: p.Zone,
 	}
 }
 
@@ -337,7 +343,8 @@ func (v view) node(s raftfsm.Server, status NodeStatus, contacts map[string]Cont
 		return out
 	}
 	out.Registered, out.NodeId, out.Version, out.FeatureLevel, out.Drain = true, n.NodeID, n.Version, n.MaxLevel,
-		pauseMessage(n.Drain)
+		pauseMessage(v.st.DrainOf(n))
+	out.Zone = n.Zone
 	out.Raft, out.Grpc, out.Resp, out.Http = addressMessage(n.Raft), addressMessage(n.GRPC), addressMessage(n.RESP),
 		addressMessage(n.HTTP)
 	return out

@@ -39,6 +39,7 @@ func (d directConn) services() [3]service {
 		{&sentinelv1.SentinelService_ServiceDesc, d.s.sentinel},
 		{&sentinelv1.AdminService_ServiceDesc, d.s.admin},
 		{&sentinelv1.ClusterService_ServiceDesc, d.s.cluster},
+		{&sentinelv1.ZoneService_ServiceDesc, d.s.zones},
 	}
 }
 

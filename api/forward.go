@@ -36,6 +36,7 @@ var leaderOnly = map[string]bool{
 	sentinelv1.AdminService_ExplainMaster_FullMethodName:        false,
 	sentinelv1.AdminService_CheckQuorum_FullMethodName:          false,
 	sentinelv1.AdminService_CheckFailovers_FullMethodName:       false,
+	sentinelv1.ZoneService_ExplainZoneLoss_FullMethodName:       false,
 	sentinelv1.ClusterService_RemoveNode_FullMethodName:         true,
 	sentinelv1.ClusterService_TransferLeadership_FullMethodName: true,
 	sentinelv1.ClusterService_DrainNode_FullMethodName:          true,

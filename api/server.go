@@ -87,6 +87,7 @@ type Server struct {
 	sentinel *sentinelService
 	admin    *adminService
 	cluster  *clusterService
+	zones    *zoneService
 	health   *health.Server
 
 	node        Node
@@ -161,6 +162,9 @@ func New(o Options) (*Server, error) {
 		watchLoop: s.watchLoop, starter: s.starter, maintenance: maintenance, users: s.users,
 		proxyChecker: ports, lookupHost: net.DefaultResolver.LookupHost,
 	}
+	s.zones = &zoneService{
+		node: o.Node, failovers: o.Failovers, errs: errs, reader: s.reader, committer: commits,
+	}
 
 	o.Access.Subscribe(s.interceptor.recheckStreams, nil)
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
@@ -191,11 +195,12 @@ func (s *Server) GRPCOptions() []grpc.ServerOption {
 	}
 }
 
-// Register registers the three services, the health service and reflection with a gRPC server.
+// Register registers the sentinel.v1 services, the health service and reflection with a gRPC server.
 func (s *Server) Register(g *grpc.Server) {
 	sentinelv1.RegisterSentinelServiceServer(g, s.sentinel)
 	sentinelv1.RegisterAdminServiceServer(g, s.admin)
 	sentinelv1.RegisterClusterServiceServer(g, s.cluster)
+	sentinelv1.RegisterZoneServiceServer(g, s.zones)
 
 	healthv1.RegisterHealthServer(g, s.health)
 	reflection.Register(g)

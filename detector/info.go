@@ -131,7 +131,7 @@ func (i *Info) Differs(j *Info) bool {
 	data := i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || (i.Size == 0) != (j.Size == 0)
 	master := i.MasterHost != j.MasterHost || i.MasterPort != j.MasterPort
 	link := i.MasterLinkUp != j.MasterLinkUp || i.SyncInProgress != j.SyncInProgress
-	settings := i.Priority != j.Priority || i.Unannounced != j.Unannounced
+	settings := i.Priority != j.Priority || i.Unannounced != j.Unannounced || i.Zone != j.Zone
 	sameReplica := func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State }
 	return process || persisting || data || master || link || settings ||
 		!slices.EqualFunc(i.Replicas, j.Replicas, sameReplica)
@@ -152,6 +152,10 @@ func (i *Info) setField(name, value []byte) {
 		i.Version = printableValue(value)
 	case "valkey_version":
 		i.Valkey = printableValue(value)
+	case "availability_zone":
+		if len(value) > 0 && raftfsm.CheckZoneName(string(value)) == nil {
+			i.Zone = string(value)
+		}
 	case "run_id":
 		i.RunID = printableValue(value)
 	case "role":

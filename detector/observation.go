@@ -173,9 +173,11 @@ type Info struct {
 	// field Valkey.
 	Version string
 	Valkey  string
-	RunID   string
-	Role    raftfsm.Role
-	Uptime  time.Duration
+	// Zone is Valkey's availability_zone. It is empty if that is not a valid name for a zone.
+	Zone   string
+	RunID  string
+	Role   raftfsm.Role
+	Uptime time.Duration
 	// NoConfigFile is true if the server runs without a configuration file, so CONFIG REWRITE
 	// fails.
 	NoConfigFile bool

@@ -37,6 +37,7 @@ func (d *draft) dropNonMembers(members []Server) {
 			d.emit(Event{Kind: EventNodeGone, Node: n.RaftID, Detail: n.NodeID})
 		}
 	}
+	d.reassignZones()
 }
 
 // applyStatus is what a command handler returns: OK or the reason for a refusal. It becomes part of
@@ -131,6 +132,12 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 		return d.setUser(op.SetUser)
 	case *raftlogv1.Command_SetProxy:
 		return d.setProxy(op.SetProxy)
+	case *raftlogv1.Command_SetZone:
+		return d.setZone(op.SetZone)
+	case *raftlogv1.Command_DrainZone:
+		return d.drainZone(op.DrainZone)
+	case *raftlogv1.Command_SuspendFailback:
+		return d.suspendFailback(op.SuspendFailback)
 	case *raftlogv1.Command_Report:
 		return d.applyReport(op.Report)
 	case *raftlogv1.Command_ExpireReports:
@@ -244,6 +251,8 @@ func (d *draft) commit() {
 	for _, name := range d.editOrder {
 		m := d.edited[name]
 		before, existed := d.s.Master(name)
+		d.assignZones(m)
+		m.endObsoleteSuspension(before)
 		d.reconcileSyncSet(m)
 		if existed && sameMaster(before, m) && !d.reannounced[name] {
 			continue
@@ -279,7 +288,7 @@ func sameMaster(a, b *Master) bool {
 		a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await &&
 		a.Unverified == b.Unverified && a.Sync == b.Sync &&
 		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed &&
-		slices.Equal(a.Lineage, b.Lineage) &&
+		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.FailbackSuspensions, b.FailbackSuspensions) &&
 		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) &&
 		slices.Equal(a.Conflicts, b.Conflicts) && slices.Equal(a.OwnLimits, b.OwnLimits) &&
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
@@ -294,6 +303,7 @@ func (s *State) storeMasters(edits []*Master) {
 	masters, voted := s.masters.Txn(), s.withVotes.Txn()
 	for _, m := range edits {
 		masters.Insert([]byte(m.Name), m)
+		s.indexFailback(m.Name, m.Failover)
 		if len(m.Votes) > 0 {
 			voted.Insert([]byte(m.Name), m)
 		} else {
@@ -308,6 +318,7 @@ func (s *State) storeMasters(edits []*Master) {
 func (s *State) deleteMaster(m *Master) {
 	s.masters, _, _ = s.masters.Delete([]byte(m.Name))
 	s.withVotes, _, _ = s.withVotes.Delete([]byte(m.Name))
+	s.indexFailback(m.Name, nil)
 }
 
 // reindexInstances updates the address and process indexes after a group has changed from before to

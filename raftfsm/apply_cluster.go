@@ -46,7 +46,7 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	next := Node{
 		RaftID: id, NodeID: c.GetNodeId(), Raft: AddrOf(c.GetRaft()), GRPC: AddrOf(c.GetGrpc()),
 		RESP: AddrOf(c.GetResp()),
-		HTTP: AddrOf(c.GetHttp()), Version: c.GetVersion(), MaxLevel: c.GetMaxLevel(),
+		HTTP: AddrOf(c.GetHttp()), Version: c.GetVersion(), MaxLevel: c.GetMaxLevel(), Zone: c.GetZone(),
 	}
 	before, known := d.s.Node(id)
 	if known {
@@ -58,6 +58,7 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	next.Revision = d.index
 	d.s.nodes = insert(d.s.nodes, id, &next)
 	d.changed = true
+	d.reassignZones()
 	if !known {
 		d.emit(Event{Kind: EventNode, Node: id, Instance: next.RESP, Detail: next.NodeID})
 	}

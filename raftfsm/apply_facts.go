@@ -382,11 +382,14 @@ func (m *Master) IsMasterReplID(id string) bool {
 	return id != "" && (id == master.ReplID || id == master.ReplID2)
 }
 
-// withFacts returns in with the run ID, role and replication history from f. It does not copy
+// withFacts returns in with the run ID, role, zone and replication history from f. It does not copy
 // SyncedReplID and KeptReplID, which mergeFacts validates first.
 func withFacts(in Instance, f *raftlogv1.InstanceFacts) Instance {
 	in.RunID, in.Role = f.GetRunId(), f.GetRole()
 	in.ReplID, in.ReplID2, in.SecondOffset = f.GetReplId(), f.GetReplId2(), f.GetSecondOffset()
+	if f != nil && f.ReportedZone != nil {
+		in.ReportedZone = f.GetReportedZone()
+	}
 	return in
 }
 

@@ -42,7 +42,7 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 		BegunAtMs: d.header.GetProposedAtMs(),
 		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
 		NoData: c.GetNoData(), FirstReason: truncateText(c.GetFirstReason()),
-		InSync: c.GetInSync() && m.Sync.HasMember(AddrOf(c.GetCandidate())),
+		InSync: c.GetInSync() && m.Sync.HasMember(AddrOf(c.GetCandidate())), Failback: c.GetFailback(),
 	}
 	if d.s.level >= failoverActorLevel {
 		e.Failover.Actor = truncateText(d.header.GetActor())
@@ -94,6 +94,8 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 	case automatic && !m.Sync.allowsPromotion(to, lost || master.Role == RoleReplica):
 		return refuse(BadCandidate, "%s is not a member of the in-sync set of master %s (option %s)", to, m.Name,
 			SyncOption)
+	case automatic && m.NeedsManualFailover(to):
+		return refuse(BadCandidate, "%s is not in the zone of master %s (option %s)", to, m.Name, CrossZoneOption)
 	case c.GetKind() == KindPlanned && m.IsODown():
 		return refuse(MasterDown,
 			"master %s is objectively down, so a switchover without data loss is not possible", m.Name)
@@ -102,6 +104,8 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 			m.Name, d.cooldownLeftMs(m))
 	case d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
+	case c.GetFailback():
+		return d.checkFailback(m, c)
 	}
 	return accept()
 }
@@ -180,6 +184,7 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	}
 	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.lastStepAtMs()})
 	d.installMaster(e, from, to)
+	d.suspendFailbackAfter(e, &f)
 	e.extendLineage(c.GetBranch())
 	return accept()
 }

@@ -66,6 +66,11 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 		Unverified: c.GetUnverified(),
 		Instances:  []Instance{{Addr: addr, SecondOffset: -1, Since: d.index}},
 	}
+	d.assignZones(m)
+	// A configuration file may name a master before the zones are known.
+	if status := checkZoneOptions(m, opts, !c.GetSeed()); status.code != OK {
+		return status
+	}
 	if reason := truncateText(c.GetPausedReason()); reason != "" {
 		m.Pause = &Pause{
 			Actor: d.header.GetActor(), Reason: reason, SinceMs: d.header.GetProposedAtMs(),
@@ -214,6 +219,9 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	}
 	if opts.Equal(m.Options) {
 		return accept()
+	}
+	if status := checkZoneOptions(m, opts, opts.CrossZoneFailover != m.Options.CrossZoneFailover); status.code != OK {
+		return status
 	}
 	e := d.edit(m.Name)
 	e.Options = opts

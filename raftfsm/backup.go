@@ -109,7 +109,7 @@ func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, err
 	s := b.State
 	c := &raftlogv1.Restore{
 		Era: publicID, Replace: replace, ClusterName: s.cluster.Name, ClusterId: s.cluster.PublicID, Revision: s.index,
-		Level:     s.level,
+		Level: s.level, Zones: mapSlice(s.zoneMap, MappedZone.record),
 		TakenAtMs: b.TakenAtMs, Epoch: s.epoch, Settings: s.settings.values(), Tombstones: s.Tombstones(),
 	}
 	var records []*raftlogv1.MasterRecord

@@ -41,6 +41,8 @@ const (
 	EventNodeGone         = "-sentinel"
 	EventDrain            = "+node-drain"
 	EventDrainEnd         = "-node-drain"
+	EventZoneDrain        = "+zone-drain"
+	EventZoneDrainEnd     = "-zone-drain"
 	EventReportsExpired   = "+reports-expired"
 	EventFeatureLevel     = "+feature-level"
 	EventFounded          = "+founded"

@@ -157,7 +157,7 @@ const (
 	restoreSingularLevel = 11
 )
 
-// Level 12 added quarantines, typed reasons, preconditions and synchronous mode.
+// Level 12 added quarantines, typed reasons, preconditions, synchronous mode and zones.
 const (
 	// QuarantineLevel adds quarantines and the lineage of a master.
 	QuarantineLevel = 12
@@ -169,4 +169,6 @@ const (
 	syncLevel = 12
 	// announceProxyLevel adds the announce-proxy option.
 	announceProxyLevel = 12
+	// ZonesLevel adds zones, their options and drains, and failback.
+	ZonesLevel = 12
 )

@@ -18,6 +18,9 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 // featureOf returns the level that a command needs, and a description of the feature that needs it,
 // for error messages.
 func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
+	if usesZones(c) {
+		return ZonesLevel, "zones"
+	}
 	level, feature = featureOfOp(c)
 	if c.GetPrecondition() != nil && level < PreconditionLevel {
 		return PreconditionLevel, "a change with a precondition"
@@ -25,13 +28,23 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	return level, feature
 }
 
-// featureOfOp is like featureOf, but ignores the command's precondition.
+// usesZones reports whether a command is about zones, or has a field that is.
+func usesZones(c *raftlogv1.Command) bool {
+	reportsZone := func(f *raftlogv1.InstanceFacts) bool { return f != nil && f.ReportedZone != nil }
+	return c.GetSetZone() != nil || c.GetDrainZone() != nil || c.GetSuspendFailback() != nil ||
+		c.GetRegisterNode().GetZone() != "" || c.GetMaintain().GetZone() != "" || c.GetBeginFailover().GetFailback() ||
+		len(c.GetRestore().GetZones()) > 0 || slices.ContainsFunc(c.GetStateFacts().GetInstances(), reportsZone)
+}
+
+// featureOfOp is like featureOf, but ignores zones and the command's precondition.
 func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:
 		return drainLevel, "draining a node"
 	case *raftlogv1.Command_Monitor:
 		switch level, feature = levelOfOptions(op.Monitor.GetOptions()); {
+		case level > emojiNamesLevel:
+			return level, feature
 		case strings.ContainsRune(op.Monitor.GetName(), zeroWidthJoiner):
 			return emojiNamesLevel, "a name that contains a multi-part emoji"
 		case op.Monitor.GetUnverified():

@@ -20,6 +20,13 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	if c.GetEnd() {
 		return d.endMaintenance(m, in, c.GetUntilMs())
 	}
+	switch zone := c.GetZone(); {
+	case zone == "":
+	case d.s.ZoneDrain(zone) == nil:
+		return refuse(BadCandidate, "zone %s is no longer drained", zone)
+	case was != nil:
+		return accept()
+	}
 	if a == m.Address {
 		return refuse(BadCandidate, "%s is the master of %s: switch it over first", a, m.Name)
 	}
@@ -37,7 +44,7 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	}
 	p := Pause{
 		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(),
-		UntilMs: c.GetUntilMs(),
+		UntilMs: c.GetUntilMs(), Zone: c.GetZone(),
 	}
 	if was != nil {
 		p.SinceMs = was.SinceMs

@@ -66,6 +66,13 @@ type Options struct {
 	// AnnounceProxy selects the master address that Sentinel clients get: "no" for the instance's,
 	// "yes" for that of the node's own proxy, or a fixed HOST:PORT.
 	AnnounceProxy string
+	// HomeZone is the zone that is preferred for the master, or "" if there is none.
+	HomeZone string
+	// FailbackAfter is how long a replica in the home zone must be in sync before the master is
+	// switched back to it. 0 disables failback.
+	FailbackAfter time.Duration
+	// CrossZoneFailover is [CrossZoneAuto] or [CrossZoneManual].
+	CrossZoneFailover string
 	// TLS selects whether to connect to the instances over TLS: "yes", "no", or "" to use the
 	// node's tls-replication setting.
 	TLS string
@@ -289,6 +296,38 @@ var optionTable = []Option{
 		Pointer:  func(o *Options) any { return &o.AnnounceProxy },
 		Help: "If yes, Sentinel clients get the address of the proxy on the node that they ask, instead of the master's address. " +
 			"With HOST:PORT, they get that address, such as a load balancer in front of the proxies. gRPC clients always get the master's address.",
+	},
+	{
+		Name:     "home-zone",
+		Field:    "home_zone",
+		Level:    ZonesLevel,
+		valid:    isZoneOrEmpty,
+		expected: "the name of a zone, or empty for none",
+		Pointer:  func(o *Options) any { return &o.HomeZone },
+		Help:     "The zone in which the master should run. Among replicas with the same priority and data, one in this zone is promoted.",
+		Example:  "east",
+	},
+	{
+		Name:         "failback-after-milliseconds",
+		Field:        "failback_after_ms",
+		Default:      "0",
+		Level:        ZonesLevel,
+		minValue:     1000,
+		zeroDisables: true,
+		Pointer:      func(o *Options) any { return &o.FailbackAfter },
+		Help: "How long a replica in the home zone must be in sync before the master is switched back to it, in milliseconds (minimum 1000). " +
+			"The switchover loses no writes, but clients must reconnect. 0 disables failback.",
+	},
+	{
+		Name:     CrossZoneOption,
+		Field:    "cross_zone_failover",
+		Default:  CrossZoneAuto,
+		Level:    ZonesLevel,
+		allowed:  []string{CrossZoneAuto, CrossZoneManual},
+		expected: "auto or manual",
+		Pointer:  func(o *Options) any { return &o.CrossZoneFailover },
+		Help: "If manual, only an operator can promote a replica outside the master's zone. " +
+			"If the master fails and its zone has no suitable replica, there is no master until an operator acts. Every instance must have a zone.",
 	},
 	{
 		Name:     "tls",

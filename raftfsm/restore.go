@@ -35,6 +35,9 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 			return m.refuseFenced()
 		}
 	}
+	if status := d.restoreZoneMap(c.GetZones()); status.code != OK {
+		return status
+	}
 	masters, status := d.mastersFromBackup(c)
 	if status.code != OK {
 		return status

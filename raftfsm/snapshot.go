@@ -45,6 +45,7 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 		Proxies: mapSlice(s.proxies, Proxy.Command), Delivered: deliveredRecord(s.delivered),
 		EventsDropped:    &raftlogv1.EventRecord{Index: s.events.dropped.Index, Ordinal: s.events.dropped.Ordinal},
 		FormerClusterIds: s.formerClusterIDs, Backup: backup,
+		Zones: mapSlice(s.zoneMap, MappedZone.record), ZoneDrains: mapSlice(s.zoneDrains, pauseRecord),
 	}
 	if s.cluster.PublicID != s.cluster.ID {
 		head.Era = s.cluster.PublicID
@@ -158,6 +159,7 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	}
 	s.formerClusterIDs, s.users, s.proxies = head.GetFormerClusterIds(), mapSlice(head.GetUsers(), userOf),
 		mapSlice(head.GetProxies(), proxyOf)
+	s.zoneMap, s.zoneDrains = mapSlice(head.GetZones(), mappedZoneOf), mapSlice(head.GetZoneDrains(), pauseOf)
 	s.delivered = Cursor{Index: head.GetDelivered().GetIndex(), Ordinal: head.GetDelivered().GetOrdinal()}
 	if s.settings, err = s.settings.with(head.GetSettings(), false); err != nil {
 		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err) //nolint:errorlint // as above
@@ -231,6 +233,7 @@ func (l *snapshotLoader) load(rec *raftlogv1.SnapshotRecord) error {
 		if len(m.Votes) > 0 {
 			s.withVotes = insert(s.withVotes, m.Name, m)
 		}
+		s.indexFailback(m.Name, m.Failover)
 		addToIndexes(l.owners, l.processes, m)
 		s.archive = s.archive.withMaster(m, s.level)
 		l.changes = append(l.changes, change{m.Name, m.Revision})
@@ -264,7 +267,7 @@ func nodeRecord(n *Node) *raftlogv1.NodeRecord {
 	return &raftlogv1.NodeRecord{
 		Registration: &raftlogv1.RegisterNode{
 			RaftId: n.RaftID, NodeId: n.NodeID, Raft: n.Raft.Proto(), Grpc: n.GRPC.Proto(), Resp: n.RESP.Proto(),
-			Http: n.HTTP.Proto(), Version: n.Version, MaxLevel: n.MaxLevel,
+			Http: n.HTTP.Proto(), Version: n.Version, MaxLevel: n.MaxLevel, Zone: n.Zone,
 		},
 		ReportBase: n.ReportBase, Revision: n.Revision, Drain: pauseRecord(n.Drain),
 	}
@@ -277,7 +280,7 @@ func nodeOf(r *raftlogv1.NodeRecord) *Node {
 	return &Node{
 		RaftID: g.GetRaftId(), NodeID: g.GetNodeId(), Raft: AddrOf(g.GetRaft()), GRPC: AddrOf(g.GetGrpc()),
 		RESP: AddrOf(g.GetResp()),
-		HTTP: AddrOf(g.GetHttp()), Version: g.GetVersion(), MaxLevel: g.GetMaxLevel(),
+		HTTP: AddrOf(g.GetHttp()), Version: g.GetVersion(), MaxLevel: g.GetMaxLevel(), Zone: g.GetZone(),
 		ReportBase: r.GetReportBase(), Revision: r.GetRevision(), Drain: pauseOf(r.GetDrain()),
 	}
 }
@@ -294,13 +297,14 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 		OwnLimits: mapSlice(m.OwnLimits, InstanceLimits.record), Await: awaitRecord(m.Await), Unverified: m.Unverified,
 		History: mapSlice(m.History, failoverRecord), Conflicts: mapSlice(m.Conflicts, Conflict.record),
 		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed, SyncSet: m.Sync.record(),
+		FailbackSuspensions: mapSlice(m.FailbackSuspensions, pauseRecord),
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
 			Facts: in.facts(), Unconfirmed: in.Unconfirmed, Since: in.Since, Ip: in.IP,
 			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(),
-			RoleBefore: in.RoleBefore,
-			Replaced:   in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
+			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
+			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
 		})
 	}
 	if m.Failover != nil {
@@ -328,6 +332,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		OwnLimits: mapSlice(r.GetOwnLimits(), limitsOf), Await: awaitOf(r.GetAwait()), Unverified: r.GetUnverified(),
 		History: mapSlice(r.GetHistory(), failoverOf), Conflicts: mapSlice(r.GetConflicts(), conflictOf),
 		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(), Sync: syncSetOf(r.GetSyncSet()),
+		FailbackSuspensions: mapSlice(r.GetFailbackSuspensions(), pauseOf),
 	}
 	m.Instances = make([]Instance, 0, len(r.GetInstances()))
 	for _, in := range r.GetInstances() {
@@ -338,6 +343,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Unconfirmed, i.Since, i.IP = in.GetUnconfirmed(), in.GetSince(), in.GetIp()
 		i.Maintenance = pauseOf(in.GetMaintenance())
 		i.Quarantine, i.Waiver = quarantineOf(in.GetQuarantine()), in.GetWaiver()
+		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
 		i.internReplIDs(m.Instances)
 		m.Instances = append(m.Instances, i)
 	}
@@ -366,10 +372,14 @@ func deliveredRecord(c Cursor) *raftlogv1.Delivered {
 // facts returns the instance's address, run ID, role and replication history as a snapshot stores
 // them. masterRecord adds the other fields, such as maintenance and quarantine.
 func (in Instance) facts() *raftlogv1.InstanceFacts {
-	return &raftlogv1.InstanceFacts{
+	facts := &raftlogv1.InstanceFacts{
 		Address: in.Addr.Proto(), RunId: in.RunID, Role: in.Role, ReplId: in.ReplID, ReplId2: in.ReplID2,
 		SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
 	}
+	if in.ReportedZone != "" {
+		facts.ReportedZone = new(in.ReportedZone)
+	}
+	return facts
 }
 
 // takenAtProto returns [Instance.TakenAtMs], the last two times at which the instance was repointed
@@ -407,6 +417,7 @@ func pauseRecord(p *Pause) *raftlogv1.PauseRecord {
 	}
 	return &raftlogv1.PauseRecord{
 		Actor: p.Actor, Reason: p.Reason, SinceMs: p.SinceMs, UntilMs: p.UntilMs, EmptyMaster: p.EmptyMaster,
+		Zone: p.Zone,
 	}
 }
 
@@ -418,7 +429,7 @@ func pauseOf(r *raftlogv1.PauseRecord) *Pause {
 	}
 	return &Pause{
 		Actor: r.GetActor(), Reason: r.GetReason(), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs(),
-		EmptyMaster: r.GetEmptyMaster(),
+		EmptyMaster: r.GetEmptyMaster(), Zone: r.GetZone(),
 	}
 }
 
@@ -434,7 +445,7 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
 		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept,
-		Drill: f.Drill, InSync: f.InSync, Durability: f.Durability,
+		Drill: f.Drill, InSync: f.InSync, Durability: f.Durability, Failback: f.Failback,
 		DroppedMs: f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
 		Candidates: mapSlice(f.Candidates, Candidate.Proto), Steps: mapSlice(f.Steps, Step.Proto),
 	}
@@ -459,7 +470,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 		LostRunID: r.GetLostRunId(),
 		Kept:      r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
 		NoData: r.GetNoData(), FirstReason: r.GetFirstReason(), KeptFiles: keptFilesOf(r.GetKeptFiles()),
-		InSync: r.GetInSync(), Durability: r.GetDurability(),
+		InSync: r.GetInSync(), Durability: r.GetDurability(), Failback: r.GetFailback(),
 	}
 }
 

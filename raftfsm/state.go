@@ -23,6 +23,9 @@ type State struct {
 	settings         settingValues
 	users            []User
 	proxies          []Proxy
+	zoneMap          []MappedZone
+	zoneDrains       []*Pause
+	failingBack      string // name of the master with an open failback
 	// delivered is the cursor of the last event that was delivered to the webhooks.
 	delivered Cursor
 
@@ -71,12 +74,14 @@ type Node struct {
 	HTTP     Addr
 	Version  string
 	MaxLevel uint32
+	// Zone is empty if the node has none.
+	Zone string
 	// ReportBase is the index of the node's last applied report or expiry. Its next report must
 	// name this index.
 	ReportBase uint64
 	Revision   uint64
 	// Drain is set while the node is drained. The node then gives up leadership and does not seek
-	// it.
+	// it. The drain of its zone has the same effect: see [State.DrainOf].
 	Drain *Pause
 }
 
@@ -133,6 +138,9 @@ type Master struct {
 	Sync *SyncSet
 	// Await is set while a failover is delayed to wait for the failed master.
 	Await *Await
+	// FailbackSuspensions keep the master from being switched back to its home zone. One without an
+	// expiry time comes from an operator's switchover, and is always the first.
+	FailbackSuspensions []*Pause
 	// Lineage records where the master's data came from.
 	Lineage Lineage
 	// Guessed is set when a master is chosen by key count alone. It is cleared when an instance of
@@ -194,6 +202,11 @@ type Instance struct {
 	Quarantine *Quarantine
 	// Waiver allows the instance's next resync without a quarantine.
 	Waiver Waiver
+	// Zone is the instance's zone, or empty if it is unknown. ReportedZone is the availability_zone
+	// in its INFO, which is one of the sources.
+	ZoneSource   ZoneSource
+	Zone         string
+	ReportedZone string
 }
 
 // Vote is one node's committed verdict that an instance is down or rejects its credentials.
@@ -222,6 +235,8 @@ type Pause struct {
 	UntilMs int64
 	// EmptyMaster is set only in a hold. Read it with [Master.HeldForEmptyMaster].
 	EmptyMaster bool
+	// Zone is set in the drain of a zone, and in the maintenance that this drain began.
+	Zone string
 }
 
 // Conflict is an address that this group's master lists but that cannot join the group. Other names
@@ -281,6 +296,8 @@ type Failover struct {
 	FirstReason string
 	// Drill is set if a drill caused the failover.
 	Drill bool
+	// Failback is set in a switchover that the cluster began to return the master to its home zone.
+	Failback bool
 	// Dropped is the period of writes that the candidate was missing.
 	Dropped Dropped
 	// InSync is set if the candidate was a member of the in-sync set when the failover began.
@@ -416,17 +433,17 @@ func (s *State) NodeName(raftID string) string {
 	return raftID
 }
 
-// Drained reports whether a member is drained, and so must not lead.
+// Drained reports whether a member or its zone is drained, so that the member must not lead.
 func (s *State) Drained(raftID string) bool {
 	n, ok := s.Node(raftID)
-	return ok && n.Drain != nil
+	return ok && s.DrainOf(n) != nil
 }
 
 // DrainedNodes returns the names of the drained members, in Raft ID order.
 func (s *State) DrainedNodes() []string {
 	var out []string
 	for n := range s.Nodes() {
-		if n.Drain != nil {
+		if s.DrainOf(n) != nil {
 			out = append(out, n.NodeID)
 		}
 	}

@@ -237,7 +237,11 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 			out.Gone = append(out.Gone, in.Addr.Proto())
 		case !seen:
 		case ok && reported != in:
-			out.Instances = append(out.Instances, factsProto(reported))
+			facts := factsProto(reported)
+			if reported.ReportedZone != in.ReportedZone {
+				facts.ReportedZone = new(reported.ReportedZone)
+			}
+			out.Instances = append(out.Instances, facts)
 		case in.Unconfirmed:
 			out.Instances = append(out.Instances, factsProto(in))
 		}
@@ -359,6 +363,9 @@ func (s *snapshot) facts() raftfsm.Instance {
 	// This also applies if the master died before the state recorded its history.
 	if s.syncedReplID != "" && s.plan.isGroupReplID(s.syncedReplID) {
 		in.SyncedReplID = s.syncedReplID
+	}
+	if s.plan.recordsZone {
+		in.ReportedZone = info.Zone
 	}
 	if s.plan.recordsKeptReplID {
 		in.KeptReplID = s.keptReplID(info)

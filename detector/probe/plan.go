@@ -33,6 +33,8 @@ type plan struct {
 	recordsKeptReplID bool
 	// recordsLineage is true if the feature level lets the state record the master's lineage.
 	recordsLineage bool
+	// recordsZone is true if the feature level lets the state record the zone that an instance reports.
+	recordsZone bool
 	// restartGuarded is true if the instance is the master and the restart guard would replace it
 	// after a restart without data.
 	restartGuarded bool
@@ -49,6 +51,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		failoverLikely:    m.Failover != nil || masterHasDownVote(m),
 		recordsKeptReplID: f.featureLevel >= raftfsm.AOFTrackingLevel,
 		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
+		recordsZone:       f.featureLevel >= raftfsm.ZonesLevel,
 	}
 	// Both exist, because only members of a group are probed.
 	p.record, p.masterRecord = m.InstanceRef(a), m.InstanceRef(m.Address)

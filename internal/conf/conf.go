@@ -48,6 +48,8 @@ type Config struct {
 	BootstrapExpect int
 	// NodeRole is RoleVoter or RoleObserver.
 	NodeRole string
+	// Zone is the availability zone or data centre of the node or proxy. It may be empty.
+	Zone string
 	// LogLevel is debug, verbose, notice, warning or nothing. An empty LogFile means stderr.
 	// LogFormat is FormatText or FormatJSON.
 	LogLevel, LogFile, LogFormat string

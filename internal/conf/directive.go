@@ -64,6 +64,7 @@ var directiveTable = slices.Concat([]directive{
 	singleValue("bootstrap-expect", "a whole number, 0 to 99", func(c *Config) *int { return &c.BootstrapExpect },
 		intSetter(99)),
 	enumDirective("node-role", func(c *Config) *string { return &c.NodeRole }, RoleVoter, RoleObserver),
+	singleValue("zone", "the name of a zone", func(c *Config) *string { return &c.Zone }, setZone),
 	enumDirective("loglevel", func(c *Config) *string { return &c.LogLevel }, "debug", "verbose", "notice",
 		"warning", "nothing"),
 	{
@@ -135,6 +136,15 @@ func singleValue[T any](name, expected string, at func(*Config) *T, set func(to 
 
 func nameDirective(name string, at func(*Config) *string) directive {
 	return singleValue(name, wantName, at, setName)
+}
+
+// setZone stores the name of a zone. An empty name means that there is none.
+func setZone(to *string, name string) error {
+	if err := raftfsm.CheckZoneName(name); err != nil && name != "" {
+		return err
+	}
+	*to = name
+	return nil
 }
 
 func portDirective(name, expected string, least int, at func(*Config) *int) directive {

@@ -69,7 +69,7 @@ func masterOptionEntries() (out []Entry) {
 var manual = []Chapter{
 	{
 		"The cluster",
-		"Use the same settings on every node, except for node-id and node-role. " +
+		"Use the same settings on every node, except for node-id, node-role and zone. " +
 			"A cluster of three nodes on three hosts tolerates the loss of one node, and a cluster of five tolerates the loss of two.",
 		[]Entry{
 			entryWithExample("cluster-peers", "10.0.0.1 10.0.0.2 10.0.0.3",
@@ -106,6 +106,9 @@ var manual = []Chapter{
 				"voter",
 				"Role of this node: voter or observer. An observer serves reads, but does not probe instances or vote.",
 			),
+			entryWithExample("zone", "east",
+				"The availability zone or data centre of this node. Redis instances on the same host are in this zone, "+
+					"unless the zone map or the instance names another. A replicas proxy prefers replicas in this zone."),
 			entryWithDefault("raft-timing", "default",
 				"Raft timing profile: default, lan or wan. Use the same value on every node. "+
 					"On a stable network, the lan profile elects a new sentineld leader faster after the leader fails. "+

@@ -44,6 +44,8 @@ type Options struct {
 	// Observer makes the node join a cluster without ever voting. An observer ignores
 	// BootstrapExpect.
 	Observer bool
+	// Zone is the availability zone or data centre of the node. It may be empty.
+	Zone string
 	// Secret authenticates nodes to each other. Without a secret, only loopback connections are
 	// accepted.
 	Secret raftfsm.Secret

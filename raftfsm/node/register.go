@@ -32,8 +32,17 @@ func (rg *registrar) registration() *raftlogv1.RegisterNode {
 	return &raftlogv1.RegisterNode{
 		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(),
 		Resp: rg.resp.Load().Proto(),
-		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level,
+		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level, Zone: rg.zone(rg.server.state()),
 	}
+}
+
+// zone returns the zone to register. It is empty until the cluster supports zones, because the feature
+// level can rise only after every voter has registered.
+func (rg *registrar) zone(s *raftfsm.State) string {
+	if s.FeatureLevel() < raftfsm.ZonesLevel {
+		return ""
+	}
+	return rg.o.Zone
 }
 
 // AnnounceRESP changes the address that this node announces for the Sentinel protocol. The zero
@@ -88,5 +97,5 @@ func (rg *registrar) isRegistered(s *raftfsm.State) bool {
 	}
 	sameAddresses := v.Raft == rg.o.Raft && v.GRPC == rg.o.GRPC && v.RESP == *rg.resp.Load() && v.HTTP == rg.o.HTTP
 	sameVersion := v.Version == rg.o.Version && v.MaxLevel == raftfsm.Level
-	return sameAddresses && sameVersion
+	return sameAddresses && sameVersion && v.Zone == rg.zone(s)
 }

@@ -263,8 +263,8 @@ func nodeOptions(c *conf.Config, log *slog.Logger, host string, secret raftfsm.S
 	at := func(port int) raftfsm.Addr { return raftfsm.Addr{Host: host, Port: uint16(port)} }
 	o := node.Options{
 		NodeID: c.NodeID, ClusterName: c.ClusterName, Dir: c.Dir, Peers: c.Peers, BootstrapExpect: c.BootstrapExpect,
-		Observer: c.NodeRole == conf.RoleObserver,
-		Secret:   secret, Timing: raftTiming(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort),
+		Observer: c.NodeRole == conf.RoleObserver, Zone: c.Zone,
+		Secret: secret, Timing: raftTiming(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort),
 		RESP:    sentinelAddr(c, host),
 		Version: version.String(), Log: log,
 	}

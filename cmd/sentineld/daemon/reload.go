@@ -284,6 +284,7 @@ func restartOnlyChanges(a, b *conf.Config) []string {
 		{"cluster-peers", a.Peers, b.Peers},
 		{"bootstrap-expect", a.BootstrapExpect, b.BootstrapExpect},
 		{"node-role", a.NodeRole, b.NodeRole},
+		{"zone", a.Zone, b.Zone},
 		{"log-format", a.LogFormat, b.LogFormat},
 		{"protected-mode", a.ProtectedMode, b.ProtectedMode},
 		{"metrics-login", a.MetricsLogin, b.MetricsLogin},

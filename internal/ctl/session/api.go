@@ -21,6 +21,7 @@ type API struct {
 	sentinelv1.AdminServiceClient
 	sentinelv1.ClusterServiceClient
 	sentinelv1.DiagnoseServiceClient
+	sentinelv1.ZoneServiceClient
 }
 
 // newAPI returns the clients of all services over conn. They add no timeout, so a call is limited
@@ -29,6 +30,7 @@ func newAPI(conn grpc.ClientConnInterface) API {
 	return API{
 		sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn),
 		sentinelv1.NewClusterServiceClient(conn), sentinelv1.NewDiagnoseServiceClient(conn),
+		sentinelv1.NewZoneServiceClient(conn),
 	}
 }
 

@@ -96,6 +96,59 @@ func (Cause) EnumDescriptor() ([]byte, []int) {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{0}
 }
 
+// ZoneSource is where the zone of an instance comes from.
+type ZoneSource int32
+
+const (
+	ZoneSource_ZONE_SOURCE_UNSPECIFIED ZoneSource = 0
+	ZoneSource_ZONE_SOURCE_MAP         ZoneSource = 1
+	ZoneSource_ZONE_SOURCE_INSTANCE    ZoneSource = 2
+	ZoneSource_ZONE_SOURCE_NODE        ZoneSource = 3
+)
+
+// Enum value maps for ZoneSource.
+var (
+	ZoneSource_name = map[int32]string{
+		0: "ZONE_SOURCE_UNSPECIFIED",
+		1: "ZONE_SOURCE_MAP",
+		2: "ZONE_SOURCE_INSTANCE",
+		3: "ZONE_SOURCE_NODE",
+	}
+	ZoneSource_value = map[string]int32{
+		"ZONE_SOURCE_UNSPECIFIED": 0,
+		"ZONE_SOURCE_MAP":         1,
+		"ZONE_SOURCE_INSTANCE":    2,
+		"ZONE_SOURCE_NODE":        3,
+	}
+)
+
+func (x ZoneSource) Enum() *ZoneSource {
+	p := new(ZoneSource)
+	*p = x
+	return p
+}
+
+func (x ZoneSource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ZoneSource) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[1].Descriptor()
+}
+
+func (ZoneSource) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[1]
+}
+
+func (x ZoneSource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ZoneSource.Descriptor instead.
+func (ZoneSource) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{1}
+}
+
 // InstanceRole is what an instance says it is.
 type InstanceRole int32
 
@@ -130,11 +183,11 @@ func (x InstanceRole) String() string {
 }
 
 func (InstanceRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[1].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[2].Descriptor()
 }
 
 func (InstanceRole) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[1]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[2]
 }
 
 func (x InstanceRole) Number() protoreflect.EnumNumber {
@@ -143,7 +196,7 @@ func (x InstanceRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use InstanceRole.Descriptor instead.
 func (InstanceRole) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{1}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{2}
 }
 
 // FailoverKind is why a failover runs.
@@ -186,11 +239,11 @@ func (x FailoverKind) String() string {
 }
 
 func (FailoverKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[2].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[3].Descriptor()
 }
 
 func (FailoverKind) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[2]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[3]
 }
 
 func (x FailoverKind) Number() protoreflect.EnumNumber {
@@ -199,7 +252,7 @@ func (x FailoverKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FailoverKind.Descriptor instead.
 func (FailoverKind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{2}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{3}
 }
 
 // FailoverOutcome is how a failover ended.
@@ -250,11 +303,11 @@ func (x FailoverOutcome) String() string {
 }
 
 func (FailoverOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[3].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[4].Descriptor()
 }
 
 func (FailoverOutcome) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[3]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[4]
 }
 
 func (x FailoverOutcome) Number() protoreflect.EnumNumber {
@@ -263,7 +316,7 @@ func (x FailoverOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FailoverOutcome.Descriptor instead.
 func (FailoverOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{3}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{4}
 }
 
 // LossKind says how well the loss of a failover is known.
@@ -304,11 +357,11 @@ func (x LossKind) String() string {
 }
 
 func (LossKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[4].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[5].Descriptor()
 }
 
 func (LossKind) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[4]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[5]
 }
 
 func (x LossKind) Number() protoreflect.EnumNumber {
@@ -317,7 +370,7 @@ func (x LossKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LossKind.Descriptor instead.
 func (LossKind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{4}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{5}
 }
 
 // CorrectionKind is what was put right on an instance outside of a failover.
@@ -360,11 +413,11 @@ func (x CorrectionKind) String() string {
 }
 
 func (CorrectionKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[5].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[6].Descriptor()
 }
 
 func (CorrectionKind) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[5]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[6]
 }
 
 func (x CorrectionKind) Number() protoreflect.EnumNumber {
@@ -373,7 +426,7 @@ func (x CorrectionKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CorrectionKind.Descriptor instead.
 func (CorrectionKind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{5}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{6}
 }
 
 // QuarantineCause is why the data of an instance is kept.
@@ -424,11 +477,11 @@ func (x QuarantineCause) String() string {
 }
 
 func (QuarantineCause) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[6].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[7].Descriptor()
 }
 
 func (QuarantineCause) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[6]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[7]
 }
 
 func (x QuarantineCause) Number() protoreflect.EnumNumber {
@@ -437,7 +490,7 @@ func (x QuarantineCause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuarantineCause.Descriptor instead.
 func (QuarantineCause) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{6}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{7}
 }
 
 // QuarantineEnd is why an instance may be resynced after all.
@@ -484,11 +537,11 @@ func (x QuarantineEnd) String() string {
 }
 
 func (QuarantineEnd) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[7].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[8].Descriptor()
 }
 
 func (QuarantineEnd) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[7]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[8]
 }
 
 func (x QuarantineEnd) Number() protoreflect.EnumNumber {
@@ -497,7 +550,7 @@ func (x QuarantineEnd) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuarantineEnd.Descriptor instead.
 func (QuarantineEnd) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{7}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
 }
 
 // Durability records whether synchronous mode protected the acknowledged writes in a failover.
@@ -535,11 +588,11 @@ func (x Durability) String() string {
 }
 
 func (Durability) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[8].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[9].Descriptor()
 }
 
 func (Durability) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[8]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[9]
 }
 
 func (x Durability) Number() protoreflect.EnumNumber {
@@ -548,7 +601,7 @@ func (x Durability) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Durability.Descriptor instead.
 func (Durability) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
 }
 
 // Waiver is the permission to resync an instance although it has writes that the master never had.
@@ -587,11 +640,11 @@ func (x Waiver) String() string {
 }
 
 func (Waiver) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[9].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[10].Descriptor()
 }
 
 func (Waiver) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[9]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[10]
 }
 
 func (x Waiver) Number() protoreflect.EnumNumber {
@@ -600,7 +653,7 @@ func (x Waiver) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Waiver.Descriptor instead.
 func (Waiver) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
 }
 
 // Command is one entry of the Raft log.
@@ -648,6 +701,9 @@ type Command struct {
 	//	*Command_EndQuarantine
 	//	*Command_Guess
 	//	*Command_SyncSet
+	//	*Command_SetZone
+	//	*Command_DrainZone
+	//	*Command_SuspendFailback
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1037,6 +1093,33 @@ func (x *Command) GetSyncSet() *SyncSet {
 	return nil
 }
 
+func (x *Command) GetSetZone() *SetZone {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SetZone); ok {
+			return x.SetZone
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDrainZone() *DrainZone {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DrainZone); ok {
+			return x.DrainZone
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSuspendFailback() *SuspendFailback {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SuspendFailback); ok {
+			return x.SuspendFailback
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1189,6 +1272,18 @@ type Command_SyncSet struct {
 	SyncSet *SyncSet `protobuf:"bytes,54,opt,name=sync_set,json=syncSet,proto3,oneof"`
 }
 
+type Command_SetZone struct {
+	SetZone *SetZone `protobuf:"bytes,55,opt,name=set_zone,json=setZone,proto3,oneof"`
+}
+
+type Command_DrainZone struct {
+	DrainZone *DrainZone `protobuf:"bytes,56,opt,name=drain_zone,json=drainZone,proto3,oneof"`
+}
+
+type Command_SuspendFailback struct {
+	SuspendFailback *SuspendFailback `protobuf:"bytes,57,opt,name=suspend_failback,json=suspendFailback,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -1262,6 +1357,12 @@ func (*Command_EndQuarantine) isCommand_Op() {}
 func (*Command_Guess) isCommand_Op() {}
 
 func (*Command_SyncSet) isCommand_Op() {}
+
+func (*Command_SetZone) isCommand_Op() {}
+
+func (*Command_DrainZone) isCommand_Op() {}
+
+func (*Command_SuspendFailback) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -1641,9 +1742,11 @@ type RegisterNode struct {
 	// Sentinel protocol; port 0 when it is off.
 	Resp *Address `protobuf:"bytes,5,opt,name=resp,proto3" json:"resp,omitempty"`
 	// HTTP; port 0 when it is off.
-	Http          *Address `protobuf:"bytes,6,opt,name=http,proto3" json:"http,omitempty"`
-	Version       string   `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	MaxLevel      uint32   `protobuf:"varint,8,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
+	Http     *Address `protobuf:"bytes,6,opt,name=http,proto3" json:"http,omitempty"`
+	Version  string   `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	MaxLevel uint32   `protobuf:"varint,8,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
+	// Level 12. Empty if the node has no zone.
+	Zone          string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1732,6 +1835,13 @@ func (x *RegisterNode) GetMaxLevel() uint32 {
 		return x.MaxLevel
 	}
 	return 0
+}
+
+func (x *RegisterNode) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
 }
 
 // SetFeatureLevel raises the level at which commands may be proposed.
@@ -1862,7 +1972,9 @@ type Restore struct {
 	// much alike, and an entry must reach a follower within the time of one exchange.
 	Masters []byte `protobuf:"bytes,10,opt,name=masters,proto3" json:"masters,omitempty"`
 	// Names that were removed by hand, in their order.
-	Tombstones    []string `protobuf:"bytes,11,rep,name=tombstones,proto3" json:"tombstones,omitempty"`
+	Tombstones []string `protobuf:"bytes,11,rep,name=tombstones,proto3" json:"tombstones,omitempty"`
+	// Level 12. The zone map of the backup. If it is not empty, it replaces the cluster's.
+	Zones         []*SetZone `protobuf:"bytes,12,rep,name=zones,proto3" json:"zones,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1970,6 +2082,13 @@ func (x *Restore) GetMasters() []byte {
 func (x *Restore) GetTombstones() []string {
 	if x != nil {
 		return x.Tombstones
+	}
+	return nil
+}
+
+func (x *Restore) GetZones() []*SetZone {
+	if x != nil {
+		return x.Zones
 	}
 	return nil
 }
@@ -2599,8 +2718,10 @@ type Maintain struct {
 	UntilMs int64 `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
 	// The master's revision that the proposer saw when it judged that the set can spare the instance; 0 means any. When ending: level 5.
 	ExpectedRevision uint64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Level 12. The zone whose drain begins the maintenance. An existing maintenance is then kept as it is.
+	Zone          string `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Maintain) Reset() {
@@ -2668,6 +2789,199 @@ func (x *Maintain) GetExpectedRevision() uint64 {
 	return 0
 }
 
+func (x *Maintain) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+// SetZone replaces the patterns of a zone in the zone map. Level 12.
+type SetZone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Networks, IP addresses and host-name patterns. An empty list removes the zone from the map.
+	Patterns      []string `protobuf:"bytes,2,rep,name=patterns,proto3" json:"patterns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetZone) Reset() {
+	*x = SetZone{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetZone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetZone) ProtoMessage() {}
+
+func (x *SetZone) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetZone.ProtoReflect.Descriptor instead.
+func (*SetZone) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *SetZone) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetZone) GetPatterns() []string {
+	if x != nil {
+		return x.Patterns
+	}
+	return nil
+}
+
+// DrainZone marks a zone as drained, or ends the drain and the maintenance that it began. Level 12.
+type DrainZone struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Zone          string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	End           bool                   `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainZone) Reset() {
+	*x = DrainZone{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainZone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainZone) ProtoMessage() {}
+
+func (x *DrainZone) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainZone.ProtoReflect.Descriptor instead.
+func (*DrainZone) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *DrainZone) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *DrainZone) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
+func (x *DrainZone) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// SuspendFailback begins, renews or ends a suspension of a master's failback. Level 12.
+type SuspendFailback struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Master string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	// Identifies a timed suspension. With end, an empty reason selects the suspension that a switchover began.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Unix milliseconds at which the suspension expires.
+	UntilMs       int64 `protobuf:"varint,3,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	End           bool  `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuspendFailback) Reset() {
+	*x = SuspendFailback{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuspendFailback) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuspendFailback) ProtoMessage() {}
+
+func (x *SuspendFailback) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuspendFailback.ProtoReflect.Descriptor instead.
+func (*SuspendFailback) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *SuspendFailback) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *SuspendFailback) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SuspendFailback) GetUntilMs() int64 {
+	if x != nil {
+		return x.UntilMs
+	}
+	return 0
+}
+
+func (x *SuspendFailback) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
 // Configure gives settings of the whole cluster their values, all or none. Level 2.
 type Configure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2682,7 +2996,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +3008,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +3021,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Configure) GetSettings() []*OptionValue {
@@ -2736,7 +3050,7 @@ type SetUser struct {
 
 func (x *SetUser) Reset() {
 	*x = SetUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +3062,7 @@ func (x *SetUser) String() string {
 func (*SetUser) ProtoMessage() {}
 
 func (x *SetUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +3075,7 @@ func (x *SetUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUser.ProtoReflect.Descriptor instead.
 func (*SetUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetUser) GetName() string {
@@ -2794,7 +3108,7 @@ type SetProxy struct {
 
 func (x *SetProxy) Reset() {
 	*x = SetProxy{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +3120,7 @@ func (x *SetProxy) String() string {
 func (*SetProxy) ProtoMessage() {}
 
 func (x *SetProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +3133,7 @@ func (x *SetProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProxy.ProtoReflect.Descriptor instead.
 func (*SetProxy) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetProxy) GetHost() string {
@@ -2866,7 +3180,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3192,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3205,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Verdict) GetMaster() string {
@@ -2944,7 +3258,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3270,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3283,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Report) GetNode() string {
@@ -3011,7 +3325,7 @@ type ExpireReports struct {
 
 func (x *ExpireReports) Reset() {
 	*x = ExpireReports{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3023,7 +3337,7 @@ func (x *ExpireReports) String() string {
 func (*ExpireReports) ProtoMessage() {}
 
 func (x *ExpireReports) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3036,7 +3350,7 @@ func (x *ExpireReports) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireReports.ProtoReflect.Descriptor instead.
 func (*ExpireReports) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExpireReports) GetNode() string {
@@ -3067,14 +3381,16 @@ type InstanceFacts struct {
 	// The replication id under which the instance was last seen in sync with its master (link up); empty for never.
 	SyncedReplId string `protobuf:"bytes,7,opt,name=synced_repl_id,json=syncedReplId,proto3" json:"synced_repl_id,omitempty"`
 	// The replication id under which the instance was last in sync with its append-only file complete since; empty for never. Level 5.
-	KeptReplId    string `protobuf:"bytes,8,opt,name=kept_repl_id,json=keptReplId,proto3" json:"kept_repl_id,omitempty"`
+	KeptReplId string `protobuf:"bytes,8,opt,name=kept_repl_id,json=keptReplId,proto3" json:"kept_repl_id,omitempty"`
+	// Level 12. availability_zone of INFO server. If it is absent, the recorded value stays.
+	ReportedZone  *string `protobuf:"bytes,9,opt,name=reported_zone,json=reportedZone,proto3,oneof" json:"reported_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceFacts) Reset() {
 	*x = InstanceFacts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3402,7 @@ func (x *InstanceFacts) String() string {
 func (*InstanceFacts) ProtoMessage() {}
 
 func (x *InstanceFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3415,7 @@ func (x *InstanceFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFacts.ProtoReflect.Descriptor instead.
 func (*InstanceFacts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InstanceFacts) GetAddress() *Address {
@@ -3158,6 +3474,13 @@ func (x *InstanceFacts) GetKeptReplId() string {
 	return ""
 }
 
+func (x *InstanceFacts) GetReportedZone() string {
+	if x != nil && x.ReportedZone != nil {
+		return *x.ReportedZone
+	}
+	return ""
+}
+
 // StateFacts commits what one reading of the instances of a set showed.
 type StateFacts struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -3175,7 +3498,7 @@ type StateFacts struct {
 
 func (x *StateFacts) Reset() {
 	*x = StateFacts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3187,7 +3510,7 @@ func (x *StateFacts) String() string {
 func (*StateFacts) ProtoMessage() {}
 
 func (x *StateFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3200,7 +3523,7 @@ func (x *StateFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFacts.ProtoReflect.Descriptor instead.
 func (*StateFacts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StateFacts) GetMaster() string {
@@ -3249,7 +3572,7 @@ type ResolvedHost struct {
 
 func (x *ResolvedHost) Reset() {
 	*x = ResolvedHost{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3584,7 @@ func (x *ResolvedHost) String() string {
 func (*ResolvedHost) ProtoMessage() {}
 
 func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3597,7 @@ func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvedHost.ProtoReflect.Descriptor instead.
 func (*ResolvedHost) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResolvedHost) GetAddress() *Address {
@@ -3303,7 +3626,7 @@ type ResolveHosts struct {
 
 func (x *ResolveHosts) Reset() {
 	*x = ResolveHosts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3638,7 @@ func (x *ResolveHosts) String() string {
 func (*ResolveHosts) ProtoMessage() {}
 
 func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3651,7 @@ func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveHosts.ProtoReflect.Descriptor instead.
 func (*ResolveHosts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResolveHosts) GetMaster() string {
@@ -3375,7 +3698,7 @@ type Candidate struct {
 
 func (x *Candidate) Reset() {
 	*x = Candidate{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3710,7 @@ func (x *Candidate) String() string {
 func (*Candidate) ProtoMessage() {}
 
 func (x *Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3723,7 @@ func (x *Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidate.ProtoReflect.Descriptor instead.
 func (*Candidate) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Candidate) GetAddress() *Address {
@@ -3489,7 +3812,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3824,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3837,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Step) GetName() string {
@@ -3583,14 +3906,16 @@ type BeginFailover struct {
 	// Level 12. If this failover replaces another: the reason of the first failover in the chain.
 	FirstReason string `protobuf:"bytes,17,opt,name=first_reason,json=firstReason,proto3" json:"first_reason,omitempty"`
 	// Level 12. The candidate is a member of the in-sync set, and was seen to still have its data.
-	InSync        bool `protobuf:"varint,18,opt,name=in_sync,json=inSync,proto3" json:"in_sync,omitempty"`
+	InSync bool `protobuf:"varint,18,opt,name=in_sync,json=inSync,proto3" json:"in_sync,omitempty"`
+	// Level 12. The cluster itself switches over, to return the master to its home zone.
+	Failback      bool `protobuf:"varint,19,opt,name=failback,proto3" json:"failback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BeginFailover) Reset() {
 	*x = BeginFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +3927,7 @@ func (x *BeginFailover) String() string {
 func (*BeginFailover) ProtoMessage() {}
 
 func (x *BeginFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +3940,7 @@ func (x *BeginFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginFailover.ProtoReflect.Descriptor instead.
 func (*BeginFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BeginFailover) GetMaster() string {
@@ -3744,6 +4069,13 @@ func (x *BeginFailover) GetInSync() bool {
 	return false
 }
 
+func (x *BeginFailover) GetFailback() bool {
+	if x != nil {
+		return x.Failback
+	}
+	return false
+}
+
 // SwitchMaster makes the promoted candidate the committed master.
 type SwitchMaster struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3764,7 +4096,7 @@ type SwitchMaster struct {
 
 func (x *SwitchMaster) Reset() {
 	*x = SwitchMaster{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +4108,7 @@ func (x *SwitchMaster) String() string {
 func (*SwitchMaster) ProtoMessage() {}
 
 func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +4121,7 @@ func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchMaster.ProtoReflect.Descriptor instead.
 func (*SwitchMaster) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SwitchMaster) GetMaster() string {
@@ -3860,7 +4192,7 @@ type RecordStep struct {
 
 func (x *RecordStep) Reset() {
 	*x = RecordStep{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +4204,7 @@ func (x *RecordStep) String() string {
 func (*RecordStep) ProtoMessage() {}
 
 func (x *RecordStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +4217,7 @@ func (x *RecordStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStep.ProtoReflect.Descriptor instead.
 func (*RecordStep) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RecordStep) GetMaster() string {
@@ -3920,7 +4252,7 @@ type MarkDrill struct {
 
 func (x *MarkDrill) Reset() {
 	*x = MarkDrill{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3932,7 +4264,7 @@ func (x *MarkDrill) String() string {
 func (*MarkDrill) ProtoMessage() {}
 
 func (x *MarkDrill) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3945,7 +4277,7 @@ func (x *MarkDrill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrill.ProtoReflect.Descriptor instead.
 func (*MarkDrill) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MarkDrill) GetMaster() string {
@@ -3973,7 +4305,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4317,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4330,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Loss) GetKind() LossKind {
@@ -4029,7 +4361,7 @@ type EndFailover struct {
 
 func (x *EndFailover) Reset() {
 	*x = EndFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4373,7 @@ func (x *EndFailover) String() string {
 func (*EndFailover) ProtoMessage() {}
 
 func (x *EndFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4386,7 @@ func (x *EndFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndFailover.ProtoReflect.Descriptor instead.
 func (*EndFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *EndFailover) GetMaster() string {
@@ -4105,7 +4437,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4117,7 +4449,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4130,7 +4462,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Adopt) GetMaster() string {
@@ -4184,7 +4516,7 @@ type Correct struct {
 
 func (x *Correct) Reset() {
 	*x = Correct{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4196,7 +4528,7 @@ func (x *Correct) String() string {
 func (*Correct) ProtoMessage() {}
 
 func (x *Correct) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4209,7 +4541,7 @@ func (x *Correct) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correct.ProtoReflect.Descriptor instead.
 func (*Correct) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Correct) GetMaster() string {
@@ -4294,7 +4626,7 @@ type KeptFiles struct {
 
 func (x *KeptFiles) Reset() {
 	*x = KeptFiles{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4638,7 @@ func (x *KeptFiles) String() string {
 func (*KeptFiles) ProtoMessage() {}
 
 func (x *KeptFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4651,7 @@ func (x *KeptFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptFiles.ProtoReflect.Descriptor instead.
 func (*KeptFiles) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *KeptFiles) GetPaths() []string {
@@ -4355,7 +4687,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4699,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4712,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Fence) GetMaster() string {
@@ -4438,7 +4770,7 @@ type WriteLimits struct {
 
 func (x *WriteLimits) Reset() {
 	*x = WriteLimits{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4782,7 @@ func (x *WriteLimits) String() string {
 func (*WriteLimits) ProtoMessage() {}
 
 func (x *WriteLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4795,7 @@ func (x *WriteLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteLimits.ProtoReflect.Descriptor instead.
 func (*WriteLimits) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WriteLimits) GetInstance() *Address {
@@ -4505,7 +4837,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4849,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4862,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Await) GetMaster() string {
@@ -4602,7 +4934,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4946,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4959,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Branch) GetReplId() string {
@@ -4724,7 +5056,7 @@ type QuarantineRecord struct {
 
 func (x *QuarantineRecord) Reset() {
 	*x = QuarantineRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +5068,7 @@ func (x *QuarantineRecord) String() string {
 func (*QuarantineRecord) ProtoMessage() {}
 
 func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +5081,7 @@ func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
 func (*QuarantineRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *QuarantineRecord) GetCause() QuarantineCause {
@@ -4800,7 +5132,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +5144,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +5157,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Quarantine) GetMaster() string {
@@ -4870,7 +5202,7 @@ type EndQuarantine struct {
 
 func (x *EndQuarantine) Reset() {
 	*x = EndQuarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +5214,7 @@ func (x *EndQuarantine) String() string {
 func (*EndQuarantine) ProtoMessage() {}
 
 func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +5227,7 @@ func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
 func (*EndQuarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EndQuarantine) GetMaster() string {
@@ -4939,7 +5271,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4951,7 +5283,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4964,7 +5296,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Guess) GetMaster() string {
@@ -5015,7 +5347,7 @@ type SyncSet struct {
 
 func (x *SyncSet) Reset() {
 	*x = SyncSet{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5027,7 +5359,7 @@ func (x *SyncSet) String() string {
 func (*SyncSet) ProtoMessage() {}
 
 func (x *SyncSet) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5040,7 +5372,7 @@ func (x *SyncSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
 func (*SyncSet) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SyncSet) GetMaster() string {
@@ -5108,7 +5440,7 @@ type SyncReplica struct {
 
 func (x *SyncReplica) Reset() {
 	*x = SyncReplica{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5120,7 +5452,7 @@ func (x *SyncReplica) String() string {
 func (*SyncReplica) ProtoMessage() {}
 
 func (x *SyncReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5133,7 +5465,7 @@ func (x *SyncReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
 func (*SyncReplica) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SyncReplica) GetAddress() *Address {
@@ -5182,7 +5514,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5194,7 +5526,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5207,7 +5539,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -5254,14 +5586,17 @@ type SnapshotHeader struct {
 	// Level 5, in name order.
 	Users []*SetUser `protobuf:"bytes,17,rep,name=users,proto3" json:"users,omitempty"`
 	// Level 8, in the order of their ports.
-	Proxies       []*SetProxy `protobuf:"bytes,18,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	Proxies []*SetProxy `protobuf:"bytes,18,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	// Level 12. The zone map and the drained zones, each in name order.
+	Zones         []*SetZone     `protobuf:"bytes,19,rep,name=zones,proto3" json:"zones,omitempty"`
+	ZoneDrains    []*PauseRecord `protobuf:"bytes,20,rep,name=zone_drains,json=zoneDrains,proto3" json:"zone_drains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5273,7 +5608,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5286,7 +5621,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5408,6 +5743,20 @@ func (x *SnapshotHeader) GetProxies() []*SetProxy {
 	return nil
 }
 
+func (x *SnapshotHeader) GetZones() []*SetZone {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetZoneDrains() []*PauseRecord {
+	if x != nil {
+		return x.ZoneDrains
+	}
+	return nil
+}
+
 // Backup says how a backup was taken.
 type Backup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5425,7 +5774,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5786,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5450,7 +5799,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -5500,7 +5849,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5512,7 +5861,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5525,7 +5874,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RaftServer) GetId() string {
@@ -5566,7 +5915,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5927,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5940,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -5693,7 +6042,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +6054,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +6067,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -5750,7 +6099,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5762,7 +6111,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5775,7 +6124,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -5817,7 +6166,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5829,7 +6178,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5842,7 +6191,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -5895,7 +6244,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5907,7 +6256,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5920,7 +6269,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -6092,7 +6441,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6453,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6466,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -6182,14 +6531,17 @@ type InstanceRecord struct {
 	// Level 12. Absent if the instance is not quarantined.
 	Quarantine *QuarantineRecord `protobuf:"bytes,10,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
 	// Level 12.
-	Waiver        Waiver `protobuf:"varint,11,opt,name=waiver,proto3,enum=raftlog.v1.Waiver" json:"waiver,omitempty"`
+	Waiver Waiver `protobuf:"varint,11,opt,name=waiver,proto3,enum=raftlog.v1.Waiver" json:"waiver,omitempty"`
+	// Level 12.
+	Zone          string     `protobuf:"bytes,12,opt,name=zone,proto3" json:"zone,omitempty"`
+	ZoneSource    ZoneSource `protobuf:"varint,13,opt,name=zone_source,json=zoneSource,proto3,enum=raftlog.v1.ZoneSource" json:"zone_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6201,7 +6553,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6214,7 +6566,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -6294,6 +6646,20 @@ func (x *InstanceRecord) GetWaiver() Waiver {
 	return Waiver_WAIVER_UNSPECIFIED
 }
 
+func (x *InstanceRecord) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *InstanceRecord) GetZoneSource() ZoneSource {
+	if x != nil {
+		return x.ZoneSource
+	}
+	return ZoneSource_ZONE_SOURCE_UNSPECIFIED
+}
+
 // FailoverRecord is an open or past failover.
 type FailoverRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -6334,13 +6700,14 @@ type FailoverRecord struct {
 	KeptFiles      *KeptFiles             `protobuf:"bytes,35,opt,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
 	InSync         bool                   `protobuf:"varint,36,opt,name=in_sync,json=inSync,proto3" json:"in_sync,omitempty"`
 	Durability     Durability             `protobuf:"varint,37,opt,name=durability,proto3,enum=raftlog.v1.Durability" json:"durability,omitempty"`
+	Failback       bool                   `protobuf:"varint,38,opt,name=failback,proto3" json:"failback,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6352,7 +6719,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6365,7 +6732,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -6627,21 +6994,30 @@ func (x *FailoverRecord) GetDurability() Durability {
 	return Durability_DURABILITY_UNSPECIFIED
 }
 
+func (x *FailoverRecord) GetFailback() bool {
+	if x != nil {
+		return x.Failback
+	}
+	return false
+}
+
 // PauseRecord is a pause or a hold.
 type PauseRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Actor         string                 `protobuf:"bytes,1,opt,name=actor,proto3" json:"actor,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	SinceMs       int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	UntilMs       int64                  `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
-	EmptyMaster   bool                   `protobuf:"varint,5,opt,name=empty_master,json=emptyMaster,proto3" json:"empty_master,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Actor       string                 `protobuf:"bytes,1,opt,name=actor,proto3" json:"actor,omitempty"`
+	Reason      string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	SinceMs     int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	UntilMs     int64                  `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	EmptyMaster bool                   `protobuf:"varint,5,opt,name=empty_master,json=emptyMaster,proto3" json:"empty_master,omitempty"`
+	// Level 12. The drained zone, in a zone's drain and in the maintenance that it began.
+	Zone          string `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6653,7 +7029,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6666,7 +7042,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -6704,6 +7080,13 @@ func (x *PauseRecord) GetEmptyMaster() bool {
 	return false
 }
 
+func (x *PauseRecord) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 // ConflictRecord is an address that another set owns and this set's master lists too.
 type ConflictRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -6717,7 +7100,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6729,7 +7112,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6742,7 +7125,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -6804,14 +7187,16 @@ type MasterRecord struct {
 	// Level 12. The master was chosen by key count, and no other copy has been quarantined since.
 	Guessed bool `protobuf:"varint,25,opt,name=guessed,proto3" json:"guessed,omitempty"`
 	// Level 12. The in-sync set, without master and generation. Absent if sync-replication is off.
-	SyncSet       *SyncSet `protobuf:"bytes,26,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SyncSet *SyncSet `protobuf:"bytes,26,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
+	// Level 12.
+	FailbackSuspensions []*PauseRecord `protobuf:"bytes,27,rep,name=failback_suspensions,json=failbackSuspensions,proto3" json:"failback_suspensions,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6823,7 +7208,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6836,7 +7221,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -7021,12 +7406,19 @@ func (x *MasterRecord) GetSyncSet() *SyncSet {
 	return nil
 }
 
+func (x *MasterRecord) GetFailbackSuspensions() []*PauseRecord {
+	if x != nil {
+		return x.FailbackSuspensions
+	}
+	return nil
+}
+
 var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\x9d\x10\n" +
+	"raftlog.v1\"\xd1\x11\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
 	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
@@ -7073,7 +7465,11 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"quarantine\x12B\n" +
 	"\x0eend_quarantine\x184 \x01(\v2\x19.raftlog.v1.EndQuarantineH\x00R\rendQuarantine\x12)\n" +
 	"\x05guess\x185 \x01(\v2\x11.raftlog.v1.GuessH\x00R\x05guess\x120\n" +
-	"\bsync_set\x186 \x01(\v2\x13.raftlog.v1.SyncSetH\x00R\asyncSetB\x04\n" +
+	"\bsync_set\x186 \x01(\v2\x13.raftlog.v1.SyncSetH\x00R\asyncSet\x120\n" +
+	"\bset_zone\x187 \x01(\v2\x13.raftlog.v1.SetZoneH\x00R\asetZone\x126\n" +
+	"\n" +
+	"drain_zone\x188 \x01(\v2\x15.raftlog.v1.DrainZoneH\x00R\tdrainZone\x12H\n" +
+	"\x10suspend_failback\x189 \x01(\v2\x1b.raftlog.v1.SuspendFailbackH\x00R\x0fsuspendFailbackB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -7099,7 +7495,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fFoundCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
-	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\"\x9b\x02\n" +
+	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\"\xaf\x02\n" +
 	"\fRegisterNode\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12'\n" +
@@ -7108,13 +7504,14 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04resp\x18\x05 \x01(\v2\x13.raftlog.v1.AddressR\x04resp\x12'\n" +
 	"\x04http\x18\x06 \x01(\v2\x13.raftlog.v1.AddressR\x04http\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x1b\n" +
-	"\tmax_level\x18\b \x01(\rR\bmaxLevel\"'\n" +
+	"\tmax_level\x18\b \x01(\rR\bmaxLevel\x12\x12\n" +
+	"\x04zone\x18\t \x01(\tR\x04zone\"'\n" +
 	"\x0fSetFeatureLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\"I\n" +
 	"\tDrainNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\bR\x03end\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xce\x02\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xf9\x02\n" +
 	"\aRestore\x12\x10\n" +
 	"\x03era\x18\x01 \x01(\tR\x03era\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12!\n" +
@@ -7130,7 +7527,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	" \x01(\fR\amasters\x12\x1e\n" +
 	"\n" +
 	"tombstones\x18\v \x03(\tR\n" +
-	"tombstones\"\xc7\x02\n" +
+	"tombstones\x12)\n" +
+	"\x05zones\x18\f \x03(\v2\x13.raftlog.v1.SetZoneR\x05zones\"\xc7\x02\n" +
 	"\aMonitor\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\aaddress\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x121\n" +
@@ -7180,13 +7578,26 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12)\n" +
 	"\x05found\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x05found\x12#\n" +
-	"\rpaused_reason\x18\x04 \x01(\tR\fpausedReason\"\xad\x01\n" +
+	"\rpaused_reason\x18\x04 \x01(\tR\fpausedReason\"\xc1\x01\n" +
 	"\bMaintain\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\bR\x03end\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x19\n" +
 	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\x12+\n" +
-	"\x11expected_revision\x18\x05 \x01(\x04R\x10expectedRevision\"T\n" +
+	"\x11expected_revision\x18\x05 \x01(\x04R\x10expectedRevision\x12\x12\n" +
+	"\x04zone\x18\x06 \x01(\tR\x04zone\"9\n" +
+	"\aSetZone\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bpatterns\x18\x02 \x03(\tR\bpatterns\"I\n" +
+	"\tDrainZone\x12\x12\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\bR\x03end\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"n\n" +
+	"\x0fSuspendFailback\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x19\n" +
+	"\buntil_ms\x18\x03 \x01(\x03R\auntilMs\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\bR\x03end\"T\n" +
 	"\tConfigure\x123\n" +
 	"\bsettings\x18\x01 \x03(\v2\x17.raftlog.v1.OptionValueR\bsettings\x12\x12\n" +
 	"\x04seed\x18\x02 \x01(\bR\x04seed\"1\n" +
@@ -7213,7 +7624,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02up\x18\x04 \x03(\v2\x13.raftlog.v1.VerdictR\x02up\"7\n" +
 	"\rExpireReports\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04base\x18\x02 \x01(\x04R\x04base\"\xa4\x02\n" +
+	"\x04base\x18\x02 \x01(\x04R\x04base\"\xe0\x02\n" +
 	"\rInstanceFacts\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x15\n" +
 	"\x06run_id\x18\x02 \x01(\tR\x05runId\x12,\n" +
@@ -7223,7 +7634,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\rsecond_offset\x18\x06 \x01(\x03R\fsecondOffset\x12$\n" +
 	"\x0esynced_repl_id\x18\a \x01(\tR\fsyncedReplId\x12 \n" +
 	"\fkept_repl_id\x18\b \x01(\tR\n" +
-	"keptReplId\"\xd2\x01\n" +
+	"keptReplId\x12(\n" +
+	"\rreported_zone\x18\t \x01(\tH\x00R\freportedZone\x88\x01\x01B\x10\n" +
+	"\x0e_reported_zone\"\xd2\x01\n" +
 	"\n" +
 	"StateFacts\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
@@ -7262,7 +7675,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x01R\x04atMs\x12\x17\n" +
 	"\atook_ms\x18\x04 \x01(\x01R\x06tookMs\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\"\x91\x05\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\"\xad\x05\n" +
 	"\rBeginFailover\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -7288,7 +7701,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"dropped_ms\x18\x0f \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x17\n" +
 	"\ano_data\x18\x10 \x01(\bR\x06noData\x12!\n" +
 	"\ffirst_reason\x18\x11 \x01(\tR\vfirstReason\x12\x17\n" +
-	"\ain_sync\x18\x12 \x01(\bR\x06inSyncB\r\n" +
+	"\ain_sync\x18\x12 \x01(\bR\x06inSync\x12\x1a\n" +
+	"\bfailback\x18\x13 \x01(\bR\bfailbackB\r\n" +
 	"\v_dropped_ms\"\xad\x02\n" +
 	"\fSwitchMaster\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
@@ -7426,7 +7840,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\ajoining\x18\x05 \x01(\bR\ajoining\";\n" +
 	"\tDelivered\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
-	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xf8\x04\n" +
+	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xdd\x05\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -7446,7 +7860,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06backup\x18\x0f \x01(\v2\x12.raftlog.v1.BackupR\x06backup\x12,\n" +
 	"\x12former_cluster_ids\x18\x10 \x03(\tR\x10formerClusterIds\x12)\n" +
 	"\x05users\x18\x11 \x03(\v2\x13.raftlog.v1.SetUserR\x05users\x12.\n" +
-	"\aproxies\x18\x12 \x03(\v2\x14.raftlog.v1.SetProxyR\aproxies\"\x88\x01\n" +
+	"\aproxies\x18\x12 \x03(\v2\x14.raftlog.v1.SetProxyR\aproxies\x12)\n" +
+	"\x05zones\x18\x13 \x03(\v2\x13.raftlog.v1.SetZoneR\x05zones\x128\n" +
+	"\vzone_drains\x18\x14 \x03(\v2\x17.raftlog.v1.PauseRecordR\n" +
+	"zoneDrains\"\x88\x01\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\vtaken_at_ms\x18\x01 \x01(\x03R\ttakenAtMs\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +
@@ -7511,7 +7928,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xbd\x03\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\x8a\x04\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -7527,7 +7944,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"quarantine\x18\n" +
 	" \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\n" +
 	"quarantine\x12*\n" +
-	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\"\xae\n" +
+	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\x12\x12\n" +
+	"\x04zone\x18\f \x01(\tR\x04zone\x127\n" +
+	"\vzone_source\x18\r \x01(\x0e2\x16.raftlog.v1.ZoneSourceR\n" +
+	"zoneSource\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -7577,18 +7997,20 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\ain_sync\x18$ \x01(\bR\x06inSync\x126\n" +
 	"\n" +
 	"durability\x18% \x01(\x0e2\x16.raftlog.v1.DurabilityR\n" +
-	"durabilityB\r\n" +
-	"\v_dropped_ms\"\x94\x01\n" +
+	"durability\x12\x1a\n" +
+	"\bfailback\x18& \x01(\bR\bfailbackB\r\n" +
+	"\v_dropped_ms\"\xa8\x01\n" +
 	"\vPauseRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x19\n" +
 	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\x12\x19\n" +
 	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\x12!\n" +
-	"\fempty_master\x18\x05 \x01(\bR\vemptyMaster\"z\n" +
+	"\fempty_master\x18\x05 \x01(\bR\vemptyMaster\x12\x12\n" +
+	"\x04zone\x18\x06 \x01(\tR\x04zone\"z\n" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xb3\b\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xff\b\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -7622,7 +8044,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"unverified\x12,\n" +
 	"\alineage\x18\x18 \x03(\v2\x12.raftlog.v1.BranchR\alineage\x12\x18\n" +
 	"\aguessed\x18\x19 \x01(\bR\aguessed\x12.\n" +
-	"\bsync_set\x18\x1a \x01(\v2\x13.raftlog.v1.SyncSetR\asyncSet*\x9f\x01\n" +
+	"\bsync_set\x18\x1a \x01(\v2\x13.raftlog.v1.SyncSetR\asyncSet\x12J\n" +
+	"\x14failback_suspensions\x18\x1b \x03(\v2\x17.raftlog.v1.PauseRecordR\x13failbackSuspensions*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +
@@ -7632,7 +8055,13 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"CAUSE_AUTH\x10\x05\x12\x0f\n" +
 	"\vCAUSE_ERROR\x10\x06\x12\x10\n" +
-	"\fCAUSE_REBOOT\x10\a*b\n" +
+	"\fCAUSE_REBOOT\x10\a*n\n" +
+	"\n" +
+	"ZoneSource\x12\x1b\n" +
+	"\x17ZONE_SOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fZONE_SOURCE_MAP\x10\x01\x12\x18\n" +
+	"\x14ZONE_SOURCE_INSTANCE\x10\x02\x12\x14\n" +
+	"\x10ZONE_SOURCE_NODE\x10\x03*b\n" +
 	"\fInstanceRole\x12\x1d\n" +
 	"\x19INSTANCE_ROLE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14INSTANCE_ROLE_MASTER\x10\x01\x12\x19\n" +
@@ -7694,246 +8123,258 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),               // 0: raftlog.v1.Cause
-	(InstanceRole)(0),        // 1: raftlog.v1.InstanceRole
-	(FailoverKind)(0),        // 2: raftlog.v1.FailoverKind
-	(FailoverOutcome)(0),     // 3: raftlog.v1.FailoverOutcome
-	(LossKind)(0),            // 4: raftlog.v1.LossKind
-	(CorrectionKind)(0),      // 5: raftlog.v1.CorrectionKind
-	(QuarantineCause)(0),     // 6: raftlog.v1.QuarantineCause
-	(QuarantineEnd)(0),       // 7: raftlog.v1.QuarantineEnd
-	(Durability)(0),          // 8: raftlog.v1.Durability
-	(Waiver)(0),              // 9: raftlog.v1.Waiver
-	(*Command)(nil),          // 10: raftlog.v1.Command
-	(*Header)(nil),           // 11: raftlog.v1.Header
-	(*Precondition)(nil),     // 12: raftlog.v1.Precondition
-	(*Address)(nil),          // 13: raftlog.v1.Address
-	(*OptionValue)(nil),      // 14: raftlog.v1.OptionValue
-	(*Mark)(nil),             // 15: raftlog.v1.Mark
-	(*FoundCluster)(nil),     // 16: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),     // 17: raftlog.v1.RegisterNode
-	(*SetFeatureLevel)(nil),  // 18: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),        // 19: raftlog.v1.DrainNode
-	(*Restore)(nil),          // 20: raftlog.v1.Restore
-	(*Monitor)(nil),          // 21: raftlog.v1.Monitor
-	(*Remove)(nil),           // 22: raftlog.v1.Remove
-	(*Set)(nil),              // 23: raftlog.v1.Set
-	(*Reset)(nil),            // 24: raftlog.v1.Reset
-	(*Forget)(nil),           // 25: raftlog.v1.Forget
-	(*Pause)(nil),            // 26: raftlog.v1.Pause
-	(*Resume)(nil),           // 27: raftlog.v1.Resume
-	(*Hold)(nil),             // 28: raftlog.v1.Hold
-	(*Settle)(nil),           // 29: raftlog.v1.Settle
-	(*Maintain)(nil),         // 30: raftlog.v1.Maintain
-	(*Configure)(nil),        // 31: raftlog.v1.Configure
-	(*SetUser)(nil),          // 32: raftlog.v1.SetUser
-	(*SetProxy)(nil),         // 33: raftlog.v1.SetProxy
-	(*Verdict)(nil),          // 34: raftlog.v1.Verdict
-	(*Report)(nil),           // 35: raftlog.v1.Report
-	(*ExpireReports)(nil),    // 36: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),    // 37: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),       // 38: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),     // 39: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),     // 40: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),        // 41: raftlog.v1.Candidate
-	(*Step)(nil),             // 42: raftlog.v1.Step
-	(*BeginFailover)(nil),    // 43: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),     // 44: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),       // 45: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),        // 46: raftlog.v1.MarkDrill
-	(*Loss)(nil),             // 47: raftlog.v1.Loss
-	(*EndFailover)(nil),      // 48: raftlog.v1.EndFailover
-	(*Adopt)(nil),            // 49: raftlog.v1.Adopt
-	(*Correct)(nil),          // 50: raftlog.v1.Correct
-	(*KeptFiles)(nil),        // 51: raftlog.v1.KeptFiles
-	(*Fence)(nil),            // 52: raftlog.v1.Fence
-	(*WriteLimits)(nil),      // 53: raftlog.v1.WriteLimits
-	(*Await)(nil),            // 54: raftlog.v1.Await
-	(*Branch)(nil),           // 55: raftlog.v1.Branch
-	(*QuarantineRecord)(nil), // 56: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),       // 57: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),    // 58: raftlog.v1.EndQuarantine
-	(*Guess)(nil),            // 59: raftlog.v1.Guess
-	(*SyncSet)(nil),          // 60: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),      // 61: raftlog.v1.SyncReplica
-	(*Delivered)(nil),        // 62: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),   // 63: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),           // 64: raftlog.v1.Backup
-	(*RaftServer)(nil),       // 65: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),   // 66: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),  // 67: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),       // 68: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),  // 69: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),      // 70: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),       // 71: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),   // 72: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),   // 73: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),      // 74: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),   // 75: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),     // 76: raftlog.v1.MasterRecord
+	(ZoneSource)(0),          // 1: raftlog.v1.ZoneSource
+	(InstanceRole)(0),        // 2: raftlog.v1.InstanceRole
+	(FailoverKind)(0),        // 3: raftlog.v1.FailoverKind
+	(FailoverOutcome)(0),     // 4: raftlog.v1.FailoverOutcome
+	(LossKind)(0),            // 5: raftlog.v1.LossKind
+	(CorrectionKind)(0),      // 6: raftlog.v1.CorrectionKind
+	(QuarantineCause)(0),     // 7: raftlog.v1.QuarantineCause
+	(QuarantineEnd)(0),       // 8: raftlog.v1.QuarantineEnd
+	(Durability)(0),          // 9: raftlog.v1.Durability
+	(Waiver)(0),              // 10: raftlog.v1.Waiver
+	(*Command)(nil),          // 11: raftlog.v1.Command
+	(*Header)(nil),           // 12: raftlog.v1.Header
+	(*Precondition)(nil),     // 13: raftlog.v1.Precondition
+	(*Address)(nil),          // 14: raftlog.v1.Address
+	(*OptionValue)(nil),      // 15: raftlog.v1.OptionValue
+	(*Mark)(nil),             // 16: raftlog.v1.Mark
+	(*FoundCluster)(nil),     // 17: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),     // 18: raftlog.v1.RegisterNode
+	(*SetFeatureLevel)(nil),  // 19: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),        // 20: raftlog.v1.DrainNode
+	(*Restore)(nil),          // 21: raftlog.v1.Restore
+	(*Monitor)(nil),          // 22: raftlog.v1.Monitor
+	(*Remove)(nil),           // 23: raftlog.v1.Remove
+	(*Set)(nil),              // 24: raftlog.v1.Set
+	(*Reset)(nil),            // 25: raftlog.v1.Reset
+	(*Forget)(nil),           // 26: raftlog.v1.Forget
+	(*Pause)(nil),            // 27: raftlog.v1.Pause
+	(*Resume)(nil),           // 28: raftlog.v1.Resume
+	(*Hold)(nil),             // 29: raftlog.v1.Hold
+	(*Settle)(nil),           // 30: raftlog.v1.Settle
+	(*Maintain)(nil),         // 31: raftlog.v1.Maintain
+	(*SetZone)(nil),          // 32: raftlog.v1.SetZone
+	(*DrainZone)(nil),        // 33: raftlog.v1.DrainZone
+	(*SuspendFailback)(nil),  // 34: raftlog.v1.SuspendFailback
+	(*Configure)(nil),        // 35: raftlog.v1.Configure
+	(*SetUser)(nil),          // 36: raftlog.v1.SetUser
+	(*SetProxy)(nil),         // 37: raftlog.v1.SetProxy
+	(*Verdict)(nil),          // 38: raftlog.v1.Verdict
+	(*Report)(nil),           // 39: raftlog.v1.Report
+	(*ExpireReports)(nil),    // 40: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),    // 41: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),       // 42: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),     // 43: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),     // 44: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),        // 45: raftlog.v1.Candidate
+	(*Step)(nil),             // 46: raftlog.v1.Step
+	(*BeginFailover)(nil),    // 47: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),     // 48: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),       // 49: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),        // 50: raftlog.v1.MarkDrill
+	(*Loss)(nil),             // 51: raftlog.v1.Loss
+	(*EndFailover)(nil),      // 52: raftlog.v1.EndFailover
+	(*Adopt)(nil),            // 53: raftlog.v1.Adopt
+	(*Correct)(nil),          // 54: raftlog.v1.Correct
+	(*KeptFiles)(nil),        // 55: raftlog.v1.KeptFiles
+	(*Fence)(nil),            // 56: raftlog.v1.Fence
+	(*WriteLimits)(nil),      // 57: raftlog.v1.WriteLimits
+	(*Await)(nil),            // 58: raftlog.v1.Await
+	(*Branch)(nil),           // 59: raftlog.v1.Branch
+	(*QuarantineRecord)(nil), // 60: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),       // 61: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),    // 62: raftlog.v1.EndQuarantine
+	(*Guess)(nil),            // 63: raftlog.v1.Guess
+	(*SyncSet)(nil),          // 64: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),      // 65: raftlog.v1.SyncReplica
+	(*Delivered)(nil),        // 66: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),   // 67: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),           // 68: raftlog.v1.Backup
+	(*RaftServer)(nil),       // 69: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),   // 70: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),  // 71: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),       // 72: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),  // 73: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),      // 74: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),       // 75: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),   // 76: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),   // 77: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),      // 78: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),   // 79: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),     // 80: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	11,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
-	12,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
-	15,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
-	16,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
-	17,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	18,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	19,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	20,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	21,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	22,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	23,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	24,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	25,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	26,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	27,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	28,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	29,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	31,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	30,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	32,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	33,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	35,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	36,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	38,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	40,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	43,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	44,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	45,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	48,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	49,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	50,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	52,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	54,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	46,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	62,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	57,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	58,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	59,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	60,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
-	13,  // 39: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	13,  // 40: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	13,  // 41: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	13,  // 42: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	14,  // 43: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	13,  // 44: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	14,  // 45: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	13,  // 46: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	14,  // 47: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	13,  // 48: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	13,  // 49: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	13,  // 50: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	13,  // 51: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	14,  // 52: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	13,  // 53: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 54: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	34,  // 55: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	34,  // 56: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	13,  // 57: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	1,   // 58: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	37,  // 59: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	13,  // 60: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	55,  // 61: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	13,  // 62: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	39,  // 63: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	13,  // 64: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	13,  // 65: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	2,   // 66: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	13,  // 67: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	13,  // 68: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	41,  // 69: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	13,  // 70: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	13,  // 71: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	42,  // 72: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	37,  // 73: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	55,  // 74: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	42,  // 75: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	4,   // 76: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	3,   // 77: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	47,  // 78: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	13,  // 79: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	13,  // 80: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	5,   // 81: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	47,  // 82: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	51,  // 83: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	13,  // 84: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	53,  // 85: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	13,  // 86: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	13,  // 87: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	13,  // 88: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	13,  // 89: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	6,   // 90: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	13,  // 91: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	56,  // 92: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	13,  // 93: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	7,   // 94: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	13,  // 95: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	61,  // 96: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	13,  // 97: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	13,  // 98: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	65,  // 99: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	70,  // 100: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	14,  // 101: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	62,  // 102: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	64,  // 103: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	32,  // 104: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	33,  // 105: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	68,  // 106: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	76,  // 107: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	69,  // 108: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	70,  // 109: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	67,  // 110: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	17,  // 111: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	74,  // 112: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	1,   // 113: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	13,  // 114: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	13,  // 115: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	13,  // 116: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	13,  // 117: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 118: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	1,   // 119: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	13,  // 120: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 121: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	37,  // 122: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	74,  // 123: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	1,   // 124: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	56,  // 125: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	9,   // 126: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	2,   // 127: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	13,  // 128: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	13,  // 129: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	71,  // 130: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	41,  // 131: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	42,  // 132: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	3,   // 133: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	47,  // 134: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	51,  // 135: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	8,   // 136: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	13,  // 137: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	13,  // 138: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	14,  // 139: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	13,  // 140: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	72,  // 141: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	71,  // 142: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	73,  // 143: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	73,  // 144: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	74,  // 145: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	74,  // 146: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	75,  // 147: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	52,  // 148: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	53,  // 149: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	54,  // 150: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	55,  // 151: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	60,  // 152: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	153, // [153:153] is the sub-list for method output_type
-	153, // [153:153] is the sub-list for method input_type
-	153, // [153:153] is the sub-list for extension type_name
-	153, // [153:153] is the sub-list for extension extendee
-	0,   // [0:153] is the sub-list for field type_name
+	12,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
+	13,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
+	16,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
+	17,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
+	18,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
+	19,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	20,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	21,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	22,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	23,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	24,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	25,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	26,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	27,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	28,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	29,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	30,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	35,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	31,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	36,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	37,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	39,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	40,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	42,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	44,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	47,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	48,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	49,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	52,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	53,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	54,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	56,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	58,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	50,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	66,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	61,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	62,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	63,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	64,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	32,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
+	33,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
+	34,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
+	14,  // 42: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	14,  // 43: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	14,  // 44: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	14,  // 45: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	15,  // 46: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	32,  // 47: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
+	14,  // 48: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	15,  // 49: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	14,  // 50: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	15,  // 51: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	14,  // 52: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	14,  // 53: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	14,  // 54: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	14,  // 55: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	15,  // 56: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	14,  // 57: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 58: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	38,  // 59: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	38,  // 60: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	14,  // 61: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	2,   // 62: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	41,  // 63: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	14,  // 64: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	59,  // 65: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	14,  // 66: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	43,  // 67: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	14,  // 68: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	14,  // 69: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 70: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	14,  // 71: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	14,  // 72: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	45,  // 73: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	14,  // 74: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	14,  // 75: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	46,  // 76: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	41,  // 77: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	59,  // 78: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	46,  // 79: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 80: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 81: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	51,  // 82: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	14,  // 83: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	14,  // 84: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 85: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	51,  // 86: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	55,  // 87: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	14,  // 88: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	57,  // 89: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	14,  // 90: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	14,  // 91: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	14,  // 92: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	14,  // 93: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	7,   // 94: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	14,  // 95: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	60,  // 96: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	14,  // 97: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 98: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	14,  // 99: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	65,  // 100: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	14,  // 101: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	14,  // 102: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	69,  // 103: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	74,  // 104: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	15,  // 105: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	66,  // 106: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	68,  // 107: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	36,  // 108: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	37,  // 109: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	32,  // 110: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	78,  // 111: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	72,  // 112: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	80,  // 113: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	73,  // 114: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	74,  // 115: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	71,  // 116: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	18,  // 117: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	78,  // 118: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 119: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	14,  // 120: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	14,  // 121: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	14,  // 122: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	14,  // 123: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 124: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 125: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	14,  // 126: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 127: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	41,  // 128: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	78,  // 129: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 130: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	60,  // 131: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	10,  // 132: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 133: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	3,   // 134: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	14,  // 135: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	14,  // 136: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	75,  // 137: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	45,  // 138: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	46,  // 139: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 140: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	51,  // 141: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	55,  // 142: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	9,   // 143: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	14,  // 144: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	14,  // 145: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	15,  // 146: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	14,  // 147: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	76,  // 148: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	75,  // 149: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	77,  // 150: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	77,  // 151: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	78,  // 152: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	78,  // 153: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	79,  // 154: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	56,  // 155: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	57,  // 156: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	58,  // 157: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	59,  // 158: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	64,  // 159: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	78,  // 160: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	161, // [161:161] is the sub-list for method output_type
+	161, // [161:161] is the sub-list for method input_type
+	161, // [161:161] is the sub-list for extension type_name
+	161, // [161:161] is the sub-list for extension extendee
+	0,   // [0:161] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -7979,26 +8420,30 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_EndQuarantine)(nil),
 		(*Command_Guess)(nil),
 		(*Command_SyncSet)(nil),
+		(*Command_SetZone)(nil),
+		(*Command_DrainZone)(nil),
+		(*Command_SuspendFailback)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[33].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[45].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[56].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[34].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[36].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[48].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[59].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[63].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
-			NumEnums:      10,
-			NumMessages:   67,
+			NumEnums:      11,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1090,9 +1090,11 @@ type SwitchoverMasterResponse struct {
 	// master.
 	Failover *Failover `protobuf:"bytes,6,opt,name=failover,proto3" json:"failover,omitempty"`
 	// Limitations of the Redis version, and other issues that need attention.
-	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// With validate_only: how long writes are expected to pause, in milliseconds, based on the measured round trips.
+	ExpectedPauseMs *int64 `protobuf:"varint,8,opt,name=expected_pause_ms,json=expectedPauseMs,proto3,oneof" json:"expected_pause_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SwitchoverMasterResponse) Reset() {
@@ -1172,6 +1174,13 @@ func (x *SwitchoverMasterResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *SwitchoverMasterResponse) GetExpectedPauseMs() int64 {
+	if x != nil && x.ExpectedPauseMs != nil {
+		return *x.ExpectedPauseMs
+	}
+	return 0
 }
 
 // WatchOperationRequest names an operation.
@@ -2844,7 +2853,10 @@ type ExplainMasterResponse struct {
 	WritesNeed []*Address `protobuf:"bytes,19,rep,name=writes_need,json=writesNeed,proto3" json:"writes_need,omitempty"`
 	// The in-sync set; unset if sync-replication is off. If the winner is a member, the predicted loss includes no write
 	// that was acknowledged through a proxy.
-	SyncSet       *SyncSet `protobuf:"bytes,20,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
+	SyncSet *SyncSet `protobuf:"bytes,20,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
+	// The zone of the master and its home zone; empty if there is none.
+	Zone          string `protobuf:"bytes,21,opt,name=zone,proto3" json:"zone,omitempty"`
+	HomeZone      string `protobuf:"bytes,22,opt,name=home_zone,json=homeZone,proto3" json:"home_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3019,13 +3031,27 @@ func (x *ExplainMasterResponse) GetSyncSet() *SyncSet {
 	return nil
 }
 
+func (x *ExplainMasterResponse) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *ExplainMasterResponse) GetHomeZone() string {
+	if x != nil {
+		return x.HomeZone
+	}
+	return ""
+}
+
 // Blocker is a condition that prevents a failover or switchover.
 type Blocker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// paused, held, in_progress, feature_level, no_replica, no_good_replica, no_sync_replica, syncing, lineage,
 	// replication, rights, replica_down, quorum_impossible, no_leader, voters_unheard, not_probed, cooldown, backoff,
-	// waiting, votes_unconfirmed, brake, master_down, master_unseen, master_role, master_loading, master_busy, saving or
-	// sentinels_active.
+	// waiting, votes_unconfirmed, brake, master_down, master_unseen, master_role, master_loading, master_busy, saving,
+	// cross_zone or sentinels_active.
 	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4652,7 +4678,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x04 \x01(\x03R\tmaxWaitMs\x12+\n" +
 	"\x11expected_revision\x18\x05 \x01(\x04R\x10expectedRevision\x12#\n" +
-	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\"\xf7\x01\n" +
+	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\"\xbe\x02\n" +
 	"\x18SwitchoverMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -4661,7 +4687,9 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\foperation_id\x18\x04 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x121\n" +
 	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\x12\x1a\n" +
-	"\bwarnings\x18\a \x03(\tR\bwarnings\":\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\x12/\n" +
+	"\x11expected_pause_ms\x18\b \x01(\x03H\x00R\x0fexpectedPauseMs\x88\x01\x01B\x14\n" +
+	"\x12_expected_pause_ms\":\n" +
 	"\x15WatchOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\"\x86\x01\n" +
 	"\x16WatchOperationResponse\x12\x1d\n" +
@@ -4803,7 +4831,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\bwarnings\x18\x03 \x03(\v2\x14.sentinel.v1.BlockerR\bwarnings\"f\n" +
 	"\x14ExplainMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xd4\a\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\x85\b\n" +
 	"\x15ExplainMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -4830,7 +4858,9 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\bwarnings\x18\x12 \x03(\v2\x14.sentinel.v1.BlockerR\bwarnings\x125\n" +
 	"\vwrites_need\x18\x13 \x03(\v2\x14.sentinel.v1.AddressR\n" +
 	"writesNeed\x12/\n" +
-	"\bsync_set\x18\x14 \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSetB\x17\n" +
+	"\bsync_set\x18\x14 \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSet\x12\x12\n" +
+	"\x04zone\x18\x15 \x01(\tR\x04zone\x12\x1b\n" +
+	"\thome_zone\x18\x16 \x01(\tR\bhomeZoneB\x17\n" +
 	"\x15_predicted_loss_bytes\"5\n" +
 	"\aBlocker\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -5196,6 +5226,7 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
+	file_proto_sentinel_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[36].OneofWrappers = []any{}

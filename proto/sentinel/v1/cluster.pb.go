@@ -824,8 +824,10 @@ type Node struct {
 	// Milliseconds since the node started.
 	UptimeMs        *int64  `protobuf:"varint,20,opt,name=uptime_ms,json=uptimeMs,proto3,oneof" json:"uptime_ms,omitempty"`
 	InstancesProbed *uint32 `protobuf:"varint,21,opt,name=instances_probed,json=instancesProbed,proto3,oneof" json:"instances_probed,omitempty"`
-	// Who drained the node, why and when. Unset if the node is not drained.
-	Drain         *Pause `protobuf:"bytes,22,opt,name=drain,proto3" json:"drain,omitempty"`
+	// Who drained the node or its zone, why and when. Unset if neither is drained.
+	Drain *Pause `protobuf:"bytes,22,opt,name=drain,proto3" json:"drain,omitempty"`
+	// Empty if the node has no zone.
+	Zone          string `protobuf:"bytes,23,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1012,6 +1014,13 @@ func (x *Node) GetDrain() *Pause {
 		return x.Drain
 	}
 	return nil
+}
+
+func (x *Node) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
 }
 
 // RemoveNodeRequest names a member by its node ID or Raft ID.
@@ -1580,7 +1589,7 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12'\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x11.sentinel.v1.NodeR\x05nodes\"\xe9\x06\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x11.sentinel.v1.NodeR\x05nodes\"\xfd\x06\n" +
 	"\x04Node\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x14\n" +
@@ -1607,7 +1616,8 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"lagEntries\x88\x01\x01\x12 \n" +
 	"\tuptime_ms\x18\x14 \x01(\x03H\x06R\buptimeMs\x88\x01\x01\x12.\n" +
 	"\x10instances_probed\x18\x15 \x01(\rH\aR\x0finstancesProbed\x88\x01\x01\x12(\n" +
-	"\x05drain\x18\x16 \x01(\v2\x12.sentinel.v1.PauseR\x05drainB\b\n" +
+	"\x05drain\x18\x16 \x01(\v2\x12.sentinel.v1.PauseR\x05drain\x12\x12\n" +
+	"\x04zone\x18\x17 \x01(\tR\x04zoneB\b\n" +
 	"\x06_heardB\x12\n" +
 	"\x10_last_contact_msB\a\n" +
 	"\x05_roleB\a\n" +

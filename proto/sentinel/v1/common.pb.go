@@ -172,6 +172,8 @@ const (
 	// DEADLINE_EXCEEDED: sync-replication has been set, but acknowledged writes are not protected yet; repeat the request
 	// to check again.
 	ErrorReason_ERROR_REASON_SYNC_PENDING ErrorReason = 40
+	// NOT_FOUND: no node, instance or pattern has this zone.
+	ErrorReason_ERROR_REASON_ZONE_NOT_FOUND ErrorReason = 41
 )
 
 // Enum value maps for ErrorReason.
@@ -218,6 +220,7 @@ var (
 		38: "ERROR_REASON_TOO_MANY",
 		39: "ERROR_REASON_NOT_QUARANTINED",
 		40: "ERROR_REASON_SYNC_PENDING",
+		41: "ERROR_REASON_ZONE_NOT_FOUND",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":          0,
@@ -261,6 +264,7 @@ var (
 		"ERROR_REASON_TOO_MANY":             38,
 		"ERROR_REASON_NOT_QUARANTINED":      39,
 		"ERROR_REASON_SYNC_PENDING":         40,
+		"ERROR_REASON_ZONE_NOT_FOUND":       41,
 	}
 )
 
@@ -475,7 +479,9 @@ type Pause struct {
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Since  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	// When the pause expires. If unset, it lasts until it is ended manually.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
+	// The zone whose drain this belongs to; empty otherwise.
+	Zone          string `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -538,6 +544,13 @@ func (x *Pause) GetUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Pause) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 var File_proto_sentinel_v1_common_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_common_proto_rawDesc = "" +
@@ -545,16 +558,17 @@ const file_proto_sentinel_v1_common_proto_rawDesc = "" +
 	"\x1eproto/sentinel/v1/common.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"1\n" +
 	"\aAddress\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
-	"\x04port\x18\x02 \x01(\rR\x04port\"\x99\x01\n" +
+	"\x04port\x18\x02 \x01(\rR\x04port\"\xad\x01\n" +
 	"\x05Pause\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
-	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until*_\n" +
+	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x12\n" +
+	"\x04zone\x18\x05 \x01(\tR\x04zone*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
-	"\x11CONSISTENCY_LOCAL\x10\x02*\xc0\n" +
+	"\x11CONSISTENCY_LOCAL\x10\x02*\xe1\n" +
 	"\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12!\n" +
@@ -598,7 +612,8 @@ const file_proto_sentinel_v1_common_proto_rawDesc = "" +
 	"\x1aERROR_REASON_NOT_PERMITTED\x10%\x12\x19\n" +
 	"\x15ERROR_REASON_TOO_MANY\x10&\x12 \n" +
 	"\x1cERROR_REASON_NOT_QUARANTINED\x10'\x12\x1d\n" +
-	"\x19ERROR_REASON_SYNC_PENDING\x10(*\x9f\x01\n" +
+	"\x19ERROR_REASON_SYNC_PENDING\x10(\x12\x1f\n" +
+	"\x1bERROR_REASON_ZONE_NOT_FOUND\x10)*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +

@@ -301,8 +301,10 @@ type Failover struct {
 	// The database of the first writes in kept_files is unknown.
 	KeptDatabaseUnknown bool       `protobuf:"varint,30,opt,name=kept_database_unknown,json=keptDatabaseUnknown,proto3" json:"kept_database_unknown,omitempty"`
 	Durability          Durability `protobuf:"varint,31,opt,name=durability,proto3,enum=sentinel.v1.Durability" json:"durability,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The cluster started this switchover to return the master to its home zone.
+	Failback      bool `protobuf:"varint,32,opt,name=failback,proto3" json:"failback,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Failover) Reset() {
@@ -552,6 +554,13 @@ func (x *Failover) GetDurability() Durability {
 	return Durability_DURABILITY_UNSPECIFIED
 }
 
+func (x *Failover) GetFailback() bool {
+	if x != nil {
+		return x.Failback
+	}
+	return false
+}
+
 // FailoverVote is a down vote that a failover decision was based on.
 type FailoverVote struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -638,7 +647,9 @@ type Candidate struct {
 	BehindBytes int64 `protobuf:"varint,9,opt,name=behind_bytes,json=behindBytes,proto3" json:"behind_bytes,omitempty"`
 	// Milliseconds since the replica last received anything from the master, or since its link went down; -1 if unknown.
 	// This is not replication lag: an idle master sends data only every 10 s.
-	BehindMs      int64 `protobuf:"varint,10,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`
+	BehindMs int64 `protobuf:"varint,10,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`
+	// The replica's zone. Only set in predictions; empty if it is unknown.
+	Zone          string `protobuf:"bytes,11,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -743,6 +754,13 @@ func (x *Candidate) GetBehindMs() int64 {
 	return 0
 }
 
+func (x *Candidate) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 // Step is one step of a failover.
 type Step struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -825,7 +843,8 @@ var File_proto_sentinel_v1_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xf6\t\n" +
+	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\x92\n" +
+	"\n" +
 	"\bFailover\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
@@ -867,14 +886,15 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x15kept_database_unknown\x18\x1e \x01(\bR\x13keptDatabaseUnknown\x127\n" +
 	"\n" +
 	"durability\x18\x1f \x01(\x0e2\x17.sentinel.v1.DurabilityR\n" +
-	"durabilityB\r\n" +
+	"durability\x12\x1a\n" +
+	"\bfailback\x18  \x01(\bR\bfailbackB\r\n" +
 	"\v_loss_bytes\"\xc0\x01\n" +
 	"\fFailoverVote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
 	"\vreported_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"reportedAt\"\xb6\x02\n" +
+	"reportedAt\"\xca\x02\n" +
 	"\tCandidate\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x16\n" +
 	"\x06chosen\x18\x02 \x01(\bR\x06chosen\x12\x1c\n" +
@@ -886,7 +906,8 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x06age_ms\x18\b \x01(\x03R\x05ageMs\x12!\n" +
 	"\fbehind_bytes\x18\t \x01(\x03R\vbehindBytes\x12\x1b\n" +
 	"\tbehind_ms\x18\n" +
-	" \x01(\x03R\bbehindMs\"\x92\x01\n" +
+	" \x01(\x03R\bbehindMs\x12\x12\n" +
+	"\x04zone\x18\v \x01(\tR\x04zone\"\x92\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\binstance\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12\x13\n" +

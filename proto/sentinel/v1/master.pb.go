@@ -137,6 +137,62 @@ func (MasterStatus) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{1}
 }
 
+// ZoneSource is where the zone of an instance comes from.
+type ZoneSource int32
+
+const (
+	ZoneSource_ZONE_SOURCE_UNSPECIFIED ZoneSource = 0
+	// A pattern in the zone map.
+	ZoneSource_ZONE_SOURCE_MAP ZoneSource = 1
+	// The availability_zone that the instance reports.
+	ZoneSource_ZONE_SOURCE_INSTANCE ZoneSource = 2
+	// A node on the same host.
+	ZoneSource_ZONE_SOURCE_NODE ZoneSource = 3
+)
+
+// Enum value maps for ZoneSource.
+var (
+	ZoneSource_name = map[int32]string{
+		0: "ZONE_SOURCE_UNSPECIFIED",
+		1: "ZONE_SOURCE_MAP",
+		2: "ZONE_SOURCE_INSTANCE",
+		3: "ZONE_SOURCE_NODE",
+	}
+	ZoneSource_value = map[string]int32{
+		"ZONE_SOURCE_UNSPECIFIED": 0,
+		"ZONE_SOURCE_MAP":         1,
+		"ZONE_SOURCE_INSTANCE":    2,
+		"ZONE_SOURCE_NODE":        3,
+	}
+)
+
+func (x ZoneSource) Enum() *ZoneSource {
+	p := new(ZoneSource)
+	*p = x
+	return p
+}
+
+func (x ZoneSource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ZoneSource) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_sentinel_v1_master_proto_enumTypes[2].Descriptor()
+}
+
+func (ZoneSource) Type() protoreflect.EnumType {
+	return &file_proto_sentinel_v1_master_proto_enumTypes[2]
+}
+
+func (x ZoneSource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ZoneSource.Descriptor instead.
+func (ZoneSource) EnumDescriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{2}
+}
+
 // QuarantineCause is why the data of an instance is kept.
 type QuarantineCause int32
 
@@ -185,11 +241,11 @@ func (x QuarantineCause) String() string {
 }
 
 func (QuarantineCause) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_sentinel_v1_master_proto_enumTypes[2].Descriptor()
+	return file_proto_sentinel_v1_master_proto_enumTypes[3].Descriptor()
 }
 
 func (QuarantineCause) Type() protoreflect.EnumType {
-	return &file_proto_sentinel_v1_master_proto_enumTypes[2]
+	return &file_proto_sentinel_v1_master_proto_enumTypes[3]
 }
 
 func (x QuarantineCause) Number() protoreflect.EnumNumber {
@@ -198,7 +254,7 @@ func (x QuarantineCause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuarantineCause.Descriptor instead.
 func (QuarantineCause) EnumDescriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{2}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{3}
 }
 
 // MasterOptions are the per-master options of sentinel.conf. MonitorMaster uses the default for an unset field, and an
@@ -256,8 +312,16 @@ type MasterOptions struct {
 	// announce-proxy: "no", "yes" or HOST:PORT; default "no". Sentinel clients get the address of the node's proxy, or
 	// the given address, instead of the master's.
 	AnnounceProxy *string `protobuf:"bytes,21,opt,name=announce_proxy,json=announceProxy,proto3,oneof" json:"announce_proxy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// home-zone: the zone that is preferred for the master; empty = none.
+	HomeZone *string `protobuf:"bytes,22,opt,name=home_zone,json=homeZone,proto3,oneof" json:"home_zone,omitempty"`
+	// failback-after-milliseconds: the master is switched back to its home zone once a replica there has been in sync for
+	// this long. 1000 or greater; 0 = off; default 0.
+	FailbackAfterMs *int64 `protobuf:"varint,23,opt,name=failback_after_ms,json=failbackAfterMs,proto3,oneof" json:"failback_after_ms,omitempty"`
+	// cross-zone-failover: "auto" or "manual"; default "auto". With manual, only an operator promotes a replica outside
+	// the master's zone.
+	CrossZoneFailover *string `protobuf:"bytes,24,opt,name=cross_zone_failover,json=crossZoneFailover,proto3,oneof" json:"cross_zone_failover,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *MasterOptions) Reset() {
@@ -437,6 +501,27 @@ func (x *MasterOptions) GetAnnounceProxy() string {
 	return ""
 }
 
+func (x *MasterOptions) GetHomeZone() string {
+	if x != nil && x.HomeZone != nil {
+		return *x.HomeZone
+	}
+	return ""
+}
+
+func (x *MasterOptions) GetFailbackAfterMs() int64 {
+	if x != nil && x.FailbackAfterMs != nil {
+		return *x.FailbackAfterMs
+	}
+	return 0
+}
+
+func (x *MasterOptions) GetCrossZoneFailover() string {
+	if x != nil && x.CrossZoneFailover != nil {
+		return *x.CrossZoneFailover
+	}
+	return ""
+}
+
 // Master is a monitored master with its replicas, as recorded in the cluster's replicated state.
 type Master struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -476,9 +561,14 @@ type Master struct {
 	// announce_hostnames is no.
 	Announced *Address `protobuf:"bytes,18,opt,name=announced,proto3" json:"announced,omitempty"`
 	// The in-sync set; unset if sync-replication is off.
-	SyncSet       *SyncSet `protobuf:"bytes,19,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SyncSet *SyncSet `protobuf:"bytes,19,opt,name=sync_set,json=syncSet,proto3" json:"sync_set,omitempty"`
+	// The zone of the committed master; empty if it is unknown.
+	Zone string `protobuf:"bytes,20,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Why the master is not switched back to its home zone. An entry without an expiry time comes from an operator's
+	// switchover.
+	FailbackSuspensions []*Pause `protobuf:"bytes,21,rep,name=failback_suspensions,json=failbackSuspensions,proto3" json:"failback_suspensions,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Master) Reset() {
@@ -640,6 +730,20 @@ func (x *Master) GetAnnounced() *Address {
 func (x *Master) GetSyncSet() *SyncSet {
 	if x != nil {
 		return x.SyncSet
+	}
+	return nil
+}
+
+func (x *Master) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Master) GetFailbackSuspensions() []*Pause {
+	if x != nil {
+		return x.FailbackSuspensions
 	}
 	return nil
 }
@@ -872,7 +976,10 @@ type Instance struct {
 	// resolved yet.
 	ResolvedIp string `protobuf:"bytes,14,opt,name=resolved_ip,json=resolvedIp,proto3" json:"resolved_ip,omitempty"`
 	// Unset if the instance is not quarantined. Clients must not read from a quarantined instance.
-	Quarantine    *Quarantine `protobuf:"bytes,15,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
+	Quarantine *Quarantine `protobuf:"bytes,15,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
+	// Empty if the zone is unknown.
+	Zone          string     `protobuf:"bytes,16,opt,name=zone,proto3" json:"zone,omitempty"`
+	ZoneSource    ZoneSource `protobuf:"varint,17,opt,name=zone_source,json=zoneSource,proto3,enum=sentinel.v1.ZoneSource" json:"zone_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1010,6 +1117,20 @@ func (x *Instance) GetQuarantine() *Quarantine {
 		return x.Quarantine
 	}
 	return nil
+}
+
+func (x *Instance) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Instance) GetZoneSource() ZoneSource {
+	if x != nil {
+		return x.ZoneSource
+	}
+	return ZoneSource_ZONE_SOURCE_UNSPECIFIED
 }
 
 // Quarantine is the evidence that an instance has significant data that the master never had. The instance is not resynced, gets no
@@ -1550,7 +1671,7 @@ var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\x90\v\n" +
+	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\xd4\f\n" +
 	"\rMasterOptions\x12\x1b\n" +
 	"\x06quorum\x18\x01 \x01(\x05H\x00R\x06quorum\x88\x01\x01\x12'\n" +
 	"\rdown_after_ms\x18\x02 \x01(\x03H\x01R\vdownAfterMs\x88\x01\x01\x123\n" +
@@ -1576,7 +1697,10 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"quarantine\x18\x13 \x01(\bH\x10R\n" +
 	"quarantine\x88\x01\x01\x12.\n" +
 	"\x10sync_replication\x18\x14 \x01(\tH\x11R\x0fsyncReplication\x88\x01\x01\x12*\n" +
-	"\x0eannounce_proxy\x18\x15 \x01(\tH\x12R\rannounceProxy\x88\x01\x01\x1a@\n" +
+	"\x0eannounce_proxy\x18\x15 \x01(\tH\x12R\rannounceProxy\x88\x01\x01\x12 \n" +
+	"\thome_zone\x18\x16 \x01(\tH\x13R\bhomeZone\x88\x01\x01\x12/\n" +
+	"\x11failback_after_ms\x18\x17 \x01(\x03H\x14R\x0ffailbackAfterMs\x88\x01\x01\x123\n" +
+	"\x13cross_zone_failover\x18\x18 \x01(\tH\x15R\x11crossZoneFailover\x88\x01\x01\x1a@\n" +
 	"\x12RenameCommandEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -1600,7 +1724,11 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x15_max_failover_loss_msB\r\n" +
 	"\v_quarantineB\x13\n" +
 	"\x11_sync_replicationB\x11\n" +
-	"\x0f_announce_proxy\"\x9a\x06\n" +
+	"\x0f_announce_proxyB\f\n" +
+	"\n" +
+	"_home_zoneB\x14\n" +
+	"\x12_failback_after_msB\x16\n" +
+	"\x14_cross_zone_failover\"\xf5\x06\n" +
 	"\x06Master\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\aaddress\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
@@ -1624,7 +1752,9 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\rreplica_count\x18\x10 \x01(\rR\freplicaCount\x12#\n" +
 	"\rhistory_count\x18\x11 \x01(\rR\fhistoryCount\x122\n" +
 	"\tannounced\x18\x12 \x01(\v2\x14.sentinel.v1.AddressR\tannounced\x12/\n" +
-	"\bsync_set\x18\x13 \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSet\"\xb4\x01\n" +
+	"\bsync_set\x18\x13 \x01(\v2\x14.sentinel.v1.SyncSetR\asyncSet\x12\x12\n" +
+	"\x04zone\x18\x14 \x01(\tR\x04zone\x12E\n" +
+	"\x14failback_suspensions\x18\x15 \x03(\v2\x12.sentinel.v1.PauseR\x13failbackSuspensions\"\xb4\x01\n" +
 	"\aSyncSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\"\n" +
 	"\rmaster_run_id\x18\x02 \x01(\tR\vmasterRunId\x124\n" +
@@ -1637,7 +1767,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\ajoining\x18\x04 \x01(\bR\ajoining\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xfa\x04\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xc8\x05\n" +
 	"\bInstance\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12%\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x11.sentinel.v1.RoleR\x04role\x126\n" +
@@ -1657,7 +1787,10 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"resolvedIp\x127\n" +
 	"\n" +
 	"quarantine\x18\x0f \x01(\v2\x17.sentinel.v1.QuarantineR\n" +
-	"quarantine\"\xc6\x01\n" +
+	"quarantine\x12\x12\n" +
+	"\x04zone\x18\x10 \x01(\tR\x04zone\x128\n" +
+	"\vzone_source\x18\x11 \x01(\x0e2\x17.sentinel.v1.ZoneSourceR\n" +
+	"zoneSource\"\xc6\x01\n" +
 	"\n" +
 	"Quarantine\x122\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1c.sentinel.v1.QuarantineCauseR\x05cause\x12\x12\n" +
@@ -1726,7 +1859,13 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x13MASTER_STATUS_SDOWN\x10\x02\x12\x17\n" +
 	"\x13MASTER_STATUS_ODOWN\x10\x03\x12\x19\n" +
 	"\x15MASTER_STATUS_UNKNOWN\x10\x04\x12\x1f\n" +
-	"\x1bMASTER_STATUS_AUTH_REJECTED\x10\x05*\xe7\x01\n" +
+	"\x1bMASTER_STATUS_AUTH_REJECTED\x10\x05*n\n" +
+	"\n" +
+	"ZoneSource\x12\x1b\n" +
+	"\x17ZONE_SOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fZONE_SOURCE_MAP\x10\x01\x12\x18\n" +
+	"\x14ZONE_SOURCE_INSTANCE\x10\x02\x12\x14\n" +
+	"\x10ZONE_SOURCE_NODE\x10\x03*\xe7\x01\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
@@ -1747,71 +1886,74 @@ func file_proto_sentinel_v1_master_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_master_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(TlsMode)(0),                  // 0: sentinel.v1.TlsMode
 	(MasterStatus)(0),             // 1: sentinel.v1.MasterStatus
-	(QuarantineCause)(0),          // 2: sentinel.v1.QuarantineCause
-	(*MasterOptions)(nil),         // 3: sentinel.v1.MasterOptions
-	(*Master)(nil),                // 4: sentinel.v1.Master
-	(*SyncSet)(nil),               // 5: sentinel.v1.SyncSet
-	(*SyncReplica)(nil),           // 6: sentinel.v1.SyncReplica
-	(*AddressConflict)(nil),       // 7: sentinel.v1.AddressConflict
-	(*Instance)(nil),              // 8: sentinel.v1.Instance
-	(*Quarantine)(nil),            // 9: sentinel.v1.Quarantine
-	(*Vote)(nil),                  // 10: sentinel.v1.Vote
-	(*Observation)(nil),           // 11: sentinel.v1.Observation
-	(*StandaloneProxy)(nil),       // 12: sentinel.v1.StandaloneProxy
-	nil,                           // 13: sentinel.v1.MasterOptions.RenameCommandEntry
-	(*Address)(nil),               // 14: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*Failover)(nil),              // 16: sentinel.v1.Failover
-	(*Pause)(nil),                 // 17: sentinel.v1.Pause
-	(Role)(0),                     // 18: sentinel.v1.Role
-	(Cause)(0),                    // 19: sentinel.v1.Cause
+	(ZoneSource)(0),               // 2: sentinel.v1.ZoneSource
+	(QuarantineCause)(0),          // 3: sentinel.v1.QuarantineCause
+	(*MasterOptions)(nil),         // 4: sentinel.v1.MasterOptions
+	(*Master)(nil),                // 5: sentinel.v1.Master
+	(*SyncSet)(nil),               // 6: sentinel.v1.SyncSet
+	(*SyncReplica)(nil),           // 7: sentinel.v1.SyncReplica
+	(*AddressConflict)(nil),       // 8: sentinel.v1.AddressConflict
+	(*Instance)(nil),              // 9: sentinel.v1.Instance
+	(*Quarantine)(nil),            // 10: sentinel.v1.Quarantine
+	(*Vote)(nil),                  // 11: sentinel.v1.Vote
+	(*Observation)(nil),           // 12: sentinel.v1.Observation
+	(*StandaloneProxy)(nil),       // 13: sentinel.v1.StandaloneProxy
+	nil,                           // 14: sentinel.v1.MasterOptions.RenameCommandEntry
+	(*Address)(nil),               // 15: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*Failover)(nil),              // 17: sentinel.v1.Failover
+	(*Pause)(nil),                 // 18: sentinel.v1.Pause
+	(Role)(0),                     // 19: sentinel.v1.Role
+	(Cause)(0),                    // 20: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_master_proto_depIdxs = []int32{
-	13, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
+	14, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
 	0,  // 1: sentinel.v1.MasterOptions.tls:type_name -> sentinel.v1.TlsMode
-	14, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
+	15, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
 	1,  // 3: sentinel.v1.Master.status:type_name -> sentinel.v1.MasterStatus
-	3,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
-	8,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
-	15, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
-	16, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
-	17, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
-	17, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
-	7,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
-	14, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
-	5,  // 12: sentinel.v1.Master.sync_set:type_name -> sentinel.v1.SyncSet
-	6,  // 13: sentinel.v1.SyncSet.replicas:type_name -> sentinel.v1.SyncReplica
-	15, // 14: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
-	14, // 15: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
-	14, // 16: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
-	14, // 17: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
-	14, // 18: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
-	18, // 19: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
-	18, // 20: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
-	10, // 21: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
-	11, // 22: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
-	17, // 23: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
-	14, // 24: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
-	9,  // 25: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
-	2,  // 26: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
-	15, // 27: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
-	19, // 28: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
-	15, // 29: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
-	15, // 30: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
-	14, // 31: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
-	19, // 32: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
-	15, // 33: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
-	14, // 34: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	4,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
+	9,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
+	16, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
+	17, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
+	18, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
+	18, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
+	8,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
+	15, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
+	6,  // 12: sentinel.v1.Master.sync_set:type_name -> sentinel.v1.SyncSet
+	18, // 13: sentinel.v1.Master.failback_suspensions:type_name -> sentinel.v1.Pause
+	7,  // 14: sentinel.v1.SyncSet.replicas:type_name -> sentinel.v1.SyncReplica
+	16, // 15: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
+	15, // 16: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
+	15, // 17: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
+	15, // 18: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
+	15, // 19: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
+	19, // 20: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
+	19, // 21: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
+	11, // 22: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
+	12, // 23: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
+	18, // 24: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
+	15, // 25: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
+	10, // 26: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
+	2,  // 27: sentinel.v1.Instance.zone_source:type_name -> sentinel.v1.ZoneSource
+	3,  // 28: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
+	16, // 29: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
+	20, // 30: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
+	16, // 31: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
+	16, // 32: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
+	15, // 33: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
+	20, // 34: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
+	16, // 35: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
+	15, // 36: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_master_proto_init() }
@@ -1828,7 +1970,7 @@ func file_proto_sentinel_v1_master_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_master_proto_rawDesc), len(file_proto_sentinel_v1_master_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,

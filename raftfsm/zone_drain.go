@@ -1,0 +1,75 @@
+package raftfsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+)
+
+// ZoneDrains returns the drains of zones, sorted by zone. The caller must not modify them.
+func (s *State) ZoneDrains() []*Pause { return s.zoneDrains }
+
+// ZoneDrain returns the drain of a zone, or nil if the zone is not drained.
+func (s *State) ZoneDrain(zone string) *Pause {
+	for _, drain := range s.zoneDrains {
+		if drain.Zone == zone {
+			return drain
+		}
+	}
+	return nil
+}
+
+// DrainOf returns the drain that keeps a node from leading: its own, or else that of its zone. It
+// returns nil if the node may lead.
+func (s *State) DrainOf(n *Node) *Pause { return cmp.Or(n.Drain, s.ZoneDrain(n.Zone)) }
+
+// drainZone marks a zone as drained, so that its nodes do not lead and no master fails back to it.
+// Repeating the command has no effect. It is refused if no voter outside the zone may lead.
+func (d *draft) drainZone(c *raftlogv1.DrainZone) applyStatus {
+	zone := c.GetZone()
+	if err := CheckZoneName(zone); err != nil {
+		return refuse(InvalidArgument, "%v", err)
+	}
+	if c.GetEnd() {
+		d.undrainZone(zone)
+		return accept()
+	}
+	if d.s.ZoneDrain(zone) != nil {
+		return accept()
+	}
+	drain := &Pause{
+		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), Zone: zone,
+	}
+	d.s.zoneDrains = append(slices.Clone(d.s.zoneDrains), drain)
+	slices.SortFunc(d.s.zoneDrains, func(a, b *Pause) int { return strings.Compare(a.Zone, b.Zone) })
+	if !slices.ContainsFunc(d.s.servers, func(v Server) bool { return v.Voter && !d.s.Drained(v.ID) }) {
+		return refuse(TooMany, "no voter outside zone %s can be the leader: undrain or add another voter first", zone)
+	}
+	d.changed = true
+	d.emit(Event{Kind: EventZoneDrain, Detail: strings.TrimSpace(zone + " " + drain.Reason)})
+	return accept()
+}
+
+// undrainZone ends the drain of a zone and the maintenance that it began. After a restore, such
+// maintenance can exist without the drain.
+func (d *draft) undrainZone(zone string) {
+	var others []*Pause
+	for _, drain := range d.s.zoneDrains {
+		if drain.Zone != zone {
+			others = append(others, drain)
+		}
+	}
+	if len(others) < len(d.s.zoneDrains) {
+		d.s.zoneDrains, d.changed = others, true
+		d.emit(Event{Kind: EventZoneDrainEnd, Detail: zone})
+	}
+	for m := range d.s.Masters() {
+		for _, in := range m.Instances {
+			if in.Maintenance != nil && in.Maintenance.Zone == zone {
+				d.clearMaintenance(d.edit(m.Name), in)
+			}
+		}
+	}
+}
