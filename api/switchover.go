@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -94,10 +95,26 @@ func (fs *failoverStarter) Switchover(
 	if err != nil {
 		return nil, err
 	}
-	return &sentinelv1.SwitchoverMasterResponse{
+	resp := &sentinelv1.SwitchoverMasterResponse{
 		ClusterId: begun.GetClusterId(), Revision: begun.GetRevision(), Changed: begun.GetChanged(),
 		OperationId: begun.GetOperationId(), Epoch: begun.GetEpoch(), Failover: begun.GetFailover(), Warnings: warnings,
-	}, nil
+	}
+	if req.GetValidateOnly() && resp.GetChanged() {
+		resp.ExpectedPauseMs = fs.expectedPauseMs(resp.GetFailover())
+	}
+	return resp, nil
+}
+
+// expectedPauseMs returns how long the switchover f would pause writes, according to this node's
+// round trips. It returns nil if the master is no longer monitored.
+func (fs *failoverStarter) expectedPauseMs(f *sentinelv1.Failover) *int64 {
+	to, err := parseAddress("to", f.GetTo())
+	m, ok := fs.node.State().Master(f.GetMaster())
+	if !ok || err != nil {
+		return nil
+	}
+	route := candidates.RouteOf(m, fs.reader.observe(m.Address), fs.reader.observe(to))
+	return new(route.ExpectedPause().Milliseconds())
 }
 
 // forwardSwitchover sends a switchover request to the leader and returns its first response. The

@@ -50,6 +50,8 @@ type Observation struct {
 	LastPingSent time.Time
 	// PingTime is the round-trip time of the last answered probe.
 	PingTime time.Duration
+	// RoundTrip is the estimated network round trip to the instance: see [RoundTripWindow].
+	RoundTrip time.Duration
 	// Info is the last INFO reading, or nil if there is none. InfoAt is when it was requested.
 	Info   *Info
 	InfoAt time.Time

@@ -44,6 +44,7 @@ type watch struct {
 	plan          *plan
 	track         detector.Track
 	pingTime      time.Duration
+	roundTrips    detector.RoundTripWindow
 	info          *detector.Info
 	infoAt        time.Time // When info was requested.
 	infoPlan      *plan     // The plan at that time.
@@ -286,6 +287,7 @@ func (w *watch) recordResult(
 	switch {
 	case r.err == nil:
 		w.pingTime = conn.RTT()
+		w.roundTrips.Record(w.pingTime)
 		w.recordInfo(now, asked, sent, r)
 		w.recordReply(now, r.kind, r.class)
 	case w.spare != nil, ctx.Err() != nil:
@@ -362,6 +364,7 @@ func (w *watch) publish() {
 		w.infoAt, w.roleSince, w.writes
 	next.obs.FirstReading, next.obs.Start, next.obs.TLSError, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
 	next.obs.Symptoms = w.symptoms
+	next.obs.RoundTrip = w.roundTrips.Estimate()
 	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
 		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.
 	}

@@ -16,8 +16,9 @@ const maxSwitchoverLag = 64 << 20
 
 // CheckPlanned returns the rejection code and the explanation if a replica cannot be promoted in a
 // switchover. The code is "" if it can. In addition to the checks of every failover, the replica
-// must be connected to the master, have little lag, and not be saving its data. Saving is checked
-// last, because it is the only obstacle that goes away without intervention.
+// must be connected to the master, have little lag, be close enough for [MaxPause], and not be
+// saving its data. Saving is checked last, because it is the only obstacle that goes away without
+// intervention.
 func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if code, detail = checkReplica(v, in, o); code != "" {
 		return code, detail
@@ -39,6 +40,9 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 	if behind := behindBytes(v, in, o); behind > maxSwitchoverLag {
 		return RejectLag,
 			fmt.Sprintf("its replication lag is %d bytes; the limit is %d", behind, int64(maxSwitchoverLag))
+	}
+	if why := RouteOf(v.Master, master, o).TooFarReason(); why != "" {
+		return RejectTooFar, why
 	}
 	if o.Info.Saving {
 		return RejectSaving, "it is saving an RDB file, which could stall it; wait for the save to finish"

@@ -6,29 +6,32 @@ import (
 
 // The reasons why a replica cannot be chosen, or was not chosen.
 const (
-	RejectMaintenance = "maintenance"  // it is in maintenance mode
-	RejectQuarantined = "quarantined"  // it keeps data that the master never had
-	RejectDown        = "down"         // this node considers it down, or cannot wait for it
-	RejectVotedDown   = "voted-down"   // a quorum of nodes considers it down
-	RejectAuth        = "auth"         // it rejects sentineld's credentials or permissions
-	RejectUnseen      = "unseen"       // this node has not read its INFO
-	RejectStale       = "stale-info"   // its INFO is too old to act on
-	RejectRole        = "role"         // it does not report the replica role
-	RejectLoading     = "loading"      // it is loading its data
-	RejectSyncing     = "syncing"      // a full resync is replacing its data
-	RejectNeverSynced = "never-synced" // it never had a complete copy of the master's data
-	RejectOtherMaster = "other-master" // it replicates from an instance outside the group
-	RejectHistory     = "lineage"      // its data belongs to another replication history
-	RejectLoopback    = "loopback"     // it or the master, but not both, is on loopback
-	RejectPriority    = "priority"     // its replica-priority is 0
-	RejectFence       = "fence"        // the master may accept writes without it
-	RejectNotInSync   = "not-in-sync"  // it may be missing acknowledged writes (synchronous mode)
-	RejectNotAsked    = "not-asked"    // the operator named another replica
-	RejectOutranked   = "outranked"    // it could be promoted, but another one is better
-	RejectLink        = "link-down"    // switchover only: its link to the master is down
-	RejectOffline     = "not-online"   // switchover only: the master does not stream to it
-	RejectLag         = "lag"          // switchover only: its replication lag is too high
-	RejectSaving      = "saving"       // switchover only: it is writing its data to disk
+	RejectMaintenance  = "maintenance"   // it is in maintenance mode
+	RejectQuarantined  = "quarantined"   // it keeps data that the master never had
+	RejectDown         = "down"          // this node considers it down, or cannot wait for it
+	RejectVotedDown    = "voted-down"    // a quorum of nodes considers it down
+	RejectAuth         = "auth"          // it rejects sentineld's credentials or permissions
+	RejectUnseen       = "unseen"        // this node has not read its INFO
+	RejectStale        = "stale-info"    // its INFO is too old to act on
+	RejectRole         = "role"          // it does not report the replica role
+	RejectLoading      = "loading"       // it is loading its data
+	RejectSyncing      = "syncing"       // a full resync is replacing its data
+	RejectNeverSynced  = "never-synced"  // it never had a complete copy of the master's data
+	RejectOtherMaster  = "other-master"  // it replicates from an instance outside the group
+	RejectHistory      = "lineage"       // its data belongs to another replication history
+	RejectLoopback     = "loopback"      // it or the master, but not both, is on loopback
+	RejectPriority     = "priority"      // its replica-priority is 0
+	RejectFence        = "fence"         // the master may accept writes without it
+	RejectNotInSync    = "not-in-sync"   // it may be missing acknowledged writes (synchronous mode)
+	RejectZone         = "zone"          // its zone rules it out
+	RejectBehindRemote = "behind-remote" // a replica in another zone has significantly more data
+	RejectNotAsked     = "not-asked"     // the operator named another replica
+	RejectOutranked    = "outranked"     // it could be promoted, but another one is better
+	RejectLink         = "link-down"     // switchover only: its link to the master is down
+	RejectOffline      = "not-online"    // switchover only: the master does not stream to it
+	RejectLag          = "lag"           // switchover only: its replication lag is too high
+	RejectTooFar       = "too-far"       // switchover only: the write pause would be too long
+	RejectSaving       = "saving"        // switchover only: it is writing its data to disk
 )
 
 // rejectNotRequested returns the rejection of a replica other than the one at address to, which the

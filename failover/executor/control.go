@@ -74,7 +74,7 @@ func (d *duties) openControl(
 
 // dial opens and names a connection to an instance. It does not confirm leadership.
 func (d *duties) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	c, err := d.e.o.Dial(ctx, m, a, d.controlName(d.e.o.Cluster.State()))
 	if err != nil {
@@ -115,7 +115,7 @@ func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Con
 // leaders out, and returns the instance's INFO. If the instance refuses the name or the lockout,
 // that is recorded in the group and is not an error.
 func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr, c Conn) (*detector.Info, error) {
-	unnamed, err := d.nameConn(ctx, c)
+	unnamed, err := d.nameConn(ctx, a, c)
 	if err != nil {
 		return nil, fmt.Errorf("control connection to %s: %w", a, err)
 	}
@@ -124,7 +124,7 @@ func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr,
 		return nil, err
 	}
 	d.e.passPoint(AfterFence)
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	refused, err := d.lockOut(ctx, s, a, c, unnamed)
 	if err != nil {
@@ -147,8 +147,8 @@ func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr,
 // nameConn gives a connection the name by which the next leader finds it. An error reply from Redis
 // is returned as refused, not as err. Naming is a separate round trip, because it must precede the
 // confirmation of leadership. It is repeated on a dialled connection, which already has the name.
-func (d *duties) nameConn(ctx context.Context, c Conn) (refused, err error) {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+func (d *duties) nameConn(ctx context.Context, a raftfsm.Addr, c Conn) (refused, err error) {
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	return splitRefusal(c.SetName(ctx, d.controlName(d.e.o.Cluster.State())))
 }

@@ -129,6 +129,7 @@ type Options struct {
 	Parallel int
 	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The
 	// default is 1 s.
+	// It is extended for a distant instance: see [Executor.deadlineFor].
 	Deadline time.Duration
 	// OnPoint, if set, is called synchronously at each [Point].
 	OnPoint func(Point)
@@ -318,7 +319,7 @@ func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 		State: s, Master: m, Observe: memoize(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(),
 		Renewed:   e.o.Cluster.Renewed(),
 		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(),
-		BrakeReason: e.o.Fleet.Braked(),
+		BrakeReason: e.o.Fleet.Braked(), ReadingDelay: e.readingDelay(m),
 	}
 	if f := m.Failover; f != nil && f.Switched {
 		v.UnawareOfSwitch = e.o.Cluster.Behind(f.SwitchedIndex)

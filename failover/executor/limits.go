@@ -30,7 +30,7 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 			return err
 		}
 	}
-	if err := d.setLimits(ctx, c, step.Limits); err != nil {
+	if err := d.setLimits(ctx, m.Address, c, step.Limits); err != nil {
 		s.delayLimitsRetry(m.Address)
 		return fmt.Errorf("configure the fence on %s: %w", m.Address, err)
 	}
@@ -58,16 +58,16 @@ func (s *group) delayLimitsRetry(a raftfsm.Addr) {
 }
 
 // getLimits reads the min-replicas settings of the instance behind c.
-func (d *duties) getLimits(ctx context.Context, c Conn) (raftfsm.WriteLimits, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+func (d *duties) getLimits(ctx context.Context, a raftfsm.Addr, c Conn) (raftfsm.WriteLimits, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	return c.WriteLimits(ctx)
 }
 
 // setLimits changes the min-replicas settings of the instance behind c. It does not save them to
 // the configuration file.
-func (d *duties) setLimits(ctx context.Context, c Conn, limits raftfsm.WriteLimits) error {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+func (d *duties) setLimits(ctx context.Context, a raftfsm.Addr, c Conn, limits raftfsm.WriteLimits) error {
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	return c.SetWriteLimits(ctx, limits)
 }
@@ -81,7 +81,7 @@ func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *ra
 	}
 	s.memory.Fence.Applied, s.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
 	noReplicas := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
-	if err := d.setLimits(ctx, c, noReplicas); err != nil {
+	if err := d.setLimits(ctx, a, c, noReplicas); err != nil {
 		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance",
 			a.String(), "error", err)
 	} else if o, ok := d.observer(s)(a); ok && o.Info != nil {
@@ -118,7 +118,7 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 		c, _, err := d.openControl(ctx, s, m, a)
 		var limits raftfsm.WriteLimits
 		if err == nil {
-			limits, err = d.getLimits(ctx, c)
+			limits, err = d.getLimits(ctx, a, c)
 			s.keepConn(a, c)
 		}
 		if err != nil {
@@ -183,15 +183,15 @@ func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm
 	}
 	defer s.keepConn(a, c)
 	own, _ := m.OriginalLimits(a)
-	if has, err := d.getLimits(ctx, c); err != nil || has == own && m.Options.Fence {
+	if has, err := d.getLimits(ctx, a, c); err != nil || has == own && m.Options.Fence {
 		return err // if the fence is off, continue even with equal settings, to rewrite the file
 	}
-	if err := d.setLimits(ctx, c, own); err != nil {
+	if err := d.setLimits(ctx, a, c, own); err != nil {
 		return err
 	}
 	d.e.o.Log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(),
 		"min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
-	if err := d.saveConfig(ctx, c); err != nil {
+	if err := d.saveConfig(ctx, a, c); err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", a.String(), "error", err)
 	}
 	return nil

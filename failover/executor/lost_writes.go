@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
@@ -160,12 +161,12 @@ const unreachableMinReplicas = 1000
 // instance reject writes through min-replicas-to-write and returns true. In that case it first
 // commits the original settings, which are restored once the instance is a replica.
 func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
-	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+d.e.o.Deadline+pauseSlack))
+	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+d.e.o.Deadline+candidates.PauseSlack))
 	if refused == nil {
 		return false, err
 	}
 	if _, known := m.OriginalLimits(a); !known {
-		own, err := d.getLimits(ctx, c)
+		own, err := d.getLimits(ctx, a, c)
 		if err == nil {
 			found := &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: own.ToWrite, MaxLag: own.MaxLag}
 			err = d.commitLimits(ctx, m, m.Fence, []*raftlogv1.WriteLimits{found}, nil)
@@ -174,7 +175,7 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 			return false, fmt.Errorf("%w; %w", refused, err)
 		}
 	}
-	return true, d.setLimits(ctx, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
+	return true, d.setLimits(ctx, a, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
 }
 
 // saveWrites reads the lost writes of an instance from position p, on a new connection, and saves

@@ -116,12 +116,26 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 	} else if !sel.OK {
 		refusal = raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: noGoodReplicaReason(o.Master, sel)}
 	}
+	if refusal == nil && o.Kind == raftfsm.KindPlanned {
+		refusal = checkMaxWait(o, e.routeTo(m, sel.Best))
+	}
 	if refusal != nil && !hasOperation(m, o.OperationID) {
 		return nil, steps.Begin{}, refusal
 	}
 	b := failover.NewBegin(v, sel, o.Kind, "requested by "+actorName(o.Actor))
 	b.MaxWait = o.MaxWait
 	return st, b, nil
+}
+
+// checkMaxWait refuses a switchover whose write pause alone would exceed its max-wait. A handover
+// that has begun is not interrupted when max-wait expires.
+func checkMaxWait(o failover.Order, route candidates.Route) error {
+	if route.ExpectedPause() <= o.MaxWait {
+		return nil
+	}
+	return raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: fmt.Sprintf(
+		"%s cannot be switched over: writes would pause for about %d ms, but max-wait is %d ms; raise max-wait",
+		o.Master, route.ExpectedPause().Milliseconds(), o.MaxWait.Milliseconds())}
 }
 
 // blockCodes maps the blockers of a switchover to refusal codes. Any other blocker is reported as
@@ -179,9 +193,9 @@ func (e *Executor) ExplainCached(s *raftfsm.State, m *raftfsm.Master) failover.E
 }
 
 // measure requests a new INFO from every responding instance of a group, and waits for the replies
-// for at most the executor's deadline. A timeout is not an error. It then returns the result of
-// selects, or an empty selection if selects is nil. It fails if ctx is done or the group is not
-// monitored.
+// for at most the executor's deadline plus the network latency. A timeout is not an error. It then
+// returns the result of selects, or an empty selection if selects is nil. It fails if ctx is done
+// or the group is not monitored.
 func (e *Executor) measure(
 	ctx context.Context,
 	name string,
@@ -191,7 +205,7 @@ func (e *Executor) measure(
 	wait := e.o.Deadline
 	// a long wait for a dead instance would make the other readings stale
 	if m, ok := e.o.Cluster.State().Master(name); ok {
-		wait = min(wait, 3*detector.ProbePeriod(m.Options.DownAfter)/2)
+		wait = min(wait, 3*detector.ProbePeriod(m.Options.DownAfter)/2) + e.readingDelay(m)
 	}
 	limit := time.NewTimer(wait)
 	defer limit.Stop()

@@ -116,7 +116,7 @@ func (d *duties) promoteCandidate(
 ) (*detector.Info, error) {
 	began := time.Now()
 	d.e.passPoint(BeforePromote)
-	info, err := d.sendPromote(ctx, c)
+	info, err := d.sendPromote(ctx, f.To, c)
 	d.e.passPoint(AfterPromote)
 	if err != nil {
 		return nil, err
@@ -131,11 +131,11 @@ func (d *duties) promoteCandidate(
 // sendPromote promotes the instance behind c. Once the exchange has begun, it runs until its own
 // deadline even if ctx is canceled, because an interrupted exchange could leave a master that the
 // cluster does not know about.
-func (d *duties) sendPromote(ctx context.Context, c Conn) (*detector.Info, error) {
+func (d *duties) sendPromote(ctx context.Context, a raftfsm.Addr, c Conn) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.deadlineFor(a))
 	defer cancel()
 	return c.Promote(ctx)
 }
@@ -235,7 +235,7 @@ func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Mast
 	d.e.passPoint(BeforeSave)
 	c, _, err := d.openControl(ctx, s, m, f.To)
 	if err == nil {
-		err = d.saveConfig(ctx, c)
+		err = d.saveConfig(ctx, f.To, c)
 		s.keepConn(f.To, c)
 	}
 	d.e.passPoint(AfterSave)
@@ -252,8 +252,8 @@ func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Mast
 }
 
 // saveConfig makes the instance behind c rewrite its configuration file.
-func (d *duties) saveConfig(ctx context.Context, c Conn) error {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+func (d *duties) saveConfig(ctx context.Context, a raftfsm.Addr, c Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	return c.SaveConfig(ctx)
 }
@@ -280,13 +280,13 @@ func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, ste
 		"reason", step.Reason)
 	d.allowWritesWithoutReplicas(ctx, s, m, m.Address, c)
 	d.e.passPoint(BeforeReappoint)
-	info, err := d.sendPromote(ctx, c)
+	info, err := d.sendPromote(ctx, m.Address, c)
 	d.e.passPoint(AfterReappoint)
 	if err != nil {
 		return err
 	}
 	s.recordInfo(m.Address, info)
-	if err := d.saveConfig(ctx, c); err != nil {
+	if err := d.saveConfig(ctx, m.Address, c); err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", m.Address.String(), "error", err)
 	}
 	return nil

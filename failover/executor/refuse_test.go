@@ -302,11 +302,11 @@ func (c stopping) Promote(ctx context.Context) (*detector.Info, error) {
 
 func TestExchangeThatHasBegunIsFinished(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
-	d := &duties{e: &Executor{o: Options{Deadline: time.Minute}}}
-	if info, err := d.sendPromote(ctx, stopping{stop: stop}); info == nil || err != nil {
+	d := &duties{e: &Executor{o: Options{Deadline: time.Minute, Fleet: unprobed{}}}}
+	if info, err := d.sendPromote(ctx, addr(1), stopping{stop: stop}); info == nil || err != nil {
 		t.Errorf("broken off: %v", err)
 	}
-	if info, err := d.sendPromote(ctx, stopping{stop: stop}); info != nil || err == nil {
+	if info, err := d.sendPromote(ctx, addr(1), stopping{stop: stop}); info != nil || err == nil {
 		t.Error("begun though everything ends")
 	}
 }

@@ -160,7 +160,7 @@ func (d *duties) repointOnConn(
 		return repointResult{limited: o.limited, err: err}
 	}
 	// once begun, the exchange is finished
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.deadlineFor(act.Addr))
 	defer cancel()
 	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
 	d.e.passPoint(after)

@@ -17,18 +17,7 @@ import (
 )
 
 const (
-	// catchUpTimeout is how long the candidate has to catch up while writes are paused.
-	// finalCheckTimeout is how long it has after the old master has stepped down. A healthy
-	// candidate needs a millisecond or two.
-	catchUpTimeout    = 500 * time.Millisecond
-	finalCheckTimeout = 300 * time.Millisecond
-	// shortCatchUpTimeout replaces catchUpTimeout if the master is replaced whether or not the
-	// handover succeeds.
-	shortCatchUpTimeout = 100 * time.Millisecond
-	// pauseSlack is the margin by which a write pause outlasts the steps that need it. The pause
-	// then expires, even if this node is frozen.
-	pauseSlack = 500 * time.Millisecond
-	// exchangeTimeout limits one exchange with either instance while clients are waiting.
+	// exchangeTimeout limits an optional exchange or lookup while clients may be waiting.
 	exchangeTimeout = 300 * time.Millisecond
 	// catchUpPollInterval is the interval between two readings of both instances while clients are
 	// waiting.
@@ -40,6 +29,8 @@ const (
 	// moveTimePerConn is the time allowed for closing each client connection. One takes a third of
 	// a millisecond on a busy machine.
 	moveTimePerConn = time.Millisecond
+	// connsPerRoundTrip is how many client connections [Conn.KillClients] closes in one exchange.
+	connsPerRoundTrip = 100
 )
 
 // handover is one attempt to pass the master role from the old master to the candidate without
@@ -52,6 +43,7 @@ type handover struct {
 	f         *raftfsm.Failover
 	t         *stepLog
 	old, cand Conn
+	limits    candidates.HandoverLimits
 	// paused is set while writes are paused on the old master. unpausable is set if the old master
 	// refused the pause. steppedDown is set if it was sent REPLICAOF and may be a replica now.
 	paused, unpausable, steppedDown bool
@@ -77,7 +69,7 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 		d.e.o.Log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
 		d.lockOutAll(ctx, s, m)
 	}
-	h := &handover{d: d, s: s, m: m, f: f, t: &stepLog{group: s, f: f}}
+	h := &handover{d: d, s: s, m: m, f: f, t: &stepLog{group: s, f: f}, limits: d.e.routeTo(m, f.To).SwitchoverLimits()}
 	defer h.keepConns()
 	both, err := h.connect(ctx)
 	if err == nil && !d.isStillWanted(s, f) {
@@ -85,11 +77,11 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 	}
 	var promoted *detector.Info
 	if err == nil {
-		promoted, err = h.proceed(ctx, catchUpTimeout, both)
+		promoted, err = h.proceed(ctx, both)
 	}
 	if errors.Is(err, errUnpausedWrites) {
 		if both, err = h.startOver(ctx, err); err == nil {
-			promoted, err = h.proceed(ctx, catchUpTimeout, both)
+			promoted, err = h.proceed(ctx, both)
 		}
 	}
 	switch {
@@ -123,7 +115,7 @@ func (d *duties) tryHandOver(
 	cand Conn,
 	t *stepLog,
 ) (Conn, *detector.Info) {
-	h := &handover{d: d, s: s, m: m, f: f, t: t, cand: cand}
+	h := &handover{d: d, s: s, m: m, f: f, t: t, cand: cand, limits: candidates.FailoverLimits()}
 	short, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	old, is, err := d.openControl(short, s, m, f.From)
@@ -132,9 +124,9 @@ func (d *duties) tryHandOver(
 	}
 	h.old = old
 	defer s.keepConn(f.From, old)
-	candInfo, err := h.info(ctx, cand)
+	candInfo, err := readInfo(ctx, cand, h.limits.CandidateExchange)
 	if err == nil {
-		candInfo, err = h.proceed(ctx, shortCatchUpTimeout, infoPair{is, candInfo})
+		candInfo, err = h.proceed(ctx, infoPair{is, candInfo})
 	}
 	if err == nil {
 		return h.cand, candInfo
@@ -142,7 +134,7 @@ func (d *duties) tryHandOver(
 	// As a replica, the old master would resync from the candidate. Promote it again, so that it is
 	// demoted later, when its writes can be counted and saved.
 	if errors.Is(err, errUnpausedWrites) && h.steppedDown {
-		_, backErr := d.sendPromote(ctx, old)
+		_, backErr := d.sendPromote(ctx, f.From, old)
 		err = errors.Join(err, backErr)
 	}
 	h.unpauseIfMaster(ctx)
@@ -192,10 +184,9 @@ func (h *handover) keepConns() {
 
 // proceed runs the remaining stages of the handover, and returns the candidate's INFO once the
 // candidate is the master and has all of the old master's data. It neither commits the switch nor
-// lifts the write pause, and undoes nothing after an error. The argument limit is the time that the
-// candidate has to catch up. Once begun, proceed continues within its own timeouts even if ctx is
-// canceled, so that less remains for the next leader.
-func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPair) (*detector.Info, error) {
+// lifts the write pause, and undoes nothing after an error. Once begun, proceed continues within
+// its own timeouts even if ctx is canceled, so that less remains for the next leader.
+func (h *handover) proceed(ctx context.Context, both infoPair) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -215,7 +206,7 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPa
 		if err := h.commitHistory(ctx, both.old); err != nil {
 			return nil, err
 		}
-		if err := h.stepDown(ctx, limit); err != nil {
+		if err := h.stepDown(ctx); err != nil {
 			return nil, err
 		}
 	case candidates.StageDemoted:
@@ -223,7 +214,7 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPa
 	case candidates.StageDiverged: // already handled, because this stage always has a reason
 	}
 	began := time.Now()
-	last, err := h.waitForCatchUp(ctx, finalCheckTimeout)
+	last, err := h.waitForCatchUp(ctx, h.limits.FinalCheck)
 	if err != nil {
 		return nil, fmt.Errorf("after master %s had stepped down: %w", h.f.From, err)
 	}
@@ -249,7 +240,7 @@ func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err
 	h.d.e.o.Log.Info("retrying the switchover", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
 	if h.steppedDown {
 		began := time.Now()
-		info, err := h.d.sendPromote(ctx, h.old)
+		info, err := h.d.sendPromote(ctx, h.f.From, h.old)
 		if err != nil {
 			return both, errors.Join(why, err)
 		}
@@ -303,30 +294,31 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	return err
 }
 
-// stepDown pauses writes, waits up to limit for the candidate to catch up, and makes the old master
+// stepDown pauses writes, waits for the candidate to catch up, and makes the old master
 // a replica of the candidate. It does not lift the pause, even after an error.
-func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
+func (h *handover) stepDown(ctx context.Context) error {
 	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.prepareNonMember(ctx); err != nil {
 		return err
 	}
 	h.awaitProxies(ctx)
-	if err := h.pause(ctx, limit); err != nil {
+	if err := h.pause(ctx); err != nil {
 		return err
 	}
 	// This is needed even without a pause. Any writes that the candidate is missing must already be
 	// in transit, or the old master would lose them in a resync.
 	began := time.Now()
-	if _, err := h.waitForCatchUp(ctx, limit); err != nil {
+	if _, err := h.waitForCatchUp(ctx, h.limits.CatchUp); err != nil {
 		return err
 	}
 	h.t.add(raftfsm.StepLevel, h.f.To, began, "")
 	began = time.Now()
 	h.d.e.passPoint(BeforeStepDown)
-	if h.paused && time.Until(h.pausedUntil) < finalCheckTimeout {
-		return fmt.Errorf("the write pause on master %s has almost expired because this node stalled", h.f.From)
+	if h.paused && time.Until(h.pausedUntil) < h.limits.Reserve {
+		return fmt.Errorf("the write pause on master %s has almost expired because this node stalled or a link is slow",
+			h.f.From)
 	}
-	within, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
 	had, err := h.old.Demote(within, to)
 	h.maxOldOffset = max(h.maxOldOffset, had)
@@ -342,14 +334,13 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 
 // pause pauses writes on the old master. A refusal is not an error: writes then fail briefly during
 // the handover instead of waiting.
-func (h *handover) pause(ctx context.Context, limit time.Duration) error {
+func (h *handover) pause(ctx context.Context) error {
 	began := time.Now()
 	h.d.e.passPoint(BeforePause)
-	within, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
-	lease := limit + finalCheckTimeout + pauseSlack
-	h.pausedUntil = began.Add(lease)
-	err := h.old.PauseWrites(within, lease)
+	h.pausedUntil = began.Add(h.limits.Lease)
+	err := h.old.PauseWrites(within, h.limits.Lease)
 	h.d.e.passPoint(AfterPause)
 	detail := ""
 	if refusal, refused := errors.AsType[redisconn.ReplyError](err); refused {
@@ -390,18 +381,18 @@ func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (inf
 // readBoth reads the INFO of the old master and then of the candidate, so that the candidate has
 // had time to reach the offset that the old master reported.
 func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
-	if both.old, err = h.info(ctx, h.old); err != nil {
+	if both.old, err = readInfo(ctx, h.old, h.limits.MasterExchange); err != nil {
 		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
-	if both.cand, err = h.info(ctx, h.cand); err != nil {
+	if both.cand, err = readInfo(ctx, h.cand, h.limits.CandidateExchange); err != nil {
 		return both, fmt.Errorf("candidate %s does not respond: %w", h.f.To, err)
 	}
 	return both, nil
 }
 
-// info reads the INFO of the instance behind c, within exchangeTimeout.
-func (h *handover) info(ctx context.Context, c Conn) (*detector.Info, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+// readInfo reads the INFO of the instance behind c, within the given limit.
+func readInfo(ctx context.Context, c Conn, limit time.Duration) (*detector.Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return c.Info(ctx)
 }
@@ -412,14 +403,14 @@ func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 	began := time.Now()
 	h.d.e.passPoint(BeforePromote)
 	h.d.allowWritesWithoutReplicas(ctx, h.s, h.m, h.f.To, h.cand)
-	within, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	within, cancel := context.WithTimeout(ctx, h.limits.CandidateExchange)
 	defer cancel()
 	info, err := h.cand.Promote(within)
 	h.d.e.passPoint(AfterPromote)
 	if err != nil {
 		_ = h.cand.Close() // the promotion's error is the one to report
 		h.cand = nil
-		again, cancel := context.WithTimeout(ctx, exchangeTimeout)
+		again, cancel := context.WithTimeout(ctx, h.limits.Reconnect)
 		defer cancel()
 		c, now, controlErr := h.d.openControl(again, h.s, h.m, h.f.To)
 		if controlErr != nil {
@@ -451,7 +442,7 @@ func (h *handover) unpauseWrites(ctx context.Context) {
 	if !h.paused {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exchangeTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.limits.MasterExchange)
 	defer cancel()
 	if err := h.old.Unpause(ctx); err != nil {
 		h.d.e.o.Log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.s.name,
@@ -484,7 +475,7 @@ func (d *duties) rollBack(
 	}}})
 	if _, watched := d.e.o.Cluster.State().Master(m.Name); !watched && h != nil && h.steppedDown {
 		// The group is no longer monitored, so no leader would undo the step-down later.
-		_, backErr := d.sendPromote(ctx, h.old)
+		_, backErr := d.sendPromote(ctx, f.From, h.old)
 		return errors.Join(err, backErr)
 	}
 	if err != nil {
@@ -495,7 +486,7 @@ func (d *duties) rollBack(
 	if h != nil {
 		h.keepConns() // the old master may not accept a second connection
 	}
-	within, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	within, cancel := context.WithTimeout(ctx, d.e.deadlineFor(f.From))
 	defer cancel()
 	c, info, err := d.openControl(within, s, m, f.From)
 	if err != nil {
@@ -503,7 +494,7 @@ func (d *duties) rollBack(
 	}
 	defer s.keepConn(f.From, c)
 	if info.Role == raftfsm.RoleReplica {
-		if info, err = d.sendPromote(ctx, c); err != nil {
+		if info, err = d.sendPromote(ctx, f.From, c); err != nil {
 			return fmt.Errorf("master %s after the rollback: %w", f.From, err)
 		}
 		s.recordInfo(f.From, info)
@@ -561,7 +552,7 @@ func (d *duties) disconnectClients(
 	if info.Role != raftfsm.RoleReplica {
 		return 0, nil // its demotion will disconnect the clients
 	}
-	within, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	within, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	if err := c.Unpause(within); err != nil {
 		d.e.o.Log.Debug("not unpaused", "master", m.Name, "instance", a.String(), "error", err)
@@ -572,7 +563,8 @@ func (d *duties) disconnectClients(
 	if refused, _ := splitRefusal(err); refused != nil {
 		closed, err = c.KillAll(within)
 	} else if err == nil {
-		all, cancel := context.WithTimeout(ctx, d.e.o.Deadline+time.Duration(len(ids))*moveTimePerConn)
+		perConn := moveTimePerConn + d.e.allowance(a)/connsPerRoundTrip
+		all, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a)+time.Duration(len(ids))*perConn)
 		defer cancel()
 		closed, err = c.KillClients(all, ids, movePause)
 		s.lastClient = slices.Max(append(ids, s.lastClient)) // client IDs only increase
@@ -580,5 +572,5 @@ func (d *duties) disconnectClients(
 	if again {
 		return closed, err
 	}
-	return closed, errors.Join(err, d.saveConfig(ctx, c))
+	return closed, errors.Join(err, d.saveConfig(ctx, a, c))
 }

@@ -124,9 +124,9 @@ func (d *duties) lockOutProxies(
 		return nil, err
 	}
 	defer s.keepConn(m.Address, c)
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(m.Address))
 	defer cancel()
-	outdated, err := awaitBarriersGone(ctx, c, func(name string) bool {
+	outdated, err := awaitBarriersGone(ctx, c, barrierWait, func(name string) bool {
 		return !redisconn.IsBarrierOf(name, step.Set.Version)
 	})
 	if err != nil || len(outdated) > 0 && !step.LockOut {
@@ -161,10 +161,15 @@ func (d *duties) closeLeftoverBarriers(ctx context.Context, m *raftfsm.Master, c
 	return d.closeBarriers(ctx, m, c, leftover)
 }
 
-// awaitBarriersGone waits up to [barrierWait] until the instance behind c has no barrier connection
+// awaitBarriersGone waits up to limit until the instance behind c has no barrier connection
 // whose name matches. It returns the names of those that are left, by client ID.
-func awaitBarriersGone(ctx context.Context, c Conn, matches func(name string) bool) (map[int64]string, error) {
-	until := time.Now().Add(barrierWait)
+func awaitBarriersGone(
+	ctx context.Context,
+	c Conn,
+	limit time.Duration,
+	matches func(name string) bool,
+) (map[int64]string, error) {
+	until := time.Now().Add(limit)
 	for {
 		began := time.Now()
 		left, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
@@ -186,7 +191,7 @@ func (d *duties) prepareMember(
 	r raftfsm.SyncReplica,
 	master *detector.Info,
 ) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(r.Addr))
 	defer cancel()
 	c, info, err := d.openControl(ctx, s, m, r.Addr)
 	if err != nil {
@@ -219,7 +224,7 @@ func (h *handover) prepareNonMember(ctx context.Context) error {
 	if h.m.Sync == nil || h.m.Sync.HasMember(h.f.To) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.limits.CandidateExchange)
 	defer cancel()
 	if err := h.d.closeLeftoverBarriers(ctx, h.m, h.cand); err != nil {
 		return fmt.Errorf("cannot close the barrier connections on candidate %s: %w", h.f.To, err)
@@ -234,9 +239,9 @@ func (h *handover) awaitProxies(ctx context.Context) {
 	if h.m.Sync == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, barrierWait+exchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.limits.ProxyWait+h.limits.MasterExchange)
 	defer cancel()
-	left, err := awaitBarriersGone(ctx, h.old, func(string) bool { return true })
+	left, err := awaitBarriersGone(ctx, h.old, h.limits.ProxyWait, func(string) bool { return true })
 	if err != nil || len(left) > 0 {
 		h.d.e.o.Log.Warn("some proxies may not have released their replies before the handover", "master", h.m.Name,
 			"clients", slices.Sorted(maps.Values(left)), "error", err)

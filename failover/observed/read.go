@@ -19,13 +19,13 @@ func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 	return o.Info, v.Now.Sub(o.InfoAt) <= v.MaxInfoAge()
 }
 
-// MaxInfoAge returns the maximum age of a fresh INFO. It is two probe periods, or [IdleInfoAge] if
-// AllowOldInfo is set.
+// MaxInfoAge returns the maximum age of a fresh INFO. It is two probe periods plus ReadingDelay, or
+// [IdleInfoAge] if AllowOldInfo is set.
 func (v View) MaxInfoAge() time.Duration {
 	if v.AllowOldInfo {
 		return IdleInfoAge
 	}
-	return 2 * v.ProbePeriod()
+	return 2*v.ProbePeriod() + v.ReadingDelay
 }
 
 // IdleInfoAge is the maximum age of an INFO that may show a group to be healthy. In an idle group,

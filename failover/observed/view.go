@@ -37,6 +37,9 @@ type View struct {
 	// AllowOldInfo accepts INFO up to [IdleInfoAge] as fresh. Such an INFO is good enough to
 	// predict a failover, but not to perform one.
 	AllowOldInfo bool
+	// ReadingDelay is the time that network latency adds to reading a new INFO from every instance
+	// of the group. It is 0 in a LAN.
+	ReadingDelay time.Duration
 	// Predicted is set if the master is alive and the view only simulates its failure. The replicas
 	// have then not been read since the simulated failure.
 	Predicted bool

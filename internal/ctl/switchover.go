@@ -24,8 +24,9 @@ func switchoverCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "switchover NAME",
 		Short: "Promote a replica to master without losing writes",
-		Long: `Promote a replica to master without losing writes. Writes are paused for a few milliseconds, until
-the replica has caught up. If the switchover cannot be completed within --max-wait, it is rolled
+		Long: `Promote a replica to master without losing writes. Writes are paused until the replica has caught
+up: for a few milliseconds in a LAN, and longer over a slow link. If the expected pause exceeds 5
+seconds, the switchover is refused. If it cannot be completed within --max-wait, it is rolled
 back. The command exits when every running replica replicates from the new master.
 
 Exit codes:
@@ -34,7 +35,7 @@ Exit codes:
   4    the switchover was refused or rolled back; nothing was changed
   6    the outcome is unknown; check it with sentinelctl operation
   130  the command was interrupted; the switchover continues`,
-		Example: `  # Show which replica would be promoted
+		Example: `  # Show which replica would be promoted, and how long writes would pause
   sentinelctl switchover mymaster --dry-run
 
   # Promote a specific replica and print each step
@@ -78,9 +79,12 @@ func runSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRe
 	}
 	begun := resp.GetFailover()
 	if begun == nil || q.GetValidateOnly() {
-		return a.console.PrintChange(resp,
-			fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(),
-				client.HostPort(begun.GetFrom())),
+		plan := fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(),
+			client.HostPort(begun.GetFrom()))
+		if resp.ExpectedPauseMs != nil {
+			plan += fmt.Sprintf("; writes would pause for about %d ms", resp.GetExpectedPauseMs())
+		}
+		return a.console.PrintChange(resp, plan,
 			fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 	}
 	for _, text := range resp.GetWarnings() {

@@ -134,7 +134,7 @@ var mutants = []mutant{
 	{
 		"a switchover promotes a replica that is missing the old master's last writes",
 		"failover/executor/switchover.go",
-		"h.waitForCatchUp(ctx, finalCheckTimeout)", "h.readBoth(ctx)",
+		"h.waitForCatchUp(ctx, h.limits.FinalCheck)", "h.readBoth(ctx)",
 	},
 
 	{
