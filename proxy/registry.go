@@ -127,10 +127,14 @@ func (r *registry) reserve(
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g := r.refresh()
-	at, ok := r.choose(g, func(b Backend) bool { return !time.Now().Before(failed[b.Addr]) })
+	due := func(b Backend) bool { return !time.Now().Before(failed[b.Addr]) }
+	at, ok := r.choose(g, due)
 	var admitted *barrier
 	if ok && at.isMaster {
-		admitted, ok = r.gate.admit(g)
+		if admitted, ok = r.gate.admit(g); !ok {
+			// A reader need not wait for a barrier if a replica in another zone can serve it.
+			at, ok = r.choose(g, func(b Backend) bool { return b != g.Master && due(b) })
+		}
 	}
 	if !ok {
 		return nil, nil, r.changed
@@ -148,11 +152,19 @@ func (r *registry) reserve(
 	return l, ctx, nil
 }
 
-// choose picks a target for the registry's role: the master, or the replica with the fewest links.
-// [ReplicasOrMaster] falls back to the master if no replica qualifies. choose skips a master that
+// choose picks a target in the proxy's own zone, or else in any zone. The caller must hold mu.
+func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
+	if at, ok := r.chooseByRole(g, func(b Backend) bool { return slices.Contains(g.SameZone, b.Addr) && may(b) }); ok {
+		return at, true
+	}
+	return r.chooseByRole(g, may)
+}
+
+// chooseByRole picks the master or the replica with the fewest links, as the registry's role requires.
+// [ReplicasOrMaster] falls back to the master if no replica qualifies. It skips a master that
 // is unavailable or leaving, and every backend for which may returns false. It returns false if no
 // target remains. The caller must hold mu.
-func (r *registry) choose(g Group, may func(Backend) bool) (target, bool) {
+func (r *registry) chooseByRole(g Group, may func(Backend) bool) (target, bool) {
 	if r.role != Master {
 		var best target
 		for _, b := range g.Replicas {

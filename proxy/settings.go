@@ -17,7 +17,8 @@ const (
 	Master Role = "master"
 	// Replicas routes to the healthy replicas. Clients wait while there is none.
 	Replicas Role = "replicas"
-	// ReplicasOrMaster routes to the healthy replicas, or to the master if there is none.
+	// ReplicasOrMaster routes to the healthy replicas, or to the master if there is none. A master in
+	// the proxy's own zone is preferred to replicas in other zones.
 	ReplicasOrMaster Role = "replicas master"
 )
 

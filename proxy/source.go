@@ -25,6 +25,8 @@ type Group struct {
 	// Unresponsive holds the addresses of unresponsive replicas. Their connections are closed if
 	// another instance can take the clients.
 	Unresponsive []string
+	// SameZone holds the addresses of the instances in the proxy's own zone, which readers prefer.
+	SameZone []string
 	// Sync is nil unless the master is in synchronous mode.
 	Sync *SyncSet
 	// Revision increases with every change of Master or Sync. Revisions are comparable only if

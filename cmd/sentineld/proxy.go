@@ -113,7 +113,7 @@ func cutFlag(args []string, flag string) (rest, values []string) {
 }
 
 const proxyUsage = `usage: sentineld proxy [FILE] --endpoints HOST[:GRPCPORT] ... --proxy NAME [ADDRESS:]PORT [master | replicas | replicas master] ...
-                       [--login USER] [--password-file FILE]
+                       [--zone ZONE] [--login USER] [--password-file FILE]
                        [[--redis-user USER] --redis-password-file FILE | --redis-no-password] [--directive value ...]
 
 Run a standalone proxy, without a node. Applications connect to one fixed address, and the proxy forwards them to the current
@@ -124,6 +124,7 @@ FILE uses the same syntax as a node's configuration file. The proxy uses these d
 
   proxy, proxy-wait, ...   the proxy ports and their settings; reloaded on SIGHUP
   cluster-peers            the nodes to connect to; the same as --endpoints
+  zone                     the proxy's zone; a replicas port prefers the replicas in this zone; reloaded on SIGHUP
   bind                     the addresses to listen on
   http-port                the port for metrics and health checks; disabled by default
   tls-cluster              set to yes if the nodes use TLS; the tls-* certificate directives also apply

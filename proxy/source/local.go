@@ -62,6 +62,9 @@ func (s *Local) Group(name string) proxy.Group {
 		maxLag = -1
 	}
 	for _, in := range m.Instances {
+		if raftfsm.SameZone(in.Zone, config.Zone) {
+			g.SameZone = append(g.SameZone, in.Addr.String())
+		}
 		if in.Addr == m.Address || s.fleet == nil {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -251,9 +252,14 @@ func (r *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 			if s.To == raftfsm.ProxyMaster {
 				continue
 			}
-			found, silent, err := r.listReplicas(ctx, c, s.Name)
+			found, err := r.listReplicas(ctx, c, s.Name)
 			if err == nil { // on an error, keep the previous replicas
-				r.updateGroup(s.Name, func(g *proxy.Group) { g.Replicas, g.Unresponsive = found, silent })
+				master, err := r.masterInZone(ctx, c, s.Name)
+				why = cmp.Or(why, err)
+				r.updateGroup(s.Name, func(g *proxy.Group) {
+					g.Replicas, g.Unresponsive = found.Replicas, found.Unresponsive
+					g.SameZone = slices.Concat(found.SameZone, master)
+				})
 			} else if why == nil && len(r.Group(s.Name).Replicas) == 0 {
 				why = fmt.Errorf("replicas of %s: %w", s.Name, err)
 			}
@@ -269,19 +275,19 @@ func (r *Remote) pollReplicas(ctx context.Context, c *conf.Config) {
 	}
 }
 
-// listReplicas asks a node for the replicas of a master. found lists those that can serve reads,
-// and silent the addresses of those that are down for a reason other than authentication.
+// listReplicas asks a node for the replicas of a master. It sets only Replicas, Unresponsive and
+// SameZone. A replica that is down because of authentication does not count as unresponsive.
 func (r *Remote) listReplicas(
 	ctx context.Context,
 	c *conf.Config,
 	name string,
-) (found []proxy.Backend, silent []string, err error) {
+) (found proxy.Group, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*pollInterval)
 	defer cancel()
 	reply, err := sentinelv1.NewSentinelServiceClient(r.cluster).ListReplicas(ctx,
 		&sentinelv1.ListReplicasRequest{Name: name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
-		return nil, nil, err
+		return found, err
 	}
 	secure := r.Group(name).Master.TLS
 	for _, in := range reply.GetReplicas() {
@@ -292,12 +298,15 @@ func (r *Remote) listReplicas(
 		responsive := o.GetConnected() && !o.GetDown() && !o.GetAuthRejected()
 		replicating := !o.GetLoading() && o.GetLinkUp()
 		if inService && responsive && replicating && withinMaxLag {
-			found = append(found, proxy.Backend{Addr: at, TLS: secure})
+			found.Replicas = append(found.Replicas, proxy.Backend{Addr: at, TLS: secure})
+			if raftfsm.SameZone(in.GetZone(), c.Zone) {
+				found.SameZone = append(found.SameZone, at)
+			}
 		} else if o.GetDown() && o.GetCause() != sentinelv1.Cause_CAUSE_AUTH {
-			silent = append(silent, at)
+			found.Unresponsive = append(found.Unresponsive, at)
 		}
 	}
-	return found, silent, nil
+	return found, nil
 }
 
 // usesTLS reports whether a group's instances require TLS. The master's tls option takes precedence
