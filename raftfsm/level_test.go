@@ -121,6 +121,7 @@ func TestLevelsOfOptions(t *testing.T) {
 		"failover-cooldown": 3, "crash-after-milliseconds": 6, "restart-guard": 6, "fence": 7,
 		"max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
 		"quarantine": 12, "sync-replication": 12, "announce-proxy": 12,
+		"home-zone": 12, "failback-after-milliseconds": 12, "cross-zone-failover": 12,
 	}
 	for _, o := range raftfsm.OptionTable() {
 		want := max(levels[o.Name], 1)

@@ -28,7 +28,8 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{
 		15, 12, 0, 0, 1, 0, 1, 2, 28, 20, 28, 32, 28, 42, 28, 44, 11, 0, 28, 64, 24, 0, 7, 202, 8, 0, 28, 40, 28, 70,
 	})
-	f.Add([]byte{15, 12, 0, 0, 1, 2, 29, 202, 29, 2, 29, 102, 23, 4, 7, 132, 8, 0, 24, 0, 24, 1, 30, 0, 29, 204})
+	f.Add([]byte{15, 12, 0, 0, 1, 2, 29, 202, 29, 2, 29, 102, 23, 4, 7, 132, 8, 0, 24, 0, 24, 1, 31, 0, 29, 204})
+	f.Add([]byte{15, 12, 0, 0, 1, 6, 30, 0, 30, 6, 30, 2, 30, 4, 30, 3, 30, 5, 30, 7, 24, 0, 24, 1, 31, 0, 30, 9})
 	f.Add(
 		bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8),
 	)
@@ -61,7 +62,7 @@ func FuzzApply(f *testing.F) {
 }
 
 // verbs counts the commands of [log.verb], plus the recovery of a lost cluster.
-const verbs = 31
+const verbs = 32
 
 // verb returns a plausible command. kind selects the command, and x its target and arguments.
 func (l *log) verb(kind, x byte) *raftlogv1.Command {
@@ -110,6 +111,8 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		epoch, from, to = f.Epoch, f.From, f.To
 	}
 	switch kind % verbs {
+	case 30:
+		return l.zoneVerb(name, x)
 	case 23:
 		c := maintain(port, "work")
 		c.GetMaintain().End = x > 128
