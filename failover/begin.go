@@ -83,14 +83,15 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	}
 	if !sel.OK {
 		if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) &&
-			!v.Master.InMaintenance(successor) && lineage.SyncAllowsAdoption(v, successor) {
+			!v.Master.InMaintenance(successor) && lineage.SyncAllowsAdoption(v, successor) &&
+			!isRemoteRestartedAsMaster(v, successor) {
 			return steps.Adopt{
 				Address: successor,
 				Reason:  "it was already promoted from a replica to master, and no other replica can be promoted",
 			}
 		}
 		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && lineage.SyncAllowsAdoption(v, only) &&
-			v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
+			!v.Master.NeedsManualFailover(only) && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
 			return steps.Adopt{
 				Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
 			}
@@ -247,8 +248,11 @@ func describeMissingData(
 
 // transferOrRemeasure returns the step for a due failover that has no candidate. It transfers
 // leadership if [failoverPendingLong] is true and another node may reach a replica that this node
-// cannot. Otherwise it returns a Measure of the replicas.
+// cannot. Otherwise it returns a Measure of the replicas. [detachRemoteReplica] comes before both.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
+	if step := detachRemoteReplica(v); step != nil {
+		return step
+	}
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen &&
 			c.Rejection != candidates.RejectStale || !failoverPendingLong(v) {

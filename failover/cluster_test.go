@@ -64,6 +64,11 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 	if level > 1 {
 		c.raise(level)
 	}
+	for _, r := range servers {
+		if r.zone != "" {
+			c.mapZone(r.zone)
+		}
+	}
 	c.monitor(servers[0].addr, kv...)
 	for _, id := range []string{"a", "b", "c"} {
 		c.nodes = append(c.nodes, newNode(id, start.Add(-warmUp)))

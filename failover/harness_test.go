@@ -262,6 +262,7 @@ func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID,
 		Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
 		DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: b.FirstReason, InSync: b.InSync,
+		Failback: b.Failback,
 	}
 	for _, x := range b.Candidates {
 		c.Candidates = append(c.Candidates, x.Proto())

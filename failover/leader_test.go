@@ -63,6 +63,8 @@ func (c *cluster) perform(step steps.Step) {
 		}
 	case steps.Isolate:
 		c.isolate(step.Instance)
+	case steps.Detach:
+		c.detach(step.Instance)
 	case steps.EndQuarantine:
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
 		c.logf("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)
@@ -266,6 +268,8 @@ func (c *cluster) handOver(f *raftfsm.Failover) {
 	case !ok:
 		why = f.To.String() + " does not respond"
 	case already:
+	case to.unfit && f.Failback:
+		why = f.To.String() + " refuses REPLICAOF NO ONE"
 	case !answers:
 		why = f.From.String() + " does not respond"
 	default:

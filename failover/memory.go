@@ -24,6 +24,7 @@ func Remember(v observed.View) observed.Memory {
 		WritePause:   v.Memory.WritePause,
 		Follow:       rememberFollow(v),
 		LastFailover: rememberLastFailover(v),
+		Failback:     rememberFailback(v),
 	}
 }
 

@@ -26,6 +26,7 @@ const (
 	BlockNoReplica        = "no_replica"        // the group has no replica
 	BlockNoGoodReplica    = "no_good_replica"   // no replica can be promoted
 	BlockNoSyncReplica    = "no_sync_replica"   // no member of the in-sync set can be promoted
+	BlockCrossZone        = "cross_zone"        // only an operator may promote a replica
 	BlockSaving           = "saving"            // a replica is eligible after its save
 	BlockSyncing          = "syncing"           // a replica is eligible after its resync
 	BlockHistory          = "lineage"           // all replicas have another history
@@ -61,7 +62,7 @@ const noFailover = "no-failover"
 // Preflight checks whether a switchover can begin now. It returns the selection of the replica, and
 // the blockers, which are empty if it can. If to is not zero, only that replica may be chosen.
 func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
-	sel := candidates.SelectWith(v, to, candidates.CheckPlanned)
+	sel := candidates.SelectPlanned(v, to)
 	blockers := commonBlockers(v)
 	if v.State.FeatureLevel() < raftfsm.SwitchoverLevel {
 		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(

@@ -23,17 +23,23 @@ func quarantine(v observed.View) steps.Step {
 const quarantineAfter = 2 * time.Second
 
 // quarantineUnpromotable returns the step that quarantines a replica that has the data which a
-// restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless only
-// replicas with priority 0 have that data. It returns nil if there is nothing to do yet.
+// restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless
+// priority 0 or cross-zone-failover rules out all that have the data. It returns nil if there is nothing to do yet.
 func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Step {
-	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
-		i, _ := v.Info(a)
-		return i.Priority > 0 || i.Role == raftfsm.RoleMaster
-	})
-	if lost.RunID == "" || (promotable || len(lost.Stale) > 0) && v.Now.Sub(lost.At) < quarantineAfter {
+	if lost.RunID == "" {
 		return nil
 	}
 	sel := candidates.Select(v, raftfsm.Addr{})
+	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
+		i, _ := v.Info(a)
+		return (i.Priority > 0 || i.Role == raftfsm.RoleMaster) && !v.Master.NeedsManualFailover(a) &&
+			!slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
+				return c.Addr == a && c.Rejection == candidates.RejectBehindRemote
+			})
+	})
+	if (promotable || len(lost.Stale) > 0) && v.Now.Sub(lost.At) < quarantineAfter {
+		return nil
+	}
 	if sel.OK && len(lost.Stale) == 0 {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 // redis simulates the parts of a Redis server that failovers depend on: its role, its data, and
 // what survives a restart. A write is one key and one byte of the replication stream.
 type redis struct {
+	zone string
 	name string
 	addr raftfsm.Addr
 	data

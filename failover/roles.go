@@ -384,6 +384,9 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	own, sel := candidates.ReappointRelation(v, master), candidates.Select(v, raftfsm.Addr{})
+	if !sel.OK && own > lineage.FromAOF {
+		sel = candidates.SelectRemote(v) // Outdated data must not replace a better copy in another zone.
+	}
 	best, _ := v.Info(sel.Best)
 	connected := best != nil && best.MasterLinkUp && lineage.TargetsMaster(v.Master, best)
 	if connected && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {

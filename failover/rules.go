@@ -26,7 +26,7 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 		return false
 	}
 	master, _ := m.Instance(m.Address)
-	if master.Role != raftfsm.RoleMaster {
+	if master.Role != raftfsm.RoleMaster || m.WantsFailback() {
 		return true
 	}
 	for _, in := range m.Instances {
@@ -97,6 +97,8 @@ var rules = []func(observed.View) steps.Step{
 	prepareFailover,
 	// A command from the last failover may still take effect.
 	recheckAfterAbort,
+	// The master moves voluntarily only if nothing else needs to be done.
+	failBack,
 }
 
 // isSuspended reports whether a pause or a hold prevents automatic action, including a failover.
@@ -210,7 +212,8 @@ func idleStep(v observed.View) steps.Step {
 		ask = v.AllAddrs()
 	}
 	if len(ask) > 0 && (m.Failover != nil || !plan.Done && !m.PausedOrHeld()) {
-		return steps.Measure{Instances: ask, Reason: "replicas are still connecting or syncing", For: v.ProbePeriod()}
+		return watchHomeZone(v,
+			steps.Measure{Instances: ask, Reason: "replicas are still connecting or syncing", For: v.ProbePeriod()})
 	}
-	return fence.WatchLinks(v, steps.Rest{Reason: plan.WaitReason, For: timeToNextExpiry(v)})
+	return watchHomeZone(v, fence.WatchLinks(v, steps.Rest{Reason: plan.WaitReason, For: timeToNextExpiry(v)}))
 }

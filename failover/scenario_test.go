@@ -22,6 +22,7 @@ import (
 //	group [OPTION=VALUE ...]   starts a new group, with one instance per line and the master first
 //	next [DURATION]            shows the cluster's next action, or all actions in that time
 //	explain [switchover]       shows what a failover, or a switchover, would do now
+//	without ZONE               shows what the loss of a zone would do
 //	ckquorum                   shows the reply to SENTINEL CKQUORUM
 //	instances                  shows the real role and data of each instance
 //
@@ -57,6 +58,8 @@ func play(t *testing.T, folder string) {
 				return c.named(c.runNext(d))
 			case "explain":
 				return c.named(c.explain(d))
+			case "without":
+				return c.named(c.withoutZone(d.CmdArgs[0].Key))
 			case "ckquorum":
 				return c.named(c.checkQuorum(d))
 			case "instances":
@@ -111,6 +114,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.addr, _ = raftfsm.ParseAddr(rest)
 			case first == "Redis":
 				r.version = rest
+			case first == "zone":
+				r.zone = rest
 			case first == "module":
 				r.modules = append(r.modules, rest)
 			case first == "priority":
@@ -299,6 +304,16 @@ var events = []event{
 	}},
 	{form("an operator drains node n"), func(c *cluster, w eventArgs) {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: w.text[0]}}})
+	}},
+	{form("the nodes are in the zones W W W"), func(c *cluster, w eventArgs) { c.placeNodes(w.text) }},
+	{form("zone W is lost"), func(c *cluster, w eventArgs) { c.loseZone(w.text[0]) }},
+	{form("an operator drains zone W"), func(c *cluster, w eventArgs) { c.drainZone(w.text[0], false) }},
+	{form("an operator undrains zone W"), func(c *cluster, w eventArgs) { c.drainZone(w.text[0], true) }},
+	{form("an operator resumes the failback"), func(c *cluster, _ eventArgs) {
+		c.suspendFailback(&raftlogv1.SuspendFailback{End: true})
+	}},
+	{form("a roll suspends the failback for T"), func(c *cluster, w eventArgs) {
+		c.suspendFailback(&raftlogv1.SuspendFailback{Reason: "roll", UntilMs: c.now.Add(w.duration(0)).UnixMilli()})
 	}},
 	{form("an operator makes a backup"), func(c *cluster, _ eventArgs) { c.backup = c.st }},
 	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ eventArgs) { c.recover() }},

@@ -309,6 +309,8 @@ func (c *cluster) repairAll() {
 			lines = append(lines, fmt.Sprintf(format, args...))
 		}
 	}
+	say(c.master().Options.CrossZoneFailover == raftfsm.CrossZoneManual, "an operator sets cross-zone-failover to auto")
+	say(c.master().Options.FailbackAfter > 0, "an operator sets failback-after-milliseconds to 0")
 	say(c.restless, "the same node leads from now on")
 	for _, n := range c.nodes {
 		say(!n.up, "node %s is started", n.id)

@@ -52,6 +52,9 @@ type contender struct {
 	upToDate bool
 	// syncMember is set if it is a member of the in-sync set and still has its data.
 	syncMember bool
+	// zone ranks after the offset, and losslessZone before it. losslessZone equals zone if promoting
+	// the replica loses nothing, and has the lowest rank otherwise.
+	zone, losslessZone zoneRank
 }
 
 // Select chooses the replica for an automatic failover, and explains why each other replica is not
@@ -70,6 +73,7 @@ type contender struct {
 //   - its key count, if nothing else shows how recent its data is
 //   - replica-priority, lowest first
 //   - the highest offset within one history
+//   - the zone: the home zone, then the master's, then any other, then a drained one
 //   - the run ID, and finally the address
 func Select(v observed.View, to raftfsm.Addr) Selection {
 	return SelectWith(v, to, CheckAutomatic)
@@ -78,10 +82,16 @@ func Select(v observed.View, to raftfsm.Addr) Selection {
 // CheckAutomatic returns the rejection code and the explanation if an automatic failover cannot
 // promote a replica. The code is "" if it can. In addition to the checks of every failover, the
 // fence and the in-sync set must count the replica, and the restart guard must not have skipped it.
+// cross-zone-failover must allow its zone.
 func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	code, detail = checkReplica(v, in, o)
 	if (code == "" || code == RejectStale) && slices.Contains(lineage.FindRestartLoss(v).Skipped, in.Addr) {
 		return RejectDown, "it has not responded since the master restarted without its data"
+	}
+	if code == "" {
+		if code, why := checkZone(v, in, o); code != "" {
+			return code, why
+		}
 	}
 	// A failover does not wait for a fresh INFO from a replica outside the in-sync set.
 	if code == "" || code == RejectStale && !v.Master.Sync.HasMember(in.Addr) {
@@ -102,12 +112,21 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 // the fence or the in-sync set does not count.
 func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
-// SelectWith is [Select] with a custom eligibility check, which returns a rejection code or "".
-func SelectWith(
-	v observed.View,
-	to raftfsm.Addr,
-	check func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string),
-) Selection {
+// Check decides whether a replica is eligible. It returns a rejection code, or "" if it is.
+type Check func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)
+
+// SelectWith is [Select] with a custom eligibility check.
+func SelectWith(v observed.View, to raftfsm.Addr, check Check) Selection {
+	return selectReplica(v, to, check, false)
+}
+
+// SelectPlanned is [Select] for a switchover. Its candidate catches up before it is promoted, so the
+// zone outranks the offset.
+func SelectPlanned(v observed.View, to raftfsm.Addr) Selection {
+	return selectReplica(v, to, CheckPlanned, true)
+}
+
+func selectReplica(v observed.View, to raftfsm.Addr, check Check, planned bool) Selection {
 	var sel Selection
 	var eligible []contender
 	var rejected []raftfsm.Candidate
@@ -127,23 +146,7 @@ func SelectWith(
 			continue
 		}
 		c.Detail = detail
-		missing, known := MissingWrites(v, in.Addr)
-		cut := missing
-		if !known {
-			cut = linkDownTime(v, o)
-		}
-		if missing <= ToleratedLag {
-			missing = 0
-		}
-		eligible = append(eligible, contender{
-			missingWrites: missing.Truncate(time.Second),
-			Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
-			votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
-			upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
-		})
-		if last := &eligible[len(eligible)-1]; last.Relation == lineage.Older {
-			last.keys = o.Info.Keys
-		}
+		eligible = append(eligible, newContender(v, in, c, planned))
 	}
 	rank(eligible, v.Master.Options)
 	for i, c := range eligible {
@@ -158,6 +161,36 @@ func SelectWith(
 	slices.SortFunc(rejected, func(a, b raftfsm.Candidate) int { return a.Addr.Compare(b.Addr) })
 	sel.Candidates = append(sel.Candidates, rejected...)
 	return sel
+}
+
+// newContender returns the ranking keys of an eligible replica, except those that [rank] sets.
+func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, planned bool) contender {
+	o, _ := v.Observe(in.Addr)
+	missing, known := MissingWrites(v, in.Addr)
+	cut := missing
+	if !known {
+		cut = linkDownTime(v, o)
+	}
+	if planned && cmp.Or(v.Master.Zone(), v.Master.Options.HomeZone) != "" {
+		cut = 0 // The link is up, and writes in transit must not outrank the zone.
+	}
+	if missing <= ToleratedLag {
+		missing = 0
+	}
+	out := contender{
+		missingWrites: missing.Truncate(time.Second),
+		Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
+		votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
+		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
+		zone: zoneRankOf(v, in.Zone), losslessZone: drainedZone,
+	}
+	if out.Relation == lineage.Older {
+		out.keys = o.Info.Keys
+	}
+	if planned || predictedToLoseNothing(v, out.Data) {
+		out.losslessZone = out.zone
+	}
+	return out
 }
 
 // newCandidate returns the measurements of a replica, in the form that a failover records.
@@ -218,9 +251,11 @@ func compareContenders(a, b contender) int {
 		cmp.Compare(a.extraDisconnected, b.extraDisconnected),
 		cmp.Compare(b.keys, a.keys),
 		cmp.Compare(a.Priority, b.Priority),
+		cmp.Compare(a.losslessZone, b.losslessZone),
 		cmp.Compare(b.Shared, a.Shared),
 		cmp.Compare(a.History, b.History),
 		cmp.Compare(b.Offset, a.Offset), // the histories are equal here
+		cmp.Compare(a.zone, b.zone),
 		cmp.Compare(a.RunID, b.RunID),
 		a.Addr.Compare(b.Addr),
 	)
@@ -263,6 +298,8 @@ func outrankedReason(best, c contender) string {
 	case c.Priority != best.Priority:
 		return fmt.Sprintf("its replica-priority is %d; %s has %d, and the lower value wins", c.Priority, best.Addr,
 			best.Priority)
+	case c.losslessZone != best.losslessZone && c.losslessZone == c.zone:
+		return zoneReason(best, c)
 	case c.Shared != best.Shared:
 		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
 	case c.History != best.History:
@@ -270,6 +307,8 @@ func outrankedReason(best, c contender) string {
 			best.Addr, observed.ShortID(best.History))
 	case c.Offset != best.Offset:
 		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
+	case c.zone != best.zone:
+		return zoneReason(best, c)
 	case c.RunID != best.RunID:
 		return fmt.Sprintf("it ties with %s, which has the lower run ID", best.Addr)
 	}

@@ -25,6 +25,8 @@ type duties struct {
 	running   int
 	seenIndex uint64 // index of the last state that the loop examined
 	workers   sync.WaitGroup
+	// lastFailback is the group that last proposed a failback, or nil.
+	lastFailback *group
 }
 
 // Duties does the leader's work in the given term until ctx is done. It returns the cause of ctx

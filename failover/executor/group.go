@@ -117,6 +117,11 @@ func (d *duties) decide(s *group) steps.Step {
 			d.idle(s, m, "promoting the candidate failed, and there is no better replica", until.Sub(now))
 			return nil
 		}
+	case steps.Begin:
+		if step.Failback && !d.reserveFailback(s) {
+			s.wakeAfter(v.ProbePeriod())
+			return nil
+		}
 	case steps.Transfer:
 		if !d.e.reserveTransfer(now) {
 			d.idle(s, m, step.Reason+"; leadership was already transferred recently",

@@ -46,6 +46,8 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return d.repoint(ctx, s, m, step.Actions)
 	case steps.Isolate:
 		return d.isolate(ctx, s, m, step.Instance)
+	case steps.Detach:
+		d.detach(ctx, s, m, step.Instance)
 	case steps.EndQuarantine:
 		return d.endQuarantine(ctx, m, step.Instance, step.Reason)
 	case steps.PauseWrites:
@@ -163,8 +165,8 @@ func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return nil
 }
 
-// beginFailover commits the start of an automatic failover, or the replacement of an open failover,
-// and notes in the group that this leader opened it. It sends nothing to Redis.
+// beginFailover commits the start of an automatic failover or a failback, or the replacement of an
+// open failover, and notes in the group that this leader opened it. It sends nothing to Redis.
 func (d *duties) beginFailover(ctx context.Context, s *group, b steps.Begin) error {
 	d.e.o.Log.Info("failover begins", "master", s.name, "from", b.From.String(), "to", b.To.String(),
 		"reason", b.Reason,
@@ -202,7 +204,7 @@ func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Com
 		Replaces:  b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: sanitize(b.Reason), OldOffset: b.OldOffset,
 		OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: sanitize(b.OldReplID),
 		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: sanitize(b.FirstReason),
-		InSync: b.InSync,
+		InSync: b.InSync, Failback: b.Failback,
 	}
 	for _, x := range b.Candidates {
 		x.Detail, x.RunID = sanitize(x.Detail), sanitize(x.RunID)

@@ -93,6 +93,8 @@ func acceptProcess(v observed.View, master *detector.Info) steps.Step {
 // keptReplicas returns the replicas that stay in the set, with their current replication IDs. In
 // strict mode, stalled members stay until another member acknowledges. Removing them would release
 // no reply, and they are the only replicas that are known to have every acknowledged write.
+// In strict mode and during a switch, members that cross-zone-failover manual excludes stay until the
+// master's zone has a member.
 func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica {
 	usable := slices.DeleteFunc(slices.Clone(v.Master.Sync.Replicas), func(r raftfsm.SyncReplica) bool {
 		return hasLostData(v, r) || isUnpromotable(v, r.Addr) || isAmbiguous(master, r.Listed)
@@ -101,8 +103,15 @@ func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica 
 		!slices.ContainsFunc(usable, func(r raftfsm.SyncReplica) bool {
 			return !r.Joining && !stoppedAcknowledging(v, master, r)
 		})
+	keepRemote := (v.Master.Options.SyncReplication == raftfsm.SyncStrict || v.Master.Failover != nil) &&
+		!slices.ContainsFunc(usable, func(r raftfsm.SyncReplica) bool {
+			return !r.Joining && !v.Master.NeedsManualFailover(r.Addr) && !stoppedAcknowledging(v, master, r)
+		})
 	var kept []raftfsm.SyncReplica
 	for _, r := range usable {
+		if v.Master.NeedsManualFailover(r.Addr) && !keepRemote {
+			continue
+		}
 		if stoppedAcknowledging(v, master, r) && !(keepStalled && mayResumeAsMember(v, master, r)) {
 			continue
 		}
@@ -172,6 +181,9 @@ func newReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica {
 		i, _ := v.Info(in.Addr)
 		line, listed := listing(v, master, in)
 		if inSet || !listed || !repliesPromptly(v, in.Addr) || !isCountable(v, master, in, normalLag) {
+			continue
+		}
+		if v.Master.NeedsManualFailover(in.Addr) {
 			continue
 		}
 		direct := topology.Follows(v, in.Addr, i, master) && lineage.NamesMaster(v, i)

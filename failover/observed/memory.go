@@ -29,6 +29,14 @@ type Memory struct {
 	Move         Move         // moveClients
 	Follow       Follow       // reconcileReplicas
 	LastFailover LastFailover // recheckAfterAbort
+
+	Failback map[raftfsm.Addr]InSyncPeriod // failBack
+}
+
+// InSyncPeriod records since when a process has been in sync with the master without interruption.
+type InSyncPeriod struct {
+	RunID string
+	Since time.Time
 }
 
 // Master is what the leader has observed of the committed master over time.

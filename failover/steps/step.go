@@ -77,6 +77,8 @@ type Begin struct {
 	FirstReason string
 	// InSync is set if the candidate is a member of the in-sync set and still has its data.
 	InSync bool
+	// Failback is set in a switchover that returns the master to its home zone.
+	Failback bool
 }
 
 func (Begin) step() {}
@@ -138,6 +140,12 @@ type Follow struct {
 type Isolate struct{ Instance raftfsm.Addr }
 
 func (Isolate) step() {}
+
+// Detach makes a replica of a failed master replicate from [raftfsm.QuarantineAddr], so that it does
+// not resync if that master restarts.
+type Detach struct{ Instance raftfsm.Addr }
+
+func (Detach) step() {}
 
 // EndQuarantine ends a quarantine that no longer protects anything.
 type EndQuarantine struct {

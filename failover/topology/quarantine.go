@@ -67,10 +67,14 @@ func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 
 // EvidenceToQuarantine returns the evidence for quarantining an instance now, or nil if it needs no
 // quarantine. Of several copies of one diverged history, only the most complete one is quarantined.
+// With cross-zone-failover manual, every copy in another zone is.
 func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.Info) *raftfsm.Quarantine {
 	in, member := v.Master.Instance(a)
 	if !member || !hasUnprotectedData(v, in, i, master) {
 		return nil
+	}
+	if v.Master.NeedsManualFailover(a) {
+		return significantData(v, in, i, master)
 	}
 	own := copyOf(v, in, i)
 	for _, other := range v.Replicas() {
@@ -90,7 +94,10 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 // quarantined instance has. Such an instance must not be resynced. The result is false if
 // quarantine is disabled.
 func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return significantData(v, in, i, master) != nil &&
+	if significantData(v, in, i, master) == nil {
+		return false
+	}
+	return v.Master.NeedsManualFailover(in.Addr) ||
 		!slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
 			o, fresh := v.Info(kept.Addr)
 			return kept.Quarantine != nil && fresh && !o.Loading && copyOf(v, kept, o).contains(copyOf(v, in, i))
@@ -116,7 +123,8 @@ func significantData(v observed.View, in raftfsm.Instance, i, master *detector.I
 		q.Cause = raftfsm.QuarantineMoreKeys
 	case hasDroppedWrites(c, i):
 		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, c.Departure.Dropped.Period
-	case i.Priority == 0 && slices.Contains(lineage.FindRestartLoss(v).Holders, in.Addr):
+	case (i.Priority == 0 || v.Master.NeedsManualFailover(in.Addr)) &&
+		slices.Contains(lineage.FindRestartLoss(v).Holders, in.Addr):
 		q.Cause = raftfsm.QuarantineMasterRestarted
 	case v.Master.Guessed && in.SyncedReplID == "":
 		q.Cause = raftfsm.QuarantineGuessedMaster

@@ -1,0 +1,111 @@
+package candidates
+
+import (
+	"fmt"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// zoneRank orders the zones of replicas. A lower value is preferred.
+type zoneRank int
+
+const (
+	homeZone zoneRank = iota
+	masterZone
+	otherZone // includes an unknown zone
+	drainedZone
+)
+
+func zoneRankOf(v observed.View, zone string) zoneRank {
+	switch {
+	case v.State.ZoneDrain(zone) != nil:
+		return drainedZone
+	case raftfsm.SameZone(zone, v.Master.Options.HomeZone):
+		return homeZone
+	case raftfsm.SameZone(zone, v.Master.Zone()):
+		return masterZone
+	}
+	return otherZone
+}
+
+// zoneReason explains why the zone of best is preferred to that of c.
+func zoneReason(best, c contender) string {
+	switch {
+	case c.zone == drainedZone:
+		return "its zone is drained"
+	case best.zone == homeZone:
+		return fmt.Sprintf("it is not in the home zone, but %s is", best.Addr)
+	}
+	return fmt.Sprintf("it is not in the master's zone, but %s is", best.Addr)
+}
+
+// predictedToLoseNothing reports whether v is a prediction, and a replica has reached the master's
+// last reading. While the master takes writes, the replica that is read last has the highest offset,
+// which must not hide the preference for a zone.
+func predictedToLoseNothing(v observed.View, replica lineage.Data) bool {
+	master, _ := v.Observe(v.Master.Address)
+	return v.Predicted && master.Info != nil && replica.Shared >= master.Info.Offset
+}
+
+// checkZone returns the rejection code and the explanation if cross-zone-failover manual forbids an
+// automatic failover to a replica. The code is "" if it does not.
+func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	const manual = ", and cross-zone-failover is manual"
+	switch m := v.Master; {
+	case m.Options.CrossZoneFailover != raftfsm.CrossZoneManual:
+		return "", ""
+	case m.Zone() == "":
+		return RejectZone, "the master's zone is unknown" + manual
+	case in.Zone == "":
+		return RejectZone, "its zone is unknown" + manual
+	case in.Zone != m.Zone():
+		return RejectZone, "it is in zone " + in.Zone + manual
+	}
+	for _, remote := range v.Replicas() {
+		if v.Master.NeedsManualFailover(remote.Addr) && hasSignificantlyLessData(v, in, o, remote) {
+			return RejectBehindRemote,
+				fmt.Sprintf("it has significantly less data than %s, which is in another zone%s", remote.Addr, manual)
+		}
+	}
+	return "", ""
+}
+
+// hasSignificantlyLessData reports whether promoting the replica in, whose observation is o, would lose
+// significantly more than promoting other: many keys, or more than [ToleratedLag] of writes. If that
+// period is unknown, it is enough that the replica is behind and was not in sync.
+func hasSignificantlyLessData(v observed.View, in raftfsm.Instance, o detector.Observation, other raftfsm.Instance) bool {
+	info, _ := v.Info(other.Addr)
+	masterServes := v.Predicted || !v.Master.IsODown() && v.RespondedRecently(v.Master.Address)
+	stillReplicating := masterServes && o.Info.MasterLinkUp && !IsLagging(v, o)
+	if info == nil || stillReplicating || lineage.HasAcknowledgedWrites(v, in.Addr, o.Info) {
+		return false
+	}
+	own, its := lineage.Classify(v, in, o.Info).Relation, lineage.Classify(v, other, info).Relation
+	sameHistory := info.History().SameHistory(o.Info.History())
+	switch {
+	case its > own, sameHistory && info.Offset <= o.Info.Offset:
+		return false
+	case its < own && own >= lineage.Superseded,
+		info.Dataset().HasSignificantlyMore(raftfsm.KeyCount{Total: o.Info.Keys}):
+		return true
+	}
+	ownMissing, known := MissingWrites(v, in.Addr)
+	if itsMissing, _ := MissingWrites(v, other.Addr); known {
+		return ownMissing-itsMissing > ToleratedLag
+	}
+	return (sameHistory || its < own) && !isUpToDate(v, in.Addr)
+}
+
+// SelectRemote chooses among the replicas that cross-zone-failover manual leaves to an operator.
+func SelectRemote(v observed.View) Selection {
+	return SelectWith(v, raftfsm.Addr{},
+		func(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+			if !v.Master.NeedsManualFailover(in.Addr) {
+				return RejectZone, "it is in the master's zone"
+			}
+			return checkReplica(v, in, o)
+		})
+}

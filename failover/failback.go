@@ -1,0 +1,170 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/failover/topology"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+const (
+	// failbackCheckInterval is how often the master and the replicas at home are read before a failback.
+	failbackCheckInterval = time.Second
+	// maxAckLag is the highest lag that the master reports for a replica with a working link.
+	maxAckLag = 2 * time.Second
+	// failbackMaxWait is the max-wait of a failback. It allows for a slow link between the zones.
+	failbackMaxWait = 30 * time.Second
+	// The delay after a rollback doubles from minFailbackBackoff up to maxFailbackBackoff.
+	minFailbackBackoff = 30 * time.Second
+	maxFailbackBackoff = time.Hour
+)
+
+// failBack is the rule that begins a switchover to the home zone, once a replica there has been in
+// sync for failback-after-milliseconds.
+func failBack(v observed.View) steps.Step {
+	m := v.Master
+	if len(v.Memory.Failback) == 0 || v.State.FailingBack() != "" || v.Now.Before(FailbackRetryAt(m)) {
+		return nil
+	}
+	due := slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
+		home, inSync := v.Memory.Failback[a]
+		return !inSync || v.Now.Sub(home.Since) < m.Options.FailbackAfter
+	})
+	if len(due) < replicasNeededAtHome(m.Options) {
+		return nil
+	}
+	sel := candidates.SelectWith(v, raftfsm.Addr{},
+		func(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+			if !slices.Contains(due, in.Addr) {
+				return candidates.RejectZone, "it has not been in sync in the home zone for failback-after-milliseconds"
+			}
+			return candidates.CheckPlanned(v, in, o)
+		})
+	if _, fresh := v.Info(m.Address); !fresh || len(sel.Stale) > 0 {
+		return steps.Measure{Instances: append(due, m.Address), Reason: "a failback is due", For: v.ProbePeriod()}
+	}
+	if _, blockers := Preflight(v, sel.Best); !sel.OK || len(blockers) > 0 {
+		return nil
+	}
+	b := NewBegin(v, sel, raftfsm.KindPlanned, "failback to home zone "+m.Options.HomeZone)
+	b.Failback, b.MaxWait = true, failbackMaxWait
+	return b
+}
+
+// replicasNeededAtHome returns how many in-sync replicas the home zone needs for a failback. If only
+// replicas in the master's zone can be members of the in-sync set, the new master needs one too.
+func replicasNeededAtHome(o raftfsm.Options) int {
+	if o.Synchronous() && o.CrossZoneFailover == raftfsm.CrossZoneManual {
+		return 2
+	}
+	return 1
+}
+
+// FailbackRetryAt returns the earliest time for the next failback after failbacks that were rolled
+// back, or zero if there were none since the master last changed. It reads the history, so that a new
+// leader does not start again.
+func FailbackRetryAt(m *raftfsm.Master) time.Time {
+	var lastMs int64
+	var delay time.Duration
+	for _, f := range slices.Backward(m.History) {
+		if f.Switched {
+			break
+		}
+		if f.Failback {
+			lastMs, delay = max(lastMs, f.EndedAtMs), min(max(2*delay, minFailbackBackoff), maxFailbackBackoff)
+		}
+	}
+	if delay == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(lastMs).Add(delay)
+}
+
+// FailbackCondition describes what the failback of m waits for if nothing forbids it.
+func FailbackCondition(m *raftfsm.Master) string {
+	replicas := "a replica that can be promoted has"
+	if replicasNeededAtHome(m.Options) > 1 {
+		replicas = "two replicas that can be promoted have"
+	}
+	return fmt.Sprintf("%s been in sync there for %v", replicas, m.Options.FailbackAfter)
+}
+
+// replicasAtHome returns the replicas in the home zone, or nil if the group must not fail back now.
+func replicasAtHome(v observed.View) []raftfsm.Addr {
+	m := v.Master
+	if !m.WantsFailback() || v.State.FailbackObstacle(m, v.Now.UnixMilli()) != "" {
+		return nil
+	}
+	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
+		return m.ZoneOf(a) != m.Options.HomeZone || m.InMaintenance(a) || !v.Responds(a)
+	})
+}
+
+// rememberFailback returns since when each replica at home has been in sync. Any interruption starts
+// the time again, so that a flapping link causes no failback.
+func rememberFailback(v observed.View) (mem map[raftfsm.Addr]observed.InSyncPeriod) {
+	for _, a := range replicasAtHome(v) {
+		if v.MasterChanged() || !isSteady(v, a) || !isSteady(v, v.Master.Address) || !isFitForFailback(v, a) {
+			continue
+		}
+		o, _ := v.Observe(a)
+		period, known := v.Memory.Failback[a]
+		if !known || period.RunID != o.Info.RunID {
+			period = observed.InSyncPeriod{RunID: o.Info.RunID, Since: v.Now}
+		}
+		if mem == nil {
+			mem = map[raftfsm.Addr]observed.InSyncPeriod{}
+		}
+		mem[a] = period
+	}
+	return mem
+}
+
+// isSteady reports whether an instance has a recent INFO, and no node has a vote against it.
+func isSteady(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	return v.RespondedRecently(a) && o.Info != nil && v.Now.Sub(o.InfoAt) <= failbackCheckInterval+maxAckLag &&
+		len(v.Master.VotesAgainst(a)) == 0
+}
+
+// isFitForFailback reports whether a replica keeps up with the master, and could do its job. Both must
+// have an INFO.
+func isFitForFailback(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	master, _ := v.Info(v.Master.Address)
+	line, listed := observed.ReplicaLine(master, a)
+	if !listed {
+		line, listed = observed.ReplicaLine(master, v.State.ResolvedAddr(a))
+	}
+	stalled := listed && (line.State != observed.Online || line.Lag > maxAckLag) || candidates.IsLagging(v, o)
+	capable := o.Info.Priority > 0 && len(o.Denied) == 0 && len(candidates.MissingModules(v, a)) == 0
+	return topology.Follows(v, a, o.Info, master) && !stalled && capable
+}
+
+// watchHomeZone adds the regular readings before a failback to an idle step, which is a Rest or a
+// Measure.
+func watchHomeZone(v observed.View, idle steps.Step) steps.Step {
+	home := replicasAtHome(v)
+	if len(home) == 0 {
+		return idle
+	}
+	step, _ := idle.(steps.Measure)
+	if rest, is := idle.(steps.Rest); is {
+		step = steps.Measure{Reason: rest.Reason, For: rest.For}
+	}
+	if step.For == 0 || step.For > failbackCheckInterval/2 {
+		step.For = failbackCheckInterval / 2
+	}
+	for _, a := range append(home, v.Master.Address) {
+		if o, _ := v.Observe(a); v.Now.Sub(o.InfoAt) >= failbackCheckInterval {
+			step.Instances = append(step.Instances, a)
+		}
+	}
+	return step
+}

@@ -1,0 +1,98 @@
+package failover_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// TestZoneSchedules is [TestSchedules] with instances in two zones, and with a quick failback. In half of
+// the schedules, cross-zone-failover is manual until the faults end.
+func TestZoneSchedules(t *testing.T) {
+	playSchedules(t, func(seed uint64) schedule {
+		s, rnd := random(seed), rand.New(rand.NewPCG(seed, 2))
+		for i := range s.instances {
+			s.instances[i] += ", zone " + []string{"east", "west"}[rnd.IntN(2)]
+		}
+		s.options += " home-zone=east failback-after-milliseconds=2000"
+		if seed%2 == 0 {
+			s.options += " cross-zone-failover=manual quarantine=yes restart-guard=yes"
+		}
+		return s
+	})
+}
+
+// mapZone commits the addresses of the servers that a scenario puts into a zone.
+func (c *cluster) mapZone(zone string) {
+	set := &raftlogv1.SetZone{Name: zone}
+	for _, r := range c.servers {
+		if r.zone == zone {
+			set.Patterns = append(set.Patterns, r.addr.Host)
+		}
+	}
+	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: set}})
+}
+
+// placeNodes gives each node the zone at its index.
+func (c *cluster) placeNodes(zones []string) {
+	for i, n := range c.nodes {
+		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{
+			RegisterNode: &raftlogv1.RegisterNode{RaftId: n.id, NodeId: n.id, MaxLevel: raftfsm.Level, Zone: zones[i]},
+		}})
+	}
+}
+
+// loseZone kills all servers and nodes in a zone.
+func (c *cluster) loseZone(zone string) {
+	for _, r := range c.servers {
+		r.up = r.up && r.zone != zone
+	}
+	for _, n := range c.nodes {
+		if c.st.NodeZone(n.id) == zone {
+			c.dies(n)
+		}
+	}
+}
+
+func (c *cluster) drainZone(zone string, end bool) {
+	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone, End: end}}})
+}
+
+func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {
+	command.Master = "m"
+	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SuspendFailback{SuspendFailback: command}})
+}
+
+// detach makes a replica of a failed master replicate from nowhere.
+func (c *cluster) detach(a raftfsm.Addr) {
+	c.refreshInfo(a)
+	r, ok := c.reach(a)
+	if !ok || r.role != raftfsm.RoleReplica {
+		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a, c.now.Add(100*time.Millisecond))
+		return
+	}
+	c.logf("%s is detached from the failed master", a)
+	r.follow(raftfsm.QuarantineAddr)
+	r.rewrite()
+}
+
+// withoutZone describes what the loss of a zone would do.
+func (c *cluster) withoutZone(zone string) string {
+	c.measure()
+	loss := failover.WithoutZone(c.view(), zone)
+	var b strings.Builder
+	fmt.Fprintf(&b, "majority: %t, quorum: %t\n", loss.Quorum.MajorityOK, loss.Quorum.QuorumOK)
+	if !loss.Promoted.IsZero() {
+		fmt.Fprintf(&b, "%s would be promoted\n", loss.Promoted)
+	}
+	for _, x := range loss.Blockers {
+		fmt.Fprintf(&b, "does not survive (%s): %s\n", x.Code, x.Detail)
+	}
+	return b.String()
+}
