@@ -34,7 +34,7 @@ type service struct {
 }
 
 // services returns the services that can be called in-process.
-func (d directConn) services() [3]service {
+func (d directConn) services() [4]service {
 	return [...]service{
 		{&sentinelv1.SentinelService_ServiceDesc, d.s.sentinel},
 		{&sentinelv1.AdminService_ServiceDesc, d.s.admin},

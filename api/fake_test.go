@@ -337,3 +337,7 @@ func wantError(t *testing.T, err error, code codes.Code, reason sentinelv1.Error
 		t.Fatalf("got %v %v (%v), want %v %v", status.Code(err), apierror.ReasonOf(err), err, code, reason)
 	}
 }
+
+func (*fakePolicy) WithoutZone(context.Context, *raftfsm.State, *raftfsm.Master, string) ZoneLoss {
+	return ZoneLoss{}
+}

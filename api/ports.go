@@ -137,7 +137,13 @@ type Failovers interface {
 	// Ready reports whether a failover would succeed, according to this node's latest observations.
 	// Every response that reports a master as healthy is based on this result.
 	Ready(st *raftfsm.State, m *raftfsm.Master) Readiness
+	// WithoutZone predicts what would happen to a group if a zone were lost. Once ctx is done, it no
+	// longer queries instances, and uses the latest observations.
+	WithoutZone(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, zone string) ZoneLoss
 }
+
+// ZoneLoss describes a group after the loss of a zone.
+type ZoneLoss = failover.ZoneLoss
 
 // Explanation describes what a failover and a switchover would do now.
 type Explanation = failover.Explanation

@@ -167,6 +167,9 @@ func (r *statusReporter) localStatus(
 	}
 	v, unjudged := r.reader.view(st), 0
 	found := doctor.CheckRaftStatus(st, status)
+	if checkReadiness {
+		found = append(found, doctor.CheckZones(st)...)
+	}
 	for _, m := range masters {
 		countMaster(out, v, m)
 		w := doctor.MasterView{

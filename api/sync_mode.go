@@ -67,10 +67,10 @@ func (s *adminService) checkSyncMode(
 	m *raftfsm.Master,
 	wanted raftfsm.Options,
 ) error {
-	if wanted.SyncReplication == m.Options.SyncReplication {
+	if wanted.SyncReplication == m.Options.SyncReplication && wanted.CrossZoneFailover == m.Options.CrossZoneFailover {
 		return nil
 	}
-	if err := report.CheckStrictReplicas(m.Name, wanted, s.countPromotable(m)); err != nil {
+	if err := report.CheckStrictReplicas(m.Name, wanted, s.countPromotable(m, wanted)); err != nil {
 		return err
 	}
 	return s.checkStandaloneProxies(ctx, st, report, m.Name, wanted)
@@ -112,10 +112,12 @@ func (s *adminService) checkStandaloneProxies(
 }
 
 // countPromotable returns how many replicas of m are in service, and are not known to be down or to
-// have priority 0.
-func (s *adminService) countPromotable(m *raftfsm.Master) (n int) {
+// have priority 0. It omits those that cross-zone-failover would exclude under the wanted options.
+func (s *adminService) countPromotable(m *raftfsm.Master, wanted raftfsm.Options) (n int) {
+	after := *m
+	after.Options = wanted
 	for _, in := range m.Replicas() {
-		if doctor.MayJoinSyncSet(in, s.reader.observe(in.Addr)) {
+		if doctor.MayJoinSyncSet(in, s.reader.observe(in.Addr)) && !after.NeedsManualFailover(in.Addr) {
 			n++
 		}
 	}

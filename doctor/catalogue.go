@@ -88,6 +88,7 @@ var supersededBy = map[string][]string{
 // change.
 var Catalogue = mergeEntries(
 	clusterEntries, nodeEntries, masterEntries, settingsEntries, clientEntries, instanceEntries, syncEntries,
+	zoneEntries,
 )
 
 // mergeEntries returns the entries of all subjects in one map.

@@ -114,10 +114,11 @@ var nodeEntries = map[string]Entry{
 	},
 	"node_drained": {
 		Severity: Warning, Effect: effectNone,
-		Condition: "A node is drained, for example by `sentinelctl node drain`.",
-		Why:       "the node is not a candidate for Raft leadership until it is undrained",
-		Advice:    "undrain the node when your maintenance work is done",
-		Commands:  run("sentinelctl node undrain {node}"),
+		Condition: "A node is drained, for example by `sentinelctl node drain`. A witness, which is a drained voter in " +
+			"a zone without instances, is not reported.",
+		Why:      "the node is not a candidate for Raft leadership until it is undrained",
+		Advice:   "undrain the node when your maintenance work is done",
+		Commands: run("sentinelctl node undrain {node}"),
 	},
 	"node_loading": {
 		Severity: Warning, Effect: effectSomeClients,

@@ -44,7 +44,8 @@ var placeholders = map[string][]string{
 	"PORT":          {"max_clients", "replica_max_clients"},
 	"HOST":          {"name_unresolved", "dns_unavailable"},
 	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
-	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all"},
+	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all", "zone_quorum_lost", "zone_quorum_alone"},
+	"ZONE":          {"zone_majority", "zone_no_replica", "zone_strict_no_member", "zone_drained"},
 	"BYTES":         {"maxmemory_smaller", "master_full"},
 	"SETTING VALUE": {"persistence_missing"},
 	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown"},
@@ -82,6 +83,7 @@ var guides = map[string][]string{
 	"[Configuration drift](../guides/config-drift.md)": {
 		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing",
 	},
+	"[Zones](../guides/zones.md)": slices.Collect(maps.Keys(zoneEntries)),
 	"[ACL permissions](acl-permissions.md)": {
 		"command_denied", "switchover_limited", "settings_unknown",
 	},

@@ -421,7 +421,7 @@ func TestFindings(t *testing.T) {
 			t.Errorf("%s, %q: found %v; want %s alone", c.code, c.what, codes, c.code)
 		}
 	}
-	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases()) {
+	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases()) {
 		for _, x := range c.found {
 			tried[x.Code] = true
 		}

@@ -97,6 +97,8 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
+	case has(failover.BlockCrossZone):
+		adviseOnCrossZone(f, w)
 	case has(failover.BlockNoReplica), has(failover.BlockNoSyncReplica) && len(m.Replicas()) == 0:
 		aboutRestart = true
 		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote",

@@ -41,7 +41,7 @@ type Node struct {
 	ID, RaftID string
 	// Unregistered is set if the node has not registered, so that its address is unknown.
 	Unregistered bool
-	// Drain is set while the node is drained.
+	// Drain is set while the node itself is drained, unless it is a witness.
 	Drain *raftfsm.Pause
 	// RequestError is the error if the node did not respond, and CheckError is the error if it
 	// responded but could not run its checks. The fields below are valid only if both are empty.

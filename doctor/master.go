@@ -92,6 +92,7 @@ func CheckMaster(w MasterView) []Finding {
 				cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
 		checkProbedInstances(rep, w)
+		checkMasterZones(rep, w)
 	}
 	for i, f := range rep.report.findings {
 		if m.IsODown() && f.Effect == effectNoFailover {
@@ -145,7 +146,12 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 		failover.BlockBrake:
 		return // each has a finding of its own
 	case failover.BlockNoReplica:
-		rep.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
+		if w.Ready.Remote.IsZero() {
+			rep.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
+		} else {
+			rep.add("no_replica", "%s", b.Detail).setAdvice(
+				"add a replica in the master's zone, unless every failover should be manual", "sentinelctl zone list")
+		}
 		return
 	case failover.BlockPaused, failover.BlockRights, failover.BlockReplicaDown:
 		code = ""
@@ -169,6 +175,9 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 	f.Settling = isTransient(b)
 	if b.Code == failover.BlockMasterRole {
 		f.Effect = effectNoWrites
+	}
+	if b.Code == failover.BlockCrossZone {
+		adviseOnCrossZone(f, w)
 	}
 	if a := w.bestZeroPriorityReplica(); code == "no_promotable" && !a.IsZero() {
 		adviseOnPriority(f, rep, w, a)

@@ -24,7 +24,7 @@ type findingCase struct {
 }
 
 func TestWithoutExamination(t *testing.T) {
-	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases()) {
+	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases()) {
 		var got []string
 		for _, f := range c.found {
 			got = append(got, f.Code+"/"+f.Unhealthy+map[bool]string{true: "~"}[f.Settling])
@@ -78,12 +78,14 @@ func threeRecentFailovers() (all []*raftfsm.Failover) {
 // scene is a master r1 with a replica r2, as the leader sees them.
 type scene struct {
 	*raftfsm.Master
+	state           *raftfsm.State
 	ready           failover.Readiness
 	master, replica detector.Observation
 }
 
 func masterFindings(changes ...func(*scene)) []Finding {
 	s := &scene{
+		state: stateWithVoters(),
 		Master: &raftfsm.Master{
 			Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(),
 			Instances: []raftfsm.Instance{{Addr: at("r1")}, {Addr: at("r2")}},
@@ -97,7 +99,7 @@ func masterFindings(changes ...func(*scene)) []Finding {
 	}
 	seen := map[raftfsm.Addr]detector.Observation{at("r1"): s.master, at("r2"): s.replica}
 	return CheckMaster(MasterView{
-		Now: now, State: stateWithVoters(), Master: s.Master, Node: "a", IsLeader: true, Ready: &s.ready,
+		Now: now, State: s.state, Master: s.Master, Node: "a", IsLeader: true, Ready: &s.ready,
 		Seen:      func(a raftfsm.Addr) detector.Observation { return seen[a] },
 		Successor: func() raftfsm.Addr { return at("r2") },
 	})

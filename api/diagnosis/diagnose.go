@@ -204,7 +204,9 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError()})
 	}
 	if known, ok := st.Node(r.GetRaftId()); ok {
-		out.Drain = known.Drain
+		if !doctor.IsWitness(st, known) {
+			out.Drain = known.Drain
+		}
 	}
 	for _, p := range r.GetPorts() {
 		out.Ports = append(out.Ports, doctor.Port{

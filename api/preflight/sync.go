@@ -17,10 +17,15 @@ func (v *Report) CheckStrictReplicas(name string, o raftfsm.Options, promotable 
 	if o.SyncReplication != raftfsm.SyncStrict || promotable >= 2 {
 		return nil
 	}
+	where := ""
+	if o.CrossZoneFailover == raftfsm.CrossZoneManual {
+		where = " in its zone (cross-zone-failover manual)"
+	}
 	return v.RefuseUnlessForced(apierror.New(
 		codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-		"%s strict needs two replicas that can be promoted, but master %s has %d, so replies "+
-			"would stop after a failover; add a replica, or set the option to on", raftfsm.SyncOption, name, promotable))
+		"%s strict needs two replicas that can be promoted, but master %s has %d%s, so replies "+
+			"would stop after a failover; add a replica, or set the option to on",
+		raftfsm.SyncOption, name, promotable, where))
 }
 
 // checkSyncReplicas checks the replicas that a new master in synchronous mode lists in its INFO. They

@@ -428,3 +428,7 @@ func monitor(name string) *raftlogv1.Command {
 		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 	}}}
 }
+
+func (*testNode) WithoutZone(context.Context, *raftfsm.State, *raftfsm.Master, string) api.ZoneLoss {
+	return api.ZoneLoss{}
+}

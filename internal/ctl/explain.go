@@ -100,8 +100,9 @@ func printQuorum(
 // an automatic failover is not possible now, the result is a failed check.
 func explainCmd(a *app) *cobra.Command {
 	var verbose bool
+	var zone string
 	cmd := &cobra.Command{
-		Use:   "explain NAME",
+		Use:   "explain NAME | [NAME] --without-zone ZONE",
 		Short: "Show which replica would be promoted now, and why",
 		Long: `Show which replica would be promoted if the master failed now, and why each of the other replicas
 would not be chosen. The output also shows the predicted data loss and anything that blocks a
@@ -111,11 +112,27 @@ LAG is the replication lag in bytes. LAST I/O is the time since the replica last
 the master. An idle master sends data only every 10 seconds, so a LAST I/O of several seconds does
 not mean that the replica lags.
 
-Exits with code 5 if an automatic failover is not possible now.`,
-		Example:           "  sentinelctl explain mymaster",
-		Args:              argsBetween(1, 1),
+With --without-zone, the command shows what would happen if all nodes and instances in a zone failed
+now: whether a Raft majority would remain, whether each master's quorum could be reached, and which
+replica would be promoted. It covers all masters unless you name one.
+
+Exits with code 5 if an automatic failover is not possible now, or if the cluster or a master would
+not survive the loss of the zone.`,
+		Example: `  sentinelctl explain mymaster
+
+  # Check whether every master would survive the loss of a zone
+  sentinelctl explain --without-zone east`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("without-zone") {
+				return argsBetween(0, 1)(cmd, args)
+			}
+			return argsBetween(1, 1)(cmd, args)
+		},
 		ValidArgsFunction: completer{a}.master,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("without-zone") {
+				return explainZoneLoss(cmd.Context(), a, zone, args)
+			}
 			r := a.session.Reader()
 			resp, err := r.Explain(cmd.Context(), args[0])
 			if err != nil {
@@ -136,6 +153,7 @@ Exits with code 5 if an automatic failover is not possible now.`,
 		},
 	}
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "do not shorten the output to fit the terminal")
+	cmd.Flags().StringVar(&zone, "without-zone", "", "predict the loss of all nodes and instances in this `ZONE`")
 	return cmd
 }
 
@@ -272,6 +290,12 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons, br
 	if set := e.GetSyncSet(); set != nil {
 		t.Add("in-sync set", render.SyncSet(set))
 	}
+	if zone := e.GetZone(); zone != "" {
+		t.Add("master's zone", zone)
+	}
+	if home := e.GetHomeZone(); home != "" {
+		t.Add("home zone", home)
+	}
 	t.Add("master last seen", render.Ago(e.GetMasterAgeMs()))
 	t.Add("reported by", seen)
 	return t
@@ -326,6 +350,9 @@ func candidateTable(candidates []*sentinelv1.Candidate, given *printedReasons) *
 		at, why := client.HostPort(c.GetAddress()), render.RejectionReason(c)
 		if why != "" && given.has(" "+at+": "+why) {
 			why = seeAbove
+		}
+		if c.GetZone() != "" {
+			at += " (" + c.GetZone() + ")"
 		}
 		t.Add(at, verdict, render.Bytes(c.GetBehindBytes()), lastIO, c.GetOffsetBytes(), c.GetPriority(),
 			render.Ago(c.GetAgeMs()), why)

@@ -30,6 +30,11 @@ func (r *Reader) Nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, erro
 	return read(ctx, r, API.ListNodes, &sentinelv1.ListNodesRequest{})
 }
 
+// Zones reads all zones.
+func (r *Reader) Zones(ctx context.Context) (*sentinelv1.ListZonesResponse, error) {
+	return read(ctx, r, API.ListZones, &sentinelv1.ListZonesRequest{})
+}
+
 // Settings reads the cluster-wide settings.
 func (r *Reader) Settings(ctx context.Context) (*sentinelv1.GetSettingsResponse, error) {
 	return read(ctx, r, API.GetSettings, &sentinelv1.GetSettingsRequest{})
@@ -53,6 +58,15 @@ func (r *Reader) CheckQuorum(ctx context.Context, name string) (*sentinelv1.Chec
 // Explain reads which replica a failover or switchover of a master would promote, and why.
 func (r *Reader) Explain(ctx context.Context, name string) (*sentinelv1.ExplainMasterResponse, error) {
 	return read(ctx, r, API.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: name})
+}
+
+// ExplainZoneLoss reads what the loss of a zone would do to the named masters, or to all masters.
+func (r *Reader) ExplainZoneLoss(
+	ctx context.Context,
+	zone string,
+	names []string,
+) (*sentinelv1.ExplainZoneLossResponse, error) {
+	return read(ctx, r, API.ExplainZoneLoss, &sentinelv1.ExplainZoneLossRequest{Zone: zone, Names: names})
 }
 
 // CheckFailovers reads the blockers of automatic failovers for the named masters.
