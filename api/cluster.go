@@ -161,6 +161,8 @@ func (s *clusterService) TransferLeadership(
 				"node %s is not a voter, so it cannot become the leader", st.NodeName(v.ID))
 		case v.ID == status.RaftID:
 			return out, nil
+		case st.ZoneDrain(st.NodeZone(v.ID)) != nil:
+			return nil, drainedWithZone(st, v.ID)
 		case st.Drained(v.ID):
 			return nil, apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 				"node %s is drained; undrain it first", st.NodeName(v.ID))

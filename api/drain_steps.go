@@ -36,6 +36,9 @@ type drainSteps struct {
 // Observe implements [drain.Cluster].
 func (d *drainSteps) Observe(a raftfsm.Addr) Observation { return d.reader.observe(a) }
 
+// ZoneDrained implements [drain.Cluster].
+func (d *drainSteps) ZoneDrained(zone string) bool { return d.node.State().ZoneDrain(zone) != nil }
+
 // BeginSwitchover implements [drain.Cluster]. It returns as soon as the switchover is committed,
 // and retries transient errors.
 func (d *drainSteps) BeginSwitchover(
@@ -62,7 +65,8 @@ func (d *drainSteps) ExtendMaintenance(
 	}
 	var out *sentinelv1.StartMaintenanceResponse
 	err = d.retry(ctx, func(ctx context.Context) (err error) {
-		out, err = d.maintenance.start(ctx, req, until, extendExisting)
+		out, err = d.maintenance.start(ctx, req, maintenanceTerms{reason: req.GetReason(), untilMs: until},
+			extendExisting)
 		return err
 	})
 	return out, err

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -31,53 +30,16 @@ func (s *adminService) DrainHost(
 	if err := validateDrainRequest(req); err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancel(stream.Context())
-	defer stop()
-	st, on, err := s.resolveHost(ctx, req.GetHost())
+	st, on, err := s.resolveHost(stream.Context(), req.GetHost())
 	if err != nil {
 		return err
 	}
-	results := make(chan *sentinelv1.DrainHostResponse)
-	d := &drain.Drain{Cluster: s.drainSteps, Request: req, Host: on, ID: req.GetRequestId()}
-	if d.ID == "" {
-		d.ID = newOperationID()
-	}
-	d.Report = func(result *sentinelv1.DrainHostResponse) {
-		if result.GetRevision() == 0 {
-			st := s.node.State()
-			result.ClusterId, result.Revision = st.Cluster().PublicID, st.Index()
-		}
-		select {
-		case results <- result:
-		case <-ctx.Done():
-		}
-	}
-	var names []string
-	for m := range st.Masters() {
-		if slices.ContainsFunc(m.Instances, on.Has) {
-			names = append(names, m.Name)
-		}
-	}
+	names := groupsIn(st, on)
 	if len(names) == 0 {
 		return noInstancesOnHost(req.GetHost())
 	}
-	failed := make(chan error, 1)
-	go func() {
-		defer close(results)
-		failed <- d.Run(ctx, names)
-	}()
-	var lost error
-	for result := range results {
-		if lost == nil {
-			if lost = stream.Send(result); lost != nil {
-				stop() // The caller is gone. The cluster finishes the operations that have started.
-			}
-		}
-	}
-	if err := <-failed; lost == nil {
-		return err
-	}
-	return lost
+	d := &drain.Drain{Cluster: s.drainSteps, Request: req, Scope: on}
+	return streamDrain(stream.Context(), s.node, d, names, stream.Send)
 }
 
 // validateDrainRequest checks the request ID, reason, duration and maximum wait. The host is

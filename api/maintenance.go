@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/api/policy"
@@ -40,18 +42,18 @@ func (s *adminService) StartMaintenance(
 		merge = keepExisting
 	}
 	return RetryStale(func() (*sentinelv1.StartMaintenanceResponse, error) {
-		return s.maintenance.start(ctx, req, until, merge)
+		return s.maintenance.start(ctx, req, maintenanceTerms{reason: req.GetReason(), untilMs: until}, merge)
 	})
 }
 
-// start makes one attempt to put a replica into maintenance mode until the given time. If the
+// start makes one attempt to put a replica into maintenance mode on the wanted terms. If the
 // replica is already in maintenance mode, merge decides the resulting reason and expiry.
 //
 // Unless the request is forced, start refuses the last promotable replica, and the state machine
 // refuses the command if the group has changed since that check. Otherwise two concurrent requests
 // could take the last two replicas.
 func (mm *maintenanceManager) start(
-	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, until int64,
+	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, wanted maintenanceTerms,
 	merge func(existing, requested maintenanceTerms) maintenanceTerms,
 ) (*sentinelv1.StartMaintenanceResponse, error) {
 	base, m, in, err := mm.reader.findInstance(ctx, req.GetInstance())
@@ -68,16 +70,17 @@ func (mm *maintenanceManager) start(
 			text.Args(m.Name),
 		)
 	}
-	wanted := maintenanceTerms{req.GetReason(), until}
 	if p := in.Maintenance; p != nil {
-		existing := maintenanceTerms{p.Reason, p.UntilMs}
+		existing := maintenanceTerms{p.Reason, p.UntilMs, p.Zone}
 		if wanted = merge(existing, wanted); wanted == existing {
 			return &sentinelv1.StartMaintenanceResponse{
 				ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: mm.reader.view(base).master(m),
 			}, nil
 		}
 	}
-	order := &raftlogv1.Maintain{Instance: in.Addr.Proto(), Reason: wanted.reason, UntilMs: wanted.untilMs}
+	order := &raftlogv1.Maintain{
+		Instance: in.Addr.Proto(), Reason: wanted.reason, UntilMs: wanted.untilMs, Zone: wanted.zone,
+	}
 	if !req.GetForce() {
 		order.ExpectedRevision = m.Revision
 	}
@@ -108,7 +111,8 @@ func (mm *maintenanceManager) start(
 // maintenanceTerms are the reason and the expiry time of a maintenance.
 type maintenanceTerms struct {
 	reason  string
-	untilMs int64 // 0 means no expiry
+	untilMs int64  // 0 means no expiry
+	zone    string // the zone whose drain owns the maintenance, if any
 }
 
 func replaceExisting(_, requested maintenanceTerms) maintenanceTerms { return requested }
@@ -183,14 +187,24 @@ func maintenanceExpiry(reason string, durationMs int64) (int64, error) {
 }
 
 // promotableReplicas returns the replicas of a master that the leader currently considers eligible
-// for promotion, best first.
+// for promotion, best first. If the group has zones, the order is that of a switchover, in which a
+// zone outranks the offset.
 func (mm *maintenanceManager) promotableReplicas(ctx context.Context, name string) ([]raftfsm.Addr, error) {
 	x, err := mm.adminClient.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
 	if err != nil {
 		return nil, err
 	}
+	ranked := slices.Clone(x.GetCandidates())
+	if x.GetZone() != "" || x.GetHomeZone() != "" {
+		rank := func(c *sentinelv1.Candidate) int {
+			return slices.IndexFunc(x.GetPlannedCandidates(), func(planned *sentinelv1.Candidate) bool {
+				return proto.Equal(planned.GetAddress(), c.GetAddress())
+			})
+		}
+		slices.SortStableFunc(ranked, func(a, b *sentinelv1.Candidate) int { return rank(a) - rank(b) })
+	}
 	var out []raftfsm.Addr
-	for _, c := range x.GetCandidates() {
+	for _, c := range ranked {
 		if c.GetRejection() == "" || c.GetRejection() == candidates.RejectOutranked {
 			out = append(out, raftfsm.Addr{Host: c.GetAddress().GetHost(), Port: uint16(c.GetAddress().GetPort())})
 		}

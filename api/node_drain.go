@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
@@ -41,7 +42,7 @@ func (s *clusterService) DrainNode(
 	return resp, nil
 }
 
-// UndrainNode allows a member to become the leader again.
+// UndrainNode allows a member to become the leader again. It refuses a member of a drained zone.
 func (s *clusterService) UndrainNode(
 	ctx context.Context,
 	req *sentinelv1.UndrainNodeRequest,
@@ -74,6 +75,9 @@ func (s *clusterService) commitNodeDrain(
 	if !ok {
 		return commitResult{}, v, nodeNotFound(name)
 	}
+	if c.GetEnd() && base.ZoneDrain(base.NodeZone(v.ID)) != nil {
+		return commitResult{}, v, drainedWithZone(base, v.ID)
+	}
 	c.Node = v.ID
 	out, err := s.committer.commit(ctx, base, change{
 		command:      &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: c}},
@@ -95,13 +99,13 @@ func (s *clusterService) commitNodeDrain(
 	return out, v, nil
 }
 
-// awaitHandover waits up to handoverTimeout until a node other than the drained one is the leader.
-func (s *clusterService) awaitHandover(ctx context.Context, drained string) {
+// awaitHandover waits up to handoverTimeout until a node other than the drained ones is the leader.
+func (s *clusterService) awaitHandover(ctx context.Context, drained ...string) {
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	for {
 		changed := s.node.Changed() // A new leader always starts by committing an entry.
-		if leader := s.node.Status().LeaderID; leader != "" && leader != drained {
+		if leader := s.node.Status().LeaderID; leader != "" && !slices.Contains(drained, leader) {
 			return
 		}
 		select {

@@ -163,6 +163,7 @@ func New(o Options) (*Server, error) {
 		proxyChecker: ports, lookupHost: net.DefaultResolver.LookupHost,
 	}
 	s.zones = &zoneService{
+		cluster: s.cluster, drainSteps: steps,
 		node: o.Node, failovers: o.Failovers, errs: errs, reader: s.reader, committer: commits,
 	}
 

@@ -20,6 +20,9 @@ type zoneService struct {
 	errs      *errorMapper
 	reader    *stateReader
 	committer *committer
+
+	cluster    *clusterService
+	drainSteps *drainSteps
 }
 
 // requireZone returns an error unless the zone has a pattern, a node, an instance or a drain.

@@ -1,4 +1,4 @@
-// Package drain moves the masters off a host and puts the host's instances into maintenance mode.
+// Package drain moves the masters off a host or zone and puts its instances into maintenance mode.
 // It decides the order of the steps and which instances must stay in service. A drain stores no
 // state, and every step is idempotent, so an interrupted drain can be repeated on any node.
 package drain
@@ -44,14 +44,23 @@ type Cluster interface {
 		req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error)
 	// Observe returns this node's latest observation of an instance, or the zero value.
 	Observe(a raftfsm.Addr) detector.Observation
+	// ZoneDrained reports whether a zone is drained.
+	ZoneDrained(zone string) bool
 }
 
-// Drain is one drain of a host.
+// Scope selects the instances to drain. It is a [Host] or a [Zone].
+type Scope interface {
+	Has(in raftfsm.Instance) bool
+	// elsewhere describes the location of the other instances, for messages.
+	elsewhere() string
+}
+
+// Drain is one drain of a host or a zone.
 type Drain struct {
 	Cluster Cluster
-	// Request must have been validated.
+	// Request must have been validated. Its host is ignored.
 	Request *sentinelv1.DrainHostRequest
-	Host    Host
+	Scope   Scope
 	// ID identifies the drain. The operation IDs of its switchovers are derived from it.
 	ID string
 	// Report is called with the result for each instance, from several goroutines.
@@ -82,8 +91,8 @@ func (d *Drain) Run(ctx context.Context, names []string) error {
 	return context.Cause(starting)
 }
 
-// drainGroup drains the instances of one group. If the master is on the host, it is switched over
-// first. Then the replicas on the host are put into maintenance mode one by one, the former master
+// drainGroup drains the instances of one group. If the master is in the scope, it is switched over
+// first. Then the replicas in the scope are put into maintenance mode one by one, the former master
 // last.
 func (d *Drain) drainGroup(ctx context.Context, name string) error {
 	m, promotable, err := d.awaitMembers(ctx, name)
@@ -91,13 +100,13 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 		return err
 	}
 	var moved *sentinelv1.DrainHostResponse
-	if master, _ := m.Instance(m.Address); d.Host.Has(master) {
+	if master, _ := m.Instance(m.Address); d.Scope.Has(master) {
 		if moved, promotable, err = d.switchOver(ctx, m, promotable); err != nil {
 			return err
 		}
 	}
 	for _, in := range m.Replicas() {
-		if !d.Host.Has(in) {
+		if !d.Scope.Has(in) {
 			continue
 		}
 		result := &sentinelv1.DrainHostResponse{Master: name, Instance: addressMessage(in.Addr)}
@@ -118,7 +127,7 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 	return nil
 }
 
-// switchOver moves the master off the host and waits for the switchover. It returns the result for
+// switchOver moves the master out of the scope and waits for the switchover. It returns the result for
 // the former master and the replicas that are promotable afterwards, which include the former
 // master unless it has yet to join the in-sync set. A refusal is reported in the result, not as an
 // error.
@@ -154,18 +163,24 @@ func (d *Drain) switchOver(
 	return result, promotable, err
 }
 
-// beginBestSwitchover starts a switchover to the best replica on another host, and returns that
+// beginBestSwitchover starts a switchover to the best replica outside the scope, and returns that
 // replica. A promotable replica can still be rejected, for example because it is saving its data or
 // lags too much, so the replicas are tried in order. If all are rejected, the error is that of the
-// best replica.
+// best replica. A replica in a drained zone is never chosen.
 func (d *Drain) beginBestSwitchover(
 	ctx context.Context,
 	m *raftfsm.Master,
 	promotable []raftfsm.Addr,
 ) (*sentinelv1.SwitchoverMasterResponse, raftfsm.Addr, error) {
 	var best error
+	location := d.Scope.elsewhere()
 	for _, to := range promotable {
-		if in, ok := m.Instance(to); !ok || d.Host.Has(in) {
+		in, ok := m.Instance(to)
+		if !ok || d.Scope.Has(in) {
+			continue
+		}
+		if d.Cluster.ZoneDrained(in.Zone) {
+			location = d.Scope.elsewhere() + " and outside the drained zones"
 			continue
 		}
 		q := &sentinelv1.SwitchoverMasterRequest{
@@ -182,7 +197,7 @@ func (d *Drain) beginBestSwitchover(
 	}
 	if best == nil {
 		best = apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-			"no replica of %s on another host is eligible for promotion (see sentinelctl explain %s)", m.Name,
+			"no replica of %s %s is eligible for promotion (see sentinelctl explain %s)", m.Name, location,
 			text.Args(m.Name))
 	}
 	return nil, raftfsm.Addr{}, best

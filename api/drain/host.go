@@ -15,6 +15,8 @@ func (h Host) Has(in raftfsm.Instance) bool {
 	return h[normalizeHost(in.Addr.Host)] || in.IP != "" && h[normalizeHost(in.IP)]
 }
 
+func (Host) elsewhere() string { return "on another host" }
+
 // normalizeHost returns the canonical spelling of a host name or IP address.
 func normalizeHost(name string) string {
 	if ip, err := netip.ParseAddr(name); err == nil {

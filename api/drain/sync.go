@@ -39,14 +39,14 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 		return false
 	}
 	remaining, joining := 0, false
-	if master, _ := m.Instance(m.Address); d.Host.Has(master) {
+	if master, _ := m.Instance(m.Address); d.Scope.Has(master) {
 		remaining-- // One member becomes the master.
 	}
 	for _, in := range m.Replicas() {
 		switch {
 		case !slices.Contains(promotable, in.Addr):
 			joining = joining || doctor.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr))
-		case !d.Host.Has(in):
+		case !d.Scope.Has(in):
 			remaining++
 		}
 	}
