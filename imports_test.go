@@ -170,7 +170,12 @@ var allowed = map[string][]string{
 		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/poll", "internal/ctl/render",
 		"proto/sentinel/v1",
 	},
+	"internal/ctl/failback": {
+		"internal/ctl/console", "internal/ctl/exit", "internal/ctl/operation", "internal/ctl/poll",
+		"proto/sentinel/v1",
+	},
 	"internal/ctl/drill": {
+		"internal/ctl/failback",
 		"api/client", "doctor", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/hook",
 		"internal/ctl/operation", "internal/ctl/poll", "internal/ctl/redislogin", "internal/ctl/render",
 		"internal/ctl/replay", "internal/ctl/roll", "internal/ctl/session", "proto/sentinel/v1",
@@ -181,11 +186,13 @@ var allowed = map[string][]string{
 		"internal/terminal", "proto/sentinel/v1", "raftfsm",
 	},
 	"internal/ctl/pod": {
+		"internal/ctl/failback",
 		"internal/atomicfile", "internal/ctl/poll", "internal/dnscache", "internal/podsecret", "internal/redisargs",
 		"api/client", "internal/ctl/console", "internal/ctl/drain", "internal/ctl/exit", "internal/ctl/operation",
 		"internal/ctl/redislogin", "internal/ctl/render", "internal/ctl/session", "proto/sentinel/v1",
 	},
 	"internal/ctl/rolling": {
+		"internal/ctl/failback",
 		"api/client", "internal/ctl/console", "internal/ctl/exit", "internal/ctl/hook", "internal/ctl/operation",
 		"internal/ctl/poll", "internal/ctl/render", "internal/ctl/roll", "internal/ctl/session",
 		"proto/sentinel/v1", "raftfsm",

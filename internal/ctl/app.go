@@ -88,13 +88,14 @@ func (a *app) newRootCommand() *cobra.Command {
 		resetCmd(a), forgetCmd(a),
 		applyCmd(a), importCmd(a))
 	addGroup(root, "failover", "Failover and switchover",
-		switchoverCmd(a), failoverCmd(a), explainCmd(a), ckquorumCmd(a), drillCmd(a), historyCmd(a), operationCmd(a))
+		switchoverCmd(a), failoverCmd(a), explainCmd(a), ckquorumCmd(a), drillCmd(a), historyCmd(a), operationCmd(a),
+		failbackCmd(a))
 	addGroup(root, "maintenance", "Maintenance",
 		pauseCmd(a), resumeCmd(a), maintenanceCmd(a), hostCmd(a), rollCmd(a), podCmd(a))
 	addGroup(root, "recovery", "Backup and data recovery",
 		backupCmd(a), inspectCmd(a), restoreCmd(a), lostWritesCmd(a), quarantineCmd(a))
 	addGroup(root, "cluster", "Cluster administration and security",
-		nodesCmd(a), nodeCmd(a), settingsCmd(a), proxyCmd(a), userCmd(a), tlsCmd(a))
+		nodesCmd(a), nodeCmd(a), zoneCmd(a), settingsCmd(a), proxyCmd(a), userCmd(a), tlsCmd(a))
 	addGroup(root, "other", "Other commands",
 		demoCmd(a), versionCmd(a), completionCmd(a), docsCmd(a))
 	root.SetHelpCommandGroupID("other")

@@ -100,6 +100,20 @@ func TestPodAppliesTheSecret(t *testing.T) {
 	p.must(p.login("three").Ping(t.Context()).Err())
 }
 
+// TestPodPassesOnItsZone checks that Valkey gets the pod's zone, and that Redis starts without it.
+func TestPodPassesOnItsZone(t *testing.T) {
+	p := newRedisPod(t)
+	for _, zone := range []string{"", "east", "not-overwritten"} {
+		p.env = append(p.env, "SENTINELD_POD_ZONE="+zone)
+		p.hook(0, "ready m "+p.port)
+	}
+	info, err := p.login("one").InfoMap(t.Context(), "server").Result()
+	p.must(err)
+	if server := info["Server"]; server["valkey_version"] != "" && server["availability_zone"] != "east" {
+		t.Errorf("Valkey reports the zone %q; want east", server["availability_zone"])
+	}
+}
+
 func TestPodRestoresAnRDBFile(t *testing.T) {
 	p := newRedisPod(t)
 	set := func(value string) { p.must(p.login("one").Set(t.Context(), "key", value, 0).Err()) }

@@ -1,5 +1,5 @@
-// Package drain drives "sentinelctl host drain" across node failures, and waits for the instances
-// of an undrained host.
+// Package drain drives "sentinelctl host drain" and "zone drain" across node failures, and waits for
+// undrained instances.
 package drain
 
 import (
@@ -41,15 +41,40 @@ type API interface {
 		...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error)
 }
 
-// Run drains a host and prints the result for each instance. If the node that runs the drain
-// becomes unavailable, Run sends the request again, up to maxAttempts times in total. Repeating is
-// safe because every step is idempotent. If any instance could not be drained, Run returns a
-// refusal, and the other instances stay drained.
+// resultStream delivers one result per instance, and then [io.EOF].
+type resultStream interface {
+	Recv() (*sentinelv1.DrainHostResponse, error)
+}
+
+// job is the drain of a host or a zone.
+type job struct {
+	// subject and location name the host or zone in messages, as in "zone east" and "in zone east".
+	subject, location string
+	// start sends the request.
+	start func(context.Context) (resultStream, error)
+	// summary is the JSON output without the results of the instances.
+	summary drainJSON
+}
+
+// Run drains a host. It returns a refusal if any instance could not be drained.
 func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.DrainHostRequest) error {
+	j := &job{
+		subject: "host " + q.GetHost(), location: "on " + q.GetHost(),
+		start:   func(ctx context.Context) (resultStream, error) { return api.DrainHost(ctx, q) },
+		summary: drainJSON{Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly()},
+	}
+	return j.run(ctx, out)
+}
+
+// run performs the drain and prints the result for each instance. If the node that runs the drain
+// becomes unavailable, run sends the request again, up to maxAttempts times in total. Repeating is
+// safe because every step is idempotent. If any instance could not be drained, run returns a
+// refusal, and the other instances stay drained.
+func (j *job) run(ctx context.Context, out *console.Console) error {
 	var results []*sentinelv1.DrainHostResponse
 	var err error
 	for range maxAttempts {
-		results, err = drainOnce(ctx, api, out, q, results)
+		results, err = j.drainOnce(ctx, out, results)
 		if status.Code(err) != codes.Unavailable || ctx.Err() != nil || len(results) == 0 && exit.IsNoNode(err) {
 			break
 		}
@@ -58,20 +83,21 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 	slices.SortStableFunc(results, func(x, y *sentinelv1.DrainHostResponse) int {
 		return strings.Compare(x.GetMaster(), y.GetMaster())
 	})
-	if len(results) > 0 {
-		if printed := printResults(out, q, results); printed != nil {
+	begun := len(results) > 0 || j.summary.ZoneResult != nil
+	if begun {
+		if printed := j.printResults(out, results); printed != nil {
 			return printed
 		}
 	}
 	if err != nil {
-		if len(results) > 0 {
-			out.Noticef("host %s is only partly drained; run the command again", render.Printable(q.GetHost()))
+		if begun {
+			out.Noticef("%s is only partly drained; run the command again", render.Printable(j.subject))
 		}
 		return err
 	}
 	if n := countRefusals(results); n > 0 {
 		return exit.With(exit.Refused,
-			fmt.Errorf("%d of %d instances on %s could not be drained", n, len(results), q.GetHost()))
+			fmt.Errorf("%d of %d instances %s could not be drained", n, len(results), j.location))
 	}
 	return nil
 }
@@ -79,18 +105,16 @@ func Run(ctx context.Context, api API, out *console.Console, q *sentinelv1.Drain
 // drainOnce sends the drain request once and prints its progress. It merges the responses into
 // results, one for each instance, and returns them even after an error. It gives up after
 // idleTimeout without a response.
-func drainOnce(
+func (j *job) drainOnce(
 	ctx context.Context,
-	api API,
 	out *console.Console,
-	q *sentinelv1.DrainHostRequest,
 	results []*sentinelv1.DrainHostResponse,
 ) ([]*sentinelv1.DrainHostResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(idleTimeout, func() { cancel(errNoProgress) })
 	defer idleTimer.Stop()
-	stream, err := api.DrainHost(ctx, q)
+	stream, err := j.start(ctx)
 	if err != nil {
 		return results, err
 	}
@@ -114,7 +138,7 @@ func drainOnce(
 			continue
 		}
 		results = append(results, d)
-		out.Progressf("%s of %s: %s", client.HostPort(d.GetInstance()), d.GetMaster(), describeResult(q, d))
+		out.Progressf("%s of %s: %s", client.HostPort(d.GetInstance()), d.GetMaster(), j.describeResult(d))
 	}
 }
 
@@ -130,9 +154,9 @@ func countRefusals(results []*sentinelv1.DrainHostResponse) int {
 }
 
 // describeResult describes what happened to an instance, or what would happen in a dry run.
-func describeResult(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostResponse) string {
+func (j *job) describeResult(d *sentinelv1.DrainHostResponse) string {
 	var parts []string
-	if f := d.GetSwitchover(); f.GetSwitched() || f != nil && q.GetValidateOnly() {
+	if f := d.GetSwitchover(); f.GetSwitched() || f != nil && j.summary.DryRun {
 		parts = append(parts, "master moves to "+client.HostPort(f.GetTo()))
 	}
 	if d.GetInMaintenance() {
@@ -146,7 +170,9 @@ func describeResult(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostRespo
 
 // drainJSON is the JSON output of a drain.
 type drainJSON struct {
-	Host      string            `json:"host"`
+	*ZoneResult
+
+	Host      string            `json:"host,omitempty"`
 	RequestID string            `json:"request_id"`
 	DryRun    bool              `json:"dry_run"`
 	Changed   bool              `json:"changed"`
@@ -156,21 +182,25 @@ type drainJSON struct {
 
 // printResults prints the outcome of a drain or dry run for each Redis instance, as a table or as
 // JSON. A refused instance does not make it return an error.
-func printResults(out *console.Console, q *sentinelv1.DrainHostRequest, results []*sentinelv1.DrainHostResponse) error {
+func (j *job) printResults(out *console.Console, results []*sentinelv1.DrainHostResponse) error {
 	if out.JSON {
-		document := drainJSON{
-			Host: q.GetHost(), RequestID: q.GetRequestId(), DryRun: q.GetValidateOnly(),
-			Refused: countRefusals(results),
-		}
+		document := j.summary
+		document.Refused, document.Instances = countRefusals(results), []json.RawMessage{}
 		for _, d := range results {
 			document.Changed = document.Changed || d.GetChanged()
 			document.Instances = append(document.Instances, sentinelv1.JSON(d))
 		}
 		return out.WriteValue(document)
 	}
+	if zone := j.summary.ZoneResult; zone != nil {
+		fmt.Fprintln(out.Out, render.Printable(zone.describeNodes(j.summary.DryRun)))
+	}
+	if len(results) == 0 {
+		return nil
+	}
 	t := render.NewTable("INSTANCE", "MASTER", "CHANGED", "RESULT")
 	for _, d := range results {
-		t.Add(client.HostPort(d.GetInstance()), d.GetMaster(), console.YesNo(d.GetChanged()), describeResult(q, d))
+		t.Add(client.HostPort(d.GetInstance()), d.GetMaster(), console.YesNo(d.GetChanged()), j.describeResult(d))
 	}
 	return t.Write(out.Out)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/failback"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/poll"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
@@ -30,7 +31,7 @@ const recoveryTimeout = 30 * time.Second
 
 // API is the part of the gRPC API that a drill uses.
 type API interface {
-	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
+	failback.API
 	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
 		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
 	ListFailovers(context.Context, *sentinelv1.ListFailoversRequest,
@@ -142,6 +143,12 @@ func (d *Runner) Run(ctx context.Context) error {
 	if err := d.findRoutes(ctx); err != nil {
 		return err
 	}
+	suspender := failback.Suspender{API: d.API, Console: d.Console, Command: "drill", Timeout: d.Timeout}
+	release, err := suspender.Suspend(ctx, d.original)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if d.Crash != "" {
 		err = d.crashMaster(ctx)
 	} else {

@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/drain"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/failback"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
@@ -35,6 +36,8 @@ const (
 	blockedTimeout = time.Second
 	// retryInterval is the pause between two attempts to drain the pod.
 	retryInterval = 200 * time.Millisecond
+	// suspendTimeout limits the stop hook's requests about failback, which delay the shutdown.
+	suspendTimeout = 2 * time.Second
 	// redisTimeout is how long a probe waits for the pod's Redis.
 	redisTimeout = 3 * time.Second
 )
@@ -42,7 +45,7 @@ const (
 // API is the part of the gRPC API that the hooks use.
 type API interface {
 	drain.API
-	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
+	failback.API
 	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
 		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
 }
@@ -79,6 +82,9 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	defer func() { _ = own.Close() }()
 	if err := h.applySecret(ctx, own); err != nil {
 		return err
+	}
+	if err := applyZone(ctx, own); err != nil {
+		h.Console.Noticef("warning: could not set the availability-zone of %s: %v", addr, err)
 	}
 	info := own.InfoMap(ctx)
 	if err := info.Err(); err != nil {
@@ -191,9 +197,23 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	if m, err := h.committedMaster(ctx, name); err != nil || render.InstanceAt(m, self) == nil {
+	m, err := h.committedMaster(ctx, name)
+	if err != nil || render.InstanceAt(m, self) == nil {
 		return err
 	}
+	// The master must be able to return to its home zone after the pod has restarted.
+	suspender := failback.Suspender{API: h.API, Console: h.Console, Command: "pod stop", Timeout: suspendTimeout}
+	if release, err := suspender.Suspend(ctx, m); err != nil {
+		h.Console.Noticef("warning: %s. If the master does not return to its home zone, run: "+
+			"sentinelctl failback resume %s", exit.Message(err), text.Args(name))
+	} else {
+		defer release()
+	}
+	return h.drainPod(ctx, name, self)
+}
+
+// drainPod drains the pod at self, with the retries that [Hooks.Stop] describes.
+func (h *Hooks) drainPod(ctx context.Context, name string, self *sentinelv1.Address) error {
 	for possible := time.Now(); ; {
 		refused := drain.Run(ctx, h.API, h.Console, &sentinelv1.DrainHostRequest{
 			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: maintenanceDuration.Milliseconds(),

@@ -53,6 +53,7 @@ func TestProbeKeepsAVolumeWithMoreKeys(t *testing.T) {
 
 // fakeCluster refuses every drain, and reports one switchover blocker.
 type fakeCluster struct {
+	API
 	master  *sentinelv1.Master
 	blocker string
 }

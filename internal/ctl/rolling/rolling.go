@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/failback"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/roll"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/session"
@@ -26,7 +27,7 @@ import (
 
 // API is the part of the gRPC API that a rolling restart uses.
 type API interface {
-	GetMaster(context.Context, *sentinelv1.GetMasterRequest, ...grpc.CallOption) (*sentinelv1.GetMasterResponse, error)
+	failback.API
 	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
 		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
 	StartMaintenance(context.Context, *sentinelv1.StartMaintenanceRequest,
@@ -115,6 +116,12 @@ func (r *Runner) Run(ctx context.Context) error {
 	if r.DryRun {
 		return nil
 	}
+	suspender := failback.Suspender{API: r.API, Console: r.Console, Command: "roll", Timeout: r.Timeout}
+	release, err := suspender.Suspend(ctx, affectedMasters(plan, masters)...)
+	if err != nil {
+		return err
+	}
+	defer release()
 	r.Console.Progressf("if this command is interrupted, resume with: %s", r.ResumeCommand)
 	if err := r.runPlan(ctx, plan, masters); err != nil {
 		if ctx.Err() != nil {
@@ -126,6 +133,20 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	r.Console.Progressf("done: all instances were restarted, and all replicas have caught up")
 	return nil
+}
+
+// affectedMasters returns the masters that have a switchover or an instance in a step of the plan.
+func affectedMasters(plan roll.Plan, masters []*sentinelv1.Master) []*sentinelv1.Master {
+	affected := map[string]bool{}
+	for _, s := range plan.Steps {
+		for _, w := range s.Switchovers {
+			affected[w.Master] = true
+		}
+		for _, in := range s.Members {
+			affected[in.Master] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(masters), func(m *sentinelv1.Master) bool { return !affected[m.GetName()] })
 }
 
 // checkStrictMasters refuses a plan that leaves a master with sync-replication strict without a

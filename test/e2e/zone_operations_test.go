@@ -1,0 +1,194 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+)
+
+// newGroupInZones starts a node and a server of the group m in each of the zones a, b and c. The
+// master is in zone a.
+func newGroupInZones(t *testing.T) *group {
+	t.Helper()
+	hosts := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+	l := newEmptyLab(t)
+	var err error
+	l.Cluster, err = l.stage.NewCluster(3, harness.ClusterOptions{Binary: paths.node, Hosts: hosts})
+	l.must(err)
+	for i, zone := range []string{"a", "b", "c"} {
+		l.must(l.Nodes[i].AppendConfig("zone " + zone))
+	}
+	l.must(l.Start(t.Context()))
+	l.waitFormed()
+	s := l.emptyGroup("m")
+	master := s.add(harness.RedisOptions{Name: "m-0", Host: hosts[0]})
+	s.add(harness.RedisOptions{Name: "m-1", Host: hosts[1], ReplicaOf: master.At})
+	s.add(harness.RedisOptions{Name: "m-2", Host: hosts[2], ReplicaOf: master.At})
+	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
+	s.waitSettled(master)
+	s.eventually("every instance has a zone", waitLimit, func(context.Context) error {
+		for _, in := range s.masterAtLeader().GetInstances() {
+			if in.GetZone() == "" {
+				return fmt.Errorf("%v has none", in.GetAddress())
+			}
+		}
+		return nil
+	})
+	return s
+}
+
+func (s *group) masterAtLeader() *sentinelv1.Master {
+	s.t.Helper()
+	m, err := s.leader().Master(s.t.Context(), s.Name)
+	s.must(err)
+	return m
+}
+
+// TestZoneDrain drains the zone of the leader and the master, and then a zone with a witness.
+func TestZoneDrain(t *testing.T) {
+	s := newGroupInZones(t)
+	a, b, c := s.Servers[0], s.Servers[1], s.Servers[2]
+	first, witness := s.Nodes[0].Name(), s.Nodes[2].Name()
+	s.makeLeader(s.Nodes[0])
+	s.start("node", "drain", witness).expectExit(0)
+	s.start("set", "m", "home-zone=c", "quorum=3").expectExit(0)
+	s.start("zone", "drain", "typo").expectExit(4, "the zones are a, b, c")
+	s.start("zone", "drain", "a", "--dry-run").expectExit(0, "master moves to "+c.At, "below the quorum of m")
+	s.start("zone", "undrain", "a").expectExit(0, "nothing was changed")
+
+	drained := s.start("zone", "drain", "a").expectExit(0, "master moves to "+c.At, "the leader is "+s.Nodes[1].Name())
+	t.Logf("\n%s%s", &drained.stdout, &drained.stderr)
+	if got := a.In(s.masterAtLeader()).GetMaintenance(); got.GetZone() != "a" {
+		t.Errorf("the former master has the maintenance %v; want that of zone a", got)
+	}
+	s.start("zone", "drain", "a", "-o", "json").expectExit(0, `"leader_node_id"`)
+	s.checkSwitchCount(1)
+	s.start("node", "undrain", first).expectExit(4, "sentinelctl zone undrain a")
+	s.start("zone", "drain", "b").expectExit(4, "no voter outside zone b")
+
+	// A replica in a drained zone is not chosen, even if it is the only one in service.
+	s.start("maintenance", "end", a.At).expectExit(0)
+	s.waitSettled(c)
+	s.start("maintenance", "start", b.At, "--reason", "disk").expectExit(0)
+	s.start("zone", "drain", "c").expectExit(4, "outside the drained zones")
+	s.start("zone", "undrain", "c").expectExit(0, "zone c is undrained\n")
+	s.start("node", "transfer-leadership", witness).expectExit(4, "is drained")
+	s.start("zone", "undrain", "a").expectExit(0, "nodes: "+first)
+
+	s.start("zone", "drain", "b").expectExit(0)
+	s.start("zone", "undrain", "b").expectExit(0)
+	if got := b.In(s.masterAtLeader()).GetMaintenance(); got.GetReason() != "disk" {
+		t.Errorf("the operator's maintenance became %v", got)
+	}
+
+	// The leader is in zone a again. Without the node in zone b, only the witness is left.
+	s.must(s.Nodes[1].Kill())
+	s.eventually("the drain of zone a is refused", waitLimit, func(context.Context) error {
+		if s.start("zone", "drain", "a", "--dry-run").waitForOutput("no voter outside zone a is reachable") {
+			return nil
+		}
+		return errors.New("the leader still counts on the stopped node")
+	})
+	s.start("zone", "drain", "c", "--dry-run").expectExit(4, "not a Raft majority")
+}
+
+// waitForOutput waits for the command to exit, and reports whether it printed the text on stderr.
+func (r *runningCommand) waitForOutput(text string) bool {
+	_ = r.Wait() // Only the output matters.
+	return containsAny(r.stderr.String(), text)
+}
+
+// TestFailbackAfterOperations checks that only an operator's switchover keeps the master out of its
+// home zone.
+func TestFailbackAfterOperations(t *testing.T) {
+	tier.Extended(t)
+	s := newGroupInZones(t)
+	home := s.Servers[0]
+	expectReturn := func(switches int) {
+		t.Helper()
+		if left := s.masterAtLeader().GetFailbackSuspensions(); len(left) > 0 {
+			t.Fatalf("failback is still suspended: %v", left)
+		}
+		s.waitHealthy(home)
+		s.checkSwitchCount(switches)
+	}
+	s.start("set", "m", "home-zone=a", "failback-after-milliseconds=1000").expectExit(0)
+	s.start("failback", "resume", "m").expectExit(0, "nothing was changed")
+	s.start("switchover", "m").expectExit(0)
+	s.start("failback", "resume", "m").expectExit(0, "is resumed")
+	expectReturn(2)
+
+	s.start("zone", "drain", "a").expectExit(0)
+	s.start("zone", "undrain", "a", "--wait").expectExit(0, "instances: "+home.At)
+	expectReturn(4)
+
+	s.startProgram("env", "POD_HOST=127.0.0.1", paths.ctl, "--endpoints", s.Nodes[0].GRPCAddr(),
+		"pod", "stop", "m", strconv.Itoa(home.Port())).expectExit(0)
+	expectReturn(6)
+
+	// Each command is interrupted while its shell command runs.
+	running := make(chan *runningCommand, 1)
+	interrupt := s.serviceManager("$HOST:$PORT", func(string) error {
+		m, err := s.Nodes[0].Master(t.Context(), "m")
+		if held := m.GetFailbackSuspensions(); len(held) != 1 || held[0].GetUntil() == nil {
+			t.Errorf("got %v, %v; want one timed suspension", held, err)
+		}
+		return (<-running).Process.Signal(os.Interrupt)
+	})
+	for _, args := range [][]string{
+		{"roll", "m", "--host", "127.0.0.1", "--exec", interrupt},
+		{"drill", "m", "--yes", "--no-save", "--crash", interrupt},
+	} {
+		command := s.start(args...)
+		running <- command
+		command.expectExit(130)
+		expectReturn(8)
+	}
+}
+
+// TestProxyReadsFromItsZone checks a node's proxy and standalone proxies.
+func TestProxyReadsFromItsZone(t *testing.T) {
+	tier.Extended(t)
+	s := newGroupInZones(t)
+	a, b, c := s.Servers[0], s.Servers[1], s.Servers[2]
+	nodeInC, aloneInC, aloneInA := s.newProxyClient(), s.newProxyClient(), s.newProxyClient()
+	s.reloadWith(s.Nodes[2], "proxy m "+nodeInC.at+" replicas")
+	s.startStandaloneProxy("in-c", "", "--zone", "c", "--proxy", "m", aloneInC.port(), "replicas", "master")
+	s.startStandaloneProxy("in-a", "", "--zone", "a", "--proxy", "m", aloneInA.port(), "replicas", "master")
+
+	s.waitNewReadersReach(a, aloneInA)
+	s.waitNewReadersReach(c, nodeInC, aloneInC)
+	s.start("zone", "drain", "c").expectExit(0)
+	s.waitNewReadersReach(b, nodeInC, aloneInC)
+	s.start("zone", "undrain", "c").expectExit(0)
+	s.waitNewReadersReach(c, nodeInC, aloneInC)
+}
+
+// waitNewReadersReach waits until each proxy routes several concurrent connections to the same server.
+func (l *testLab) waitNewReadersReach(v *server, proxies ...*proxyClient) {
+	l.t.Helper()
+	for _, p := range proxies {
+		l.eventually("new readers of "+p.at+" reach "+v.At, waitLimit, func(ctx context.Context) error {
+			for range 4 {
+				reader := redis.NewClient(lab.Plain(p.at))
+				defer reader.Close()
+				info := reader.InfoMap(ctx, "server")
+				if port := info.Item("Server", "tcp_port"); port != strconv.Itoa(v.Port()) {
+					return errors.Join(info.Err(), fmt.Errorf("a reader reached port %q", port))
+				}
+			}
+			return nil
+		})
+	}
+}
