@@ -10,6 +10,8 @@ masterOptions:
 # If true, the master starts with `sync-replication on` and `announce-proxy yes`: acknowledged writes survive a failover, and Sentinel clients use the proxies.
 # masterOptions can override either option. Like masterOptions, this value applies only at the first install (see docs/guides/kubernetes.md).
 synchronous: false
+# If true, pods prefer different availability zones, and nodes and Valkey take their zone from the pod's topology.kubernetes.io/zone label (see docs/guides/kubernetes.md).
+zoneAware: true
 # Name of an existing Secret with the keys `password` (for Redis and the nodes), `cluster-secret` (at least 32 bytes) and `password-NAME` for each user.
 # Passwords must not contain quotes, backslashes or line breaks. If empty, the chart generates a Secret. Set it if you render manifests without cluster access.
 existingSecret: ""

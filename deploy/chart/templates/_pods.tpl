@@ -100,14 +100,25 @@ imagePullSecrets: {{ toJson . }}
 terminationGracePeriodSeconds: {{ $own.terminationGracePeriodSeconds | default 120 }}
 securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
 {{- $term := printf "{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: %s}}" (include "sentineld.labels" .) }}
+{{- $preferred := list }}
 affinity:
   podAntiAffinity:
     {{- if eq $own.antiAffinity "required" }}
     requiredDuringSchedulingIgnoredDuringExecution: [{{ $term }}]
     {{- else }}
-    preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ $term }}}]
+    {{- $preferred = append $preferred (printf "{weight: 100, podAffinityTerm: %s}" $term) }}
+    {{- end }}
+    {{- if include "sentineld.zoneAware" $root }}
+    {{- $zoneTerm := printf "{topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: %s}}" (include "sentineld.labels" .) }}
+    {{- $preferred = append $preferred (printf "{weight: 50, podAffinityTerm: %s}" $zoneTerm) }}
+    {{- end }}
+    {{- with $preferred }}
+    preferredDuringSchedulingIgnoredDuringExecution: [{{ join ", " . }}]
     {{- end }}
 {{- end }}
+
+{{/* Not empty if the value zoneAware is true or absent. */}}
+{{- define "sentineld.zoneAware" }}{{ if ne (toString .Values.zoneAware) "false" }}true{{ end }}{{ end }}
 
 {{/* (list ROOT COMPONENT): the files in /secret, or empty if the pod needs none. */}}
 {{- define "sentineld.secretFiles" -}}
@@ -136,12 +147,17 @@ affinity:
 {{- end }}
 
 {{/*
-(list ROOT COMPONENT): the pod's name, the passwords, the credentials of sentinelctl, and
+(list ROOT COMPONENT): the pod's name and zone, the passwords, the credentials of sentinelctl, and
 extraEnvVars. Later variables, such as REDIS_CONF, can refer to these as $(NAME).
 */}}
 {{- define "sentineld.env" -}}
 {{- $root := first . -}}
 - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+{{- /* Without the label, the variable is empty and ignored. A node before 0.14 would reject a zone. */}}
+{{- if and (include "sentineld.zoneAware" $root) (include "sentineld.hasProbes" $root) }}
+- name: {{ eq (last .) "nodes" | ternary "SENTINELD_CONF_ZONE" "SENTINELD_POD_ZONE" }}
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
 - {name: SENTINELD_POD_SECRET_KEYS, value: {{ include "sentineld.secretFiles" . | fromYamlArray | toJson | quote }}}
 {{- if include "sentineld.secretFiles" . }}
 - {name: SENTINELD_POD_SECRET_DIR, value: /secret}
