@@ -48,6 +48,7 @@ type sender struct {
 	*raft.NetworkTransport
 	calls     int         // requests in progress; guarded by Transport.mu, as is idleTimer
 	idleTimer *time.Timer // calls closeIdle
+	spares    *spareConns
 }
 
 // close stops the idle timer, and closes the sender and its pooled connections. The Link stays
@@ -56,6 +57,7 @@ func (s *sender) close() {
 	s.idleTimer.Stop()
 	_ = s.Close()
 	s.CloseStreams()
+	s.spares.discard()
 }
 
 // dialOnlyStream is the raft.StreamLayer of a sender. It dials through the Link and never accepts a
@@ -63,11 +65,16 @@ func (s *sender) close() {
 type dialOnlyStream struct {
 	*Link
 	timeout time.Duration
+	spares  *spareConns
 	closed  chan struct{}
 }
 
-// Dial implements raft.StreamLayer. It uses the normal timeout even for bulk senders.
+// Dial implements raft.StreamLayer. It returns a spare connection if one is ready. Otherwise it
+// dials with the normal timeout, even for bulk senders.
 func (o dialOnlyStream) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+	if conn := o.spares.take(); conn != nil {
+		return conn, nil
+	}
 	return o.Link.Dial(address, o.timeout)
 }
 
@@ -96,14 +103,15 @@ func NewTransport(l *Link, timeout time.Duration, log hclog.Logger) *Transport {
 
 // newSender returns a sender for a route. The caller must hold mu.
 func (t *Transport) newSender(to route) *sender {
+	spares := &spareConns{}
 	config := &raft.NetworkTransportConfig{
-		Stream: dialOnlyStream{t.link, t.timeout, make(chan struct{})}, Logger: t.log, Timeout: t.timeout, MaxPool: 3,
-		MaxRPCsInFlight: 1,
+		Stream: dialOnlyStream{t.link, t.timeout, spares, make(chan struct{})}, Logger: t.log, Timeout: t.timeout,
+		MaxPool: maxConnsPerNode, MaxRPCsInFlight: 1,
 	}
 	if to.bulk {
 		config.Timeout, config.MaxPool = bulkFactor*t.timeout, 1
 	}
-	s := &sender{NetworkTransport: raft.NewNetworkTransportWithConfig(config)}
+	s := &sender{NetworkTransport: raft.NewNetworkTransportWithConfig(config), spares: spares}
 	s.idleTimer = time.AfterFunc(senderIdleTimeout, func() { t.closeIdle(to, s) })
 	return s
 }
@@ -131,7 +139,19 @@ func (t *Transport) send(to route, request func(*sender) error) error {
 			s.idleTimer.Reset(senderIdleTimeout)
 		}
 	}()
-	return request(s)
+	err := request(s)
+	if err != nil {
+		s.spares.discard() // if the node has restarted, each of them would fail another request
+	}
+	return err
+}
+
+// sendAsCandidate is like send, and also opens the connections that this node needs if it wins.
+func (t *Transport) sendAsCandidate(to route, request func(*sender) error) error {
+	return t.send(to, func(s *sender) error {
+		s.spares.fill(func() (net.Conn, error) { return t.link.Dial(to.target, t.timeout) })
+		return request(s)
+	})
 }
 
 // closeIdle closes a sender unless it has a request in progress.
@@ -181,7 +201,7 @@ func (t *Transport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
 	to := route{target: joinTarget(id, target)}
-	return t.send(to, func(s *sender) error { return s.RequestVote(id, to.target, req, resp) })
+	return t.sendAsCandidate(to, func(s *sender) error { return s.RequestVote(id, to.target, req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -189,7 +209,7 @@ func (t *Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	to := route{target: joinTarget(id, target)}
-	return t.send(to, func(s *sender) error { return s.RequestPreVote(id, to.target, req, resp) })
+	return t.sendAsCandidate(to, func(s *sender) error { return s.RequestPreVote(id, to.target, req, resp) })
 }
 
 // InstallSnapshot implements raft.Transport.
