@@ -6,16 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
 const (
-	// abstainTimeouts is the number of election timeouts without a leader after which a drained
-	// node stands for election anyway. By then the other nodes are down or their logs are behind,
-	// and a cluster without a leader could not even undrain the node.
-	abstainTimeouts = 10
 	// drainRetryDelay is how often a drained leader tries to find a successor. The delay doubles
 	// after each failed transfer, up to drainRetryMaxDelay.
 	drainRetryDelay, drainRetryMaxDelay = time.Second, time.Minute
@@ -24,42 +18,6 @@ const (
 	// leave the outcome unknown.
 	drainDelay = 50 * time.Millisecond
 )
-
-// drainTransport rejects the node's own pre-vote requests locally while the node abstains from
-// elections. A candidate without pre-votes keeps its term and still votes for others, so it
-// disturbs no election. Real vote requests pass through: they result from a leadership transfer to
-// this node, which then steps down as soon as it is elected.
-type drainTransport struct {
-	raftTransport
-	abstains func() bool
-}
-
-// RequestPreVote implements raft.WithPreVote. While the node abstains, it sends nothing and stores
-// a rejection in resp.
-func (t drainTransport) RequestPreVote(
-	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
-) error {
-	if t.abstains() {
-		*resp = raft.RequestPreVoteResponse{RPCHeader: req.RPCHeader, Term: req.Term}
-		return nil
-	}
-	return t.raftTransport.RequestPreVote(id, target, req, resp)
-}
-
-// abstainsFromElections reports whether this node should not stand for election. That is the case
-// if it is drained, and fewer than abstainTimeouts election timeouts have passed since its last
-// contact with a leader or since Raft was started at began.
-func (rs *raftServer) abstainsFromElections(began time.Time) bool {
-	r := rs.raft.Load()
-	if r == nil || !rs.state().Drained(string(rs.self)) {
-		return false
-	}
-	lastContact := r.LastContact()
-	if began.After(lastContact) {
-		lastContact = began
-	}
-	return time.Since(lastContact) < abstainTimeouts*rs.o.Timing.Election
-}
 
 // stepDownWhenDrained runs until ctx is done, and transfers leadership whenever this node is a
 // drained leader and a successor is available. It backs off after failed transfers, because each

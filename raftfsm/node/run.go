@@ -184,10 +184,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo})
-	began := time.Now()
-	trans = drainTransport{raftTransport: liveness, abstains: func() bool {
-		return n.server.abstainsFromElections(began)
-	}}
+	trans = candidacyTransport{raftTransport: liveness, server: n.server, started: time.Now()}
 	conf := n.raftConfig()
 	begin := n.hooks.voters
 	if founded {
@@ -237,6 +234,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.reader.syncWithLeader(life) })
 	wg.Go(func() { n.storage.reserveLogSpace(life) })
 	wg.Go(func() { n.server.watchMainLoop(life, n.server.liveness.Load()) })
+	wg.Go(func() { n.server.rivals.watch(life, r) })
 	wg.Go(func() { n.handover.stepDownWhenDrained(life) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })

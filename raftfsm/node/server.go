@@ -31,6 +31,8 @@ type raftServer struct {
 	self raft.ServerID
 	fsm  *fsm
 	acks *ackTracker
+	// rivals records the other candidates in an election.
+	rivals rivalTracker
 
 	// raft is nil until this node has joined a cluster, and again after Raft has been shut down.
 	// The three transport fields are set before raft is.

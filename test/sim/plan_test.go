@@ -261,8 +261,7 @@ func (w *harness) checkFinalState() {
 }
 
 // measureOutage injects one fault into a healthy cluster and measures how long a group has no
-// master. The outage ends when a majority of the nodes report a new master that accepts writes and
-// has the data.
+// master.
 func (w *harness) measureOutage(f fault, r rng) {
 	w.t.Helper()
 	g := w.groups[r.IntN(len(w.groups))]
@@ -273,12 +272,19 @@ func (w *harness) measureOutage(f fault, r rng) {
 		defer crashRedis(w, at)()
 	}
 	stop := w.injectFault(f, at)
-	w.until("a master after: "+f.name, time.Minute, func() bool {
-		return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
-			s := in.State()
-			return in != at.instance && s.TakesWrites && s.Keys >= keys && w.countNodesReporting(g, in) > len(w.nodes)/2
-		})
-	})
+	w.awaitNewMaster(g, at.instance, keys, time.Minute)
 	w.stats.outages = map[string][]time.Duration{f.name: {time.Since(began)}}
 	stop()
+}
+
+// awaitNewMaster waits until a majority of the nodes report a master other than old that accepts
+// writes and has at least the given number of keys.
+func (w *harness) awaitNewMaster(g *group, old *fakeredis.Instance, keys int64, limit time.Duration) {
+	w.t.Helper()
+	w.until("a new master", limit, func() bool {
+		return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
+			s := in.State()
+			return in != old && s.TakesWrites && s.Keys >= keys && w.countNodesReporting(g, in) > len(w.nodes)/2
+		})
+	})
 }
