@@ -51,9 +51,7 @@ func TestSwitchoverOverSlowLinks(t *testing.T) {
 		{"close to the longest pause", []int{700, 700}, []string{downAfter, "30000"}},
 		{"a round trip above the deadline", []int{0, 1200}, []string{downAfter, "30000"}},
 		{"fence", []int{0, 300}, []string{downAfter, "30000", "fence", "on"}},
-		{"synchronous mode", []int{0, 400}, []string{
-			downAfter, "30000", raftfsm.SyncOption, raftfsm.SyncOn, "down-after-milliseconds", "30000",
-		}},
+		{"synchronous mode", []int{0, 400}, []string{downAfter, "30000", raftfsm.SyncOption, raftfsm.SyncOn}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
