@@ -65,6 +65,10 @@ func (p *willing) ExplainCached(_ *raftfsm.State, m *raftfsm.Master) Explanation
 	return x
 }
 
+func (*willing) WithoutZone(context.Context, *raftfsm.State, *raftfsm.Master, string) ZoneLoss {
+	return ZoneLoss{}
+}
+
 func (p *willing) Ready(st *raftfsm.State, m *raftfsm.Master) Readiness {
 	return readiness(p.n, st, m, p.ExplainCached(st, m))
 }

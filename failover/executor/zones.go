@@ -50,7 +50,7 @@ func (d *duties) tryDetach(ctx context.Context, s *group, m *raftfsm.Master, a r
 	if now, ok := st.Master(s.name); !ok || !failover.MustDetach(d.viewOf(s, st, now), a) {
 		return errChanged
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
 	defer cancel()
 	_, rewriteErr, err := c.Follow(ctx, raftfsm.QuarantineAddr, false)
 	if err != nil {

@@ -161,4 +161,17 @@ var mutants = []mutant{
 		"a broken barrier connection is redialed for the same clients", "proxy/supervise.go",
 		"g.dropLinks(everyLink)", "",
 	},
+
+	{
+		"a zone outranks the offset in a failover", "failover/candidates/select.go",
+		"if planned || predictedToLoseNothing(v, out.Data) {", "if true {",
+	},
+	{
+		"a failback does not wait for the replica at home to stay in sync", "failover/failback.go",
+		" || v.Now.Sub(home.Since) < m.Options.FailbackAfter", " || v.Now.Before(home.Since)",
+	},
+	{
+		"replicas in other zones stay attached to a master that waits for an operator", "failover/cross_zone.go",
+		"return steps.Detach{Instance: in.Addr}", "return nil",
+	},
 }
