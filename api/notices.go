@@ -189,6 +189,9 @@ func Payload(e raftfsm.Event) string {
 	case raftfsm.EventDrain, raftfsm.EventDrainEnd:
 		// The detail is the node's name and the reason.
 		return joinFields("sentinel", e.Detail)
+	case raftfsm.EventZoneDrain, raftfsm.EventZoneDrainEnd:
+		// The detail is the zone's name and the reason.
+		return joinFields("zone", e.Detail)
 	case raftfsm.EventRoleChange:
 		// The detail names the role that the instance reports.
 		return joinFields(instanceDetails(e), e.Detail)

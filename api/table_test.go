@@ -96,6 +96,7 @@ func TestPayload(t *testing.T) {
 			"sentinel b new disk",
 		},
 		{raftfsm.Event{Kind: raftfsm.EventNode, Node: "b-1", Detail: "b", Instance: m}, "sentinel b 10.0.0.1 6379"},
+		{raftfsm.Event{Kind: raftfsm.EventZoneDrain, Detail: "east power"}, "zone east power"},
 		{raftfsm.Event{Kind: raftfsm.EventFounded, Detail: "c1"}, "c1"},
 	} {
 		if got := Payload(c.event); got != c.want {

@@ -84,6 +84,7 @@ func scrapeText(t testing.TB, s http.Handler) (samples map[string]string, text s
 // names, types and meanings of metrics. Each must be described in docs/reference/metrics.md.
 func TestPromise(t *testing.T) {
 	n, o := exposed(t)
+	n.addZones(t)
 	n.begin(t, "m", raftfsm.KindForced, two)
 	n.finish(t, "m", raftfsm.OutcomeCompleted, raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 12})
 	s := newServer(t, o)
