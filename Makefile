@@ -105,6 +105,7 @@ test-long: ## before a release: more seeds, rounds and server versions, mutants 
 	$(MAKE) simulate mutants test-servers soak
 	$(MAKE) chaos CHAOS=10m
 	$(MAKE) chaos CHAOS=10m SYNC=1
+	$(MAKE) chaos SITES=1
 
 .PHONY: test-fresh
 ONLY ?=
@@ -178,9 +179,9 @@ simulate: ## whole clusters under random faults and commands, in virtual time; S
 
 .PHONY: chaos
 CHAOS ?= 0s
-chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, SYNC=1 for synchronous mode, RS=1 for redis-sentinel
+chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, SYNC=1 for synchronous mode, SITES=1 or SITES=short for two sites and a witness, RS=1 for redis-sentinel
 	@$(GO) build -o bin/ ./test/chaos && bin/chaos -check
-	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(SYNC),-sync) $(if $(RS),-redis-sentinel) $$servers
+	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(SYNC),-sync) $(if $(SITES),-sites $(SITES:1=full)) $(if $(RS),-redis-sentinel) $$servers
 
 .PHONY: test-compose
 test-compose: ## deploy/compose with docker-compose; needs root, Debian and micromamba
@@ -200,8 +201,8 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; needs root,
 
 .PHONY: test-servers
 # The tests in which server versions behave differently: crashes and recoveries, lost writes,
-# restarts of all servers, empty restarts, a forced failover, and switchovers under writes.
-HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$|^TestStatusReportsClientErrors$$
+# restarts of all servers, empty restarts, a forced failover, switchovers under writes, and zones.
+HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$|^TestStatusReportsClientErrors$$|^TestZoneLabels$$
 test-servers: runner ## the core of e2e with five Redis and Valkey versions, which are fetched into bin/servers
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \
 		$$dir/redis-server --version; \

@@ -196,9 +196,11 @@ type DesiredState struct {
 	Seeds []Seed
 	// Settings has the same meaning as in Config.
 	Settings map[string]string
+	// Zones has the zones that "sentinel zone" lines name.
+	Zones ZoneMap
 }
 
-// ParseDesiredState reads the masters and the cluster-wide settings of a configuration. It skips
+// ParseDesiredState reads the masters, zones and cluster-wide settings of a configuration. It skips
 // known directives that concern only a node. The masters named in known need no monitor line.
 func ParseDesiredState(in Input, known ...string) (*DesiredState, []Warning, error) {
 	p := newParser(in)
@@ -210,7 +212,7 @@ func ParseDesiredState(in Input, known ...string) (*DesiredState, []Warning, err
 	if len(p.faults) > 0 {
 		return nil, p.warnings, p.faults
 	}
-	return &DesiredState{p.config.Seeds, p.config.Settings}, p.warnings, nil
+	return &DesiredState{p.config.Seeds, p.config.Settings, p.zones}, p.warnings, nil
 }
 
 // parser turns lines into a configuration.
@@ -227,6 +229,8 @@ type parser struct {
 	firstClusterLine *line
 	// users holds the users that user lines or the ACL file define.
 	users acl.Users
+	// zones holds the patterns of the "sentinel zone" lines.
+	zones ZoneMap
 	// mastersOnly skips the directives that concern only a node.
 	mastersOnly bool
 }
@@ -280,6 +284,9 @@ func (p *parser) applyDirectives() {
 			p.addFault(l.location, "include is allowed only in a configuration file")
 		case !known:
 			p.reportUnknown(l)
+		case p.mastersOnly && d.name == "zone" && len(l.words) > 2:
+			p.addFault(l.location, "zone takes only the name of a node's zone; to assign instances to a zone, write: "+
+				"sentinel zone ZONE PATTERN...")
 		case p.mastersOnly && !slices.Contains(clusterSettings, d.name):
 		case d.flagOnly && l.location.precedence != fromFlag:
 			p.addFault(l.location, "%s is allowed only as a command-line flag", d.name)

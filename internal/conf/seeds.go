@@ -145,6 +145,10 @@ func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	if _, isGlobal := asGlobalDirective(l); isGlobal {
 		return
 	}
+	if name == "zone" {
+		p.addZoneLine(l)
+		return
+	}
 	if why, ok := ignoredSentinelLines[name]; ok {
 		if name == "known-sentinel" {
 			p.markClustered(l)

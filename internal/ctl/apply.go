@@ -22,6 +22,9 @@ Options that the file does not mention keep their current values. The address of
 is never changed. Cluster-wide settings in the file are applied. Per-node directives, such as bind
 and port, are ignored.
 
+Lines such as "sentinel zone ZONE PATTERN..." replace the patterns of a zone, as "zone set" does.
+They are applied before the masters. Zones that are not in the file are kept, even with --prune.
+
 With --dry-run, the command only prints the differences, and exits with code 5 if there are any.`,
 		Example: `  # Preview the changes
   sentinelctl apply /etc/redis/sentinel.conf --dry-run

@@ -60,6 +60,7 @@ func restoreCmd(a *app) *cobra.Command {
 		Long: `Restore the masters with their options, replicas, epochs, failover history and settings in one
 atomic step. The command then adds any proxies and users from the backup that the cluster does not
 have yet. Existing proxies and users are not changed, and cluster membership is never restored.
+If the backup has a zone map, it replaces the cluster's map in the atomic step.
 Use - as FILE to read from stdin.
 
 All restored masters start paused. Before sentineld reconfigures any instance, it checks whether

@@ -217,6 +217,18 @@ func (c completer) host(cmd *cobra.Command, args []string, _ string) ([]string, 
 	})
 }
 
+// zone completes the first argument with the names of all zones.
+func (c completer) zone(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return c.firstArgument(cmd, args, func(ctx context.Context, r *session.Reader) ([]string, error) {
+		all, err := r.Zones(ctx)
+		var names []string
+		for _, z := range all.GetZones() {
+			names = append(names, z.GetName())
+		}
+		return names, err
+	})
+}
+
 // instanceInMaintenance offers the instances that are in maintenance mode.
 func (c completer) instanceInMaintenance(
 	cmd *cobra.Command,

@@ -58,14 +58,14 @@ out that it has no replica.`,
 // may be nil.
 func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) *render.Table {
 	worst := v.WorstProblems()
-	t := render.NewTable("NAME", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
+	t := render.NewTable("NAME", "STATUS", "ADDRESS", "ZONE", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
 	for _, m := range masters {
 		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()),
-			m.GetEpoch(), formatReplicaCount(m),
+			m.GetZone(), m.GetEpoch(), formatReplicaCount(m),
 			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()),
 			render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	}
-	return t
+	return t.OmitIfEmpty("ZONE")
 }
 
 // formatReplicaCount returns the number of replicas, such as "2". If the contacted node sees that
@@ -128,6 +128,9 @@ func masterTable(m *sentinelv1.Master, c failoverChecks, v *sentinelv1.Verdict) 
 	t := render.NewTable()
 	t.Add("name", m.GetName())
 	t.Add("address", client.HostPort(m.GetAddress()))
+	if m.GetZone() != "" {
+		t.Add("zone", render.ZoneWithSource(render.InstanceAt(m, m.GetAddress())))
+	}
 	t.Add("status", render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]))
 	t.Add("note", render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	t.Add("down votes", fmt.Sprintf("%d of %d", m.GetDownVotes(), m.GetVoters()))
@@ -170,7 +173,9 @@ shows whether each replica is a member of the in-sync set or is joining it.`,
 // replicasTable returns one row for each replica. It has a MAINTENANCE column only if a replica is
 // in maintenance mode, and an IN-SYNC SET column only if set is not nil.
 func replicasTable(replicas []*sentinelv1.Instance, set *sentinelv1.SyncSet) *render.Table {
-	head := []string{"ADDRESS", "STATUS", "LINK", "REPLICA OF", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY"}
+	head := []string{
+		"ADDRESS", "ZONE", "STATUS", "LINK", "REPLICA OF", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY",
+	}
 	some := slices.ContainsFunc(replicas, func(in *sentinelv1.Instance) bool { return in.GetMaintenance() != nil })
 	if set != nil {
 		head = append(head, "IN-SYNC SET")
@@ -180,7 +185,7 @@ func replicasTable(replicas []*sentinelv1.Instance, set *sentinelv1.SyncSet) *re
 	}
 	t := render.NewTable(head...)
 	for _, in := range replicas {
-		row := replicaRow(in)
+		row := slices.Insert(replicaRow(in), 1, any(in.GetZone()))
 		if set != nil {
 			row = append(row, render.Membership(set, in.GetAddress()))
 		}
@@ -189,7 +194,7 @@ func replicasTable(replicas []*sentinelv1.Instance, set *sentinelv1.SyncSet) *re
 		}
 		t.Add(row...)
 	}
-	return t
+	return t.OmitIfEmpty("ZONE")
 }
 
 // replicaRow returns the cells of one row of [replicasTable]. Unknown values are shown as "?". If

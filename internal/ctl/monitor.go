@@ -58,6 +58,7 @@ defaults to 0, which disables crash detection.`,
 				return err
 			}
 			m := resp.GetMaster()
+			resp.Warnings = append(resp.Warnings, options.IgnoredWarnings(q.GetOptions(), m)...)
 			if resp.GetChanged() {
 				awaitReplicas(cmd.Context(), a, m.GetName())
 			}

@@ -36,9 +36,8 @@ the node considers down.`,
 // nodesTable returns one row for each sentineld node, with its Raft role, progress and addresses.
 // Unknown values, such as the progress of an unresponsive node, are shown as "?".
 func nodesTable(nodes []*sentinelv1.Node) *render.Table {
-	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES",
-		"SEES DOWN", "VERSION", "GRPC", "SENTINEL",
-		"RAFT", "RAFT ID")
+	t := render.NewTable("NODE", "ZONE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME",
+		"PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL", "RAFT", "RAFT ID")
 	for _, n := range nodes {
 		reachable := "?"
 		if n.Heard != nil {
@@ -48,7 +47,7 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 		if n.LastContactMs != nil {
 			contact = render.Age(ms(n.GetLastContactMs()))
 		}
-		row := []any{n.GetNodeId(), render.Member(n), reachable, contact}
+		row := []any{n.GetNodeId(), n.GetZone(), render.Member(n), reachable, contact}
 		if n.Role == nil { // The node did not respond.
 			row = append(row, "?", "?", "?", "?", "?")
 		} else {
@@ -58,7 +57,7 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 		t.Add(append(row, n.GetVotes(), n.GetVersion(), client.HostPort(n.GetGrpc()), client.HostPort(n.GetResp()),
 			client.HostPort(n.GetRaft()), n.GetRaftId())...)
 	}
-	return t
+	return t.OmitIfEmpty("ZONE")
 }
 
 // nodeCmd returns "node", the parent of remove, drain, undrain and transfer-leadership.

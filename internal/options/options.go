@@ -115,6 +115,32 @@ func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (f
 	return fields
 }
 
+// ClearDefaults unsets the options that have their default value and need at least the given feature
+// level. A cluster below an option's level refuses even its default.
+func ClearDefaults(o *sentinelv1.MasterOptions, level uint32) {
+	for _, opt := range table {
+		if opt.Level >= level && opt.displayValue(o) == opt.Default {
+			o.ProtoReflect().Clear(opt.field)
+		}
+	}
+}
+
+// IgnoredWarnings returns a warning for each option of a new master that is missing from the response.
+// An older node drops the fields that it does not know, instead of refusing the request.
+func IgnoredWarnings(sent *sentinelv1.MasterOptions, created *sentinelv1.Master) (warnings []string) {
+	for _, opt := range table {
+		if created == nil || opt.Level <= raftfsm.BaseLevel {
+			continue
+		}
+		value, requested := opt.Value(sent)
+		if _, known := opt.Value(created.GetOptions()); requested && !known && value != opt.Default {
+			warnings = append(warnings, "the node runs an older version and ignores the option "+opt.Name+
+				"; upgrade all nodes, then set the option again")
+		}
+	}
+	return warnings
+}
+
 // Shown returns the name and display value of each option that has a value. The password is masked
 // if AuthPassSet is true, as in a response from the cluster.
 func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {

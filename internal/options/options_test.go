@@ -20,7 +20,7 @@ func TestEveryOptionHasItsField(t *testing.T) {
 	for _, opt := range Table() {
 		fields = append(fields, opt.Field)
 		other := normal
-		for _, v := range []string{"100", "on", "no", "yes", "config hidden"} {
+		for _, v := range []string{"100", "on", "no", "yes", "config hidden", "1000", "manual"} {
 			if o, err := other.Set(opt.Name, v); err == nil && !o.Equal(other) {
 				other = o
 				break
@@ -51,5 +51,15 @@ func TestEveryOptionHasItsField(t *testing.T) {
 		if name := string(all.Get(i).Name()); !slices.Contains(fields, name) {
 			t.Errorf("no option has the field %s", name)
 		}
+	}
+}
+
+func TestIgnoredWarnings(t *testing.T) {
+	sent := &sentinelv1.MasterOptions{AuthPass: new("sesame"), HomeZone: new(""), CrossZoneFailover: new("manual")}
+	if got := IgnoredWarnings(sent, &sentinelv1.Master{}); len(got) != 1 {
+		t.Errorf("an older node: got %q; want a warning about cross-zone-failover", got)
+	}
+	if got := IgnoredWarnings(sent, &sentinelv1.Master{Options: sent}); len(got) != 0 {
+		t.Errorf("a current node: got %q; want no warning", got)
 	}
 }

@@ -33,12 +33,16 @@ type API interface {
 		...grpc.CallOption) (*sentinelv1.RemoveMasterResponse, error)
 	UpdateSettings(context.Context, *sentinelv1.UpdateSettingsRequest,
 		...grpc.CallOption) (*sentinelv1.UpdateSettingsResponse, error)
+	SetZone(context.Context, *sentinelv1.SetZoneRequest, ...grpc.CallOption) (*sentinelv1.SetZoneResponse, error)
+	RemoveZone(context.Context, *sentinelv1.RemoveZoneRequest,
+		...grpc.CallOption) (*sentinelv1.RemoveZoneResponse, error)
 }
 
 // Cluster reads the state that changes are compared with. [session.Session] implements it.
 type Cluster interface {
 	CommittedMasters(ctx context.Context) (map[string]*sentinelv1.Master, error)
 	CurrentSettings(ctx context.Context) (*sentinelv1.GetSettingsResponse, error)
+	CurrentZones(ctx context.Context) (*sentinelv1.ListZonesResponse, error)
 }
 
 // Applier changes many masters at once, to match a file or a set of Redis Sentinels.
@@ -55,10 +59,11 @@ type applyJSON struct {
 	DryRun   bool           `json:"dry_run"`
 	Changed  bool           `json:"changed"`
 	Settings *plan.Change   `json:"settings"`
+	Zones    []*plan.Change `json:"zones,omitempty"`
 	Masters  []*plan.Change `json:"masters"`
 }
 
-// Apply updates the masters and settings of the cluster to match a file in sentinel.conf syntax,
+// Apply updates the zones, masters and settings of the cluster to match a file in sentinel.conf syntax,
 // and prints the outcome. prune also removes the masters that are not in the file, and yes skips
 // the prompts.
 //
@@ -114,7 +119,10 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 			removals = append(removals, plan.Remove(present[name]))
 		}
 	}
-	first := out.Masters
+	if out.Zones, err = a.applyZones(ctx, w.Zones, out.Masters, dryRun); err != nil {
+		return err
+	}
+	first := slices.Concat(out.Zones, out.Masters)
 	if out.Settings != nil {
 		first = append([]*plan.Change{out.Settings}, first...)
 	}

@@ -30,6 +30,9 @@ func (a *Applier) send(ctx context.Context, c *plan.Change, request proto.Messag
 	if w, ok := resp.(interface{ GetWarnings() []string }); ok {
 		c.Notes = append(c.Notes, w.GetWarnings()...)
 	}
+	if created, ok := resp.(*sentinelv1.MonitorMasterResponse); ok {
+		c.NoteIgnoredOptions(created.GetMaster())
+	}
 	return resp.GetChanged(), nil
 }
 
@@ -49,6 +52,12 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 	case *sentinelv1.UpdateSettingsRequest:
 		q.ValidateOnly = validate
 		return a.API.UpdateSettings(ctx, q)
+	case *sentinelv1.SetZoneRequest:
+		q.ValidateOnly = validate
+		return a.API.SetZone(ctx, q)
+	case *sentinelv1.RemoveZoneRequest:
+		q.ValidateOnly = validate
+		return a.API.RemoveZone(ctx, q)
 	}
 	return nil, fmt.Errorf("unsupported request type %T", request)
 }
@@ -93,7 +102,7 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 		c.Error = "the first attempt may have been applied; the second attempt failed: " + a.Console.Describe(err)
 	case err != nil:
 		c.Err, c.Error = err, a.Console.Describe(err)
-	case !changed:
+	case !changed && !c.Done: // An earlier step may have made the whole change.
 		c.Action = plan.None
 	default:
 		c.Done = !dryRun

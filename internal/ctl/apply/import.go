@@ -80,6 +80,9 @@ func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]conf.
 	if err != nil {
 		return nil, err
 	}
+	if len(w.Zones) > 0 {
+		a.Console.Noticef("the zones in %s are not imported; set them with sentinelctl zone set", with)
+	}
 	return slices.DeleteFunc(w.Seeds, func(s conf.Seed) bool {
 		unknown := !slices.Contains(names, s.Name)
 		if unknown {

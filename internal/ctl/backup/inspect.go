@@ -36,8 +36,14 @@ type inspection struct {
 	Nodes    []string          `json:"nodes"`
 	Users    []string          `json:"users"`
 	Proxies  []string          `json:"proxies"`
+	Zones    []inspectedZone   `json:"zones"`
 	Removed  []string          `json:"removed"`
 	Masters  []inspectedMaster `json:"masters"`
+}
+
+type inspectedZone struct {
+	Name     string   `json:"name"`
+	Patterns []string `json:"patterns"`
 }
 
 type inspectedMaster struct {
@@ -68,7 +74,7 @@ type inspectedOption struct {
 func inspectBackup(b *raftfsm.Backup, size int) inspection {
 	out := inspection{
 		summaryJSON: summaryOf(b, size), Settings: []inspectedOption{}, Nodes: []string{}, Users: []string{},
-		Proxies: []string{}, Removed: []string{},
+		Proxies: []string{}, Zones: []inspectedZone{}, Removed: []string{},
 		Masters: []inspectedMaster{},
 	}
 	for _, u := range b.State.Users() {
@@ -76,6 +82,9 @@ func inspectBackup(b *raftfsm.Backup, size int) inspection {
 	}
 	for _, p := range b.State.Proxies() {
 		out.Proxies = append(out.Proxies, p.String())
+	}
+	for _, z := range b.State.ZoneMap() {
+		out.Zones = append(out.Zones, inspectedZone(z))
 	}
 	for _, s := range b.State.GivenSettings() {
 		out.Settings = append(out.Settings, inspectedOption{Name: s.GetName(), Value: new(s.GetValue())})
@@ -147,6 +156,9 @@ func (i inspection) summaryTable() *render.Table {
 	t.Add("nodes", strings.Join(i.Nodes, ", "))
 	t.Add("users", strings.Join(i.Users, ", "))
 	t.Add("proxies", strings.Join(i.Proxies, ", "))
+	for _, z := range i.Zones {
+		t.Add("zone "+z.Name, strings.Join(z.Patterns, " "))
+	}
 	t.Add("size", render.Bytes(int64(i.SizeBytes)))
 	return t
 }

@@ -69,6 +69,9 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
+	if plan.GetChanged() {
+		r.noteZoneMap(b.State.ZoneMap())
+	}
 	if r.DryRun {
 		return r.printRestored(plan, summary, true)
 	}
@@ -94,6 +97,17 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	}
 	return errors.Join(r.printRestored(done, summary, false), r.restoreProxies(ctx, b.State),
 		r.restoreUsers(ctx, b.State.Users()))
+}
+
+// noteZoneMap prints the zone map of a backup on stderr, if it has one.
+func (r *Restorer) noteZoneMap(zones []raftfsm.MappedZone) {
+	var entries []string
+	for _, z := range zones {
+		entries = append(entries, fmt.Sprintf("%s (%s)", z.Name, strings.Join(z.Patterns, " ")))
+	}
+	if len(entries) > 0 {
+		r.Console.Noticef("the restore replaces the zone map with: %s", render.Printable(strings.Join(entries, ", ")))
+	}
 }
 
 // printRestored prints the outcome of a restore. If the restore changes anything, it also notes on

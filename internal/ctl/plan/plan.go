@@ -25,7 +25,7 @@ const (
 	None = "none"
 )
 
-// Change is the planned change to one master or to the cluster settings, and its outcome.
+// Change is the planned change to one master, one zone or the cluster settings, and its outcome.
 type Change struct {
 	Name        string       `json:"name"`
 	Address     string       `json:"address"`
@@ -34,6 +34,8 @@ type Change struct {
 	Differences []Difference `json:"differences"`
 	Notes       []string     `json:"notes"`
 	Error       string       `json:"error"`
+	// Zone is set only in the change of a zone.
+	Zone string `json:"zone,omitempty"`
 
 	// Err is the error whose text is in Error.
 	Err error `json:"-"`
@@ -160,6 +162,15 @@ func Remove(m *sentinelv1.Master) *Change {
 	c := newChange(m.GetName(), addressOf(m.GetAddress()).String(), remove)
 	c.Master, c.Request = m, &sentinelv1.RemoveMasterRequest{Name: m.GetName(), AllowMissing: true}
 	return c
+}
+
+// NoteIgnoredOptions records the options that an older node ignored when c created a master.
+func (c *Change) NoteIgnoredOptions(created *sentinelv1.Master) {
+	q, _ := c.Request.(*sentinelv1.MonitorMasterRequest)
+	for _, warning := range options.IgnoredWarnings(q.GetOptions(), created) {
+		c.Note("%s", warning)
+		c.markUnresolved()
+	}
 }
 
 // markUnresolved records that a difference will not be applied.

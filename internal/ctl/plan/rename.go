@@ -2,13 +2,16 @@ package plan
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
+	"github.com/raftsentinel/raftsentinel/internal/options"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // loginOptions are the options that are needed to connect and authenticate to an instance.
@@ -28,6 +31,11 @@ func (c *Change) FindReplaced(removals []*Change) *Change {
 // holder, the existing master that still has the new master's address. The creation itself cannot
 // be validated until holder is removed.
 func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.UpdateMasterRequest, error) {
+	if holder.GetOptions().GetCrossZoneFailover() == raftfsm.CrossZoneManual &&
+		slices.ContainsFunc(holder.GetInstances(), mayLoseZone) {
+		return nil, errors.New("cross-zone-failover manual could prevent a rollback, because the zones of the " +
+			"instances may be unknown after the removal; set the option to auto until the master is renamed")
+	}
 	named := slices.Clone(c.group.named)
 	for _, name := range loginOptions {
 		if !slices.Contains(named, name) {
@@ -40,6 +48,12 @@ func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.Updat
 	fields, err := c.group.putOptions(q.GetOptions(), named)
 	q.UpdateMask = &fieldmaskpb.FieldMask{Paths: fields}
 	return q, err
+}
+
+// mayLoseZone reports whether the zone of an instance may depend on facts that are removed with its
+// master, such as the zone that it reported or its resolved address.
+func mayLoseZone(in *sentinelv1.Instance) bool {
+	return in.GetZoneSource() != sentinelv1.ZoneSource_ZONE_SOURCE_MAP || addressOf(in.GetAddress()).IsHostname()
 }
 
 // Recreate returns the request that restores a removed master after its replacement could not be
@@ -58,6 +72,7 @@ func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMas
 		Name: m.GetName(), Address: m.GetAddress(), Options: proto.CloneOf(m.GetOptions()), Epoch: m.GetEpoch(),
 	}
 	q.Options.AuthPassSet = false
+	options.ClearDefaults(q.GetOptions(), raftfsm.ZonesLevel)
 	if p := m.GetPause(); p != nil && (p.GetUntil() == nil || now.Before(p.GetUntil().AsTime())) {
 		q.PausedReason, q.PausedUntil = cmp.Or(p.GetReason(), "the master was already paused before it was added back"),
 			p.GetUntil()

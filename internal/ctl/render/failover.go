@@ -48,10 +48,13 @@ func Failover(f *sentinelv1.Failover) *Table {
 	return t
 }
 
-// Kind returns the kind of a failover, and marks a drill as such.
+// Kind returns the kind of a failover, and marks a drill or a failback as such.
 func Kind(f *sentinelv1.Failover) string {
 	if f.GetDrill() {
 		return Enum(f.GetKind()) + " (drill)"
+	}
+	if f.GetFailback() {
+		return Enum(f.GetKind()) + " (failback)"
 	}
 	return Enum(f.GetKind())
 }

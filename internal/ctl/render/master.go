@@ -152,6 +152,20 @@ func Quarantine(q *sentinelv1.Quarantine) string {
 	return fmt.Sprintf("since %s (key count %d, master %d)", Time(q.GetSince()), q.GetKeys(), q.GetMasterKeys())
 }
 
+// ZoneWithSource returns the zone of an instance and its source, or "" if the zone is unknown.
+func ZoneWithSource(in *sentinelv1.Instance) string {
+	switch in.GetZoneSource() {
+	case sentinelv1.ZoneSource_ZONE_SOURCE_MAP:
+		return in.GetZone() + " (from the zone map)"
+	case sentinelv1.ZoneSource_ZONE_SOURCE_INSTANCE:
+		return in.GetZone() + " (reported by the instance)"
+	case sentinelv1.ZoneSource_ZONE_SOURCE_NODE:
+		return in.GetZone() + " (from a node on the same host)"
+	default:
+		return in.GetZone()
+	}
+}
+
 // InstanceAt returns the instance of m with address a, or nil.
 func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instance {
 	for _, in := range m.GetInstances() {

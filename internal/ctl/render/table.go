@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -29,6 +30,28 @@ func (t *Table) Add(cells ...any) {
 		row[i] = cell(fmt.Sprint(c))
 	}
 	t.rows = append(t.rows, row)
+}
+
+// OmitIfEmpty removes the column with the given heading if no row has a value in it, and returns the
+// table. Call it after the last [Table.Add].
+func (t *Table) OmitIfEmpty(heading string) *Table {
+	lines := OmitEmptyColumn(append([][]string{t.head}, t.rows...), heading)
+	t.head, t.rows = lines[0], lines[1:]
+	return t
+}
+
+// OmitEmptyColumn returns lines without the column that has the given heading, unless a row has a
+// value in it. The first line holds the headings, and every line must have that column.
+func OmitEmptyColumn(lines [][]string, heading string) [][]string {
+	column := slices.Index(lines[0], heading)
+	if slices.ContainsFunc(lines[1:], func(row []string) bool { return cell(row[column]) != cell("") }) {
+		return lines
+	}
+	out := make([][]string, len(lines))
+	for i, line := range lines {
+		out[i] = slices.Concat(line[:column], line[column+1:])
+	}
+	return out
 }
 
 // WrapAt makes the table wrap its last column to a total width, and returns the table. 0 disables

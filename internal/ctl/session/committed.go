@@ -54,3 +54,8 @@ func (s *Session) CommittedMaster(ctx context.Context, name string) (*sentinelv1
 func (s *Session) CurrentSettings(ctx context.Context) (*sentinelv1.GetSettingsResponse, error) {
 	return s.LeaderReader().Settings(ctx)
 }
+
+// CurrentZones is like [Session.CurrentSettings], but reads the zones.
+func (s *Session) CurrentZones(ctx context.Context) (*sentinelv1.ListZonesResponse, error) {
+	return s.LeaderReader().Zones(ctx)
+}

@@ -2,6 +2,7 @@ package top
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,7 +48,8 @@ func (m *Model) masterPage() []line {
 // instanceTable returns the instance table. The instances and their down votes come from now, the
 // watched state, and the queried node's observations come from seen.
 func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
-	rows, styles := [][]string{{"INSTANCE", "ROLE", "STATUS", "REPLICA OF", "LINK", "LAG", "PING"}}, []style{head}
+	rows := [][]string{{"INSTANCE", "ZONE", "ROLE", "STATUS", "REPLICA OF", "LINK", "LAG", "PING"}}
+	styles := []style{head}
 	var below [][]line
 	for _, in := range now.GetInstances() {
 		at := client.HostPort(in.GetAddress())
@@ -90,9 +92,10 @@ func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 		if q := in.GetQuarantine(); q != nil {
 			more = append(more, m.wrap(busy, 3, "quarantined "+render.Quarantine(q))...)
 		}
+		row = slices.Insert(row, 1, in.GetZone())
 		rows, styles, below = append(rows, row), append(styles, s), append(below, more)
 	}
-	lines := table(rows, styles)
+	lines := table(render.OmitEmptyColumn(rows, "ZONE"), styles)
 	out := lines[:1:1]
 	for i, l := range lines[1:] {
 		out = append(append(out, l), below[i]...)
@@ -159,8 +162,12 @@ func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 func failoverTable(all []*sentinelv1.Failover) []line {
 	rows, styles := [][]string{{"FAILOVERS", "EPOCH", "KIND", "TO", "OUTCOME", "TOOK", "LOST", "FROM"}}, []style{head}
 	for _, f := range all {
+		kind := render.Enum(f.GetKind())
+		if f.GetFailback() {
+			kind = "failback"
+		}
 		rows = append(rows, []string{
-			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), render.Enum(f.GetKind()),
+			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), kind,
 			client.HostPort(f.GetTo()),
 			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.FailoverLoss(f),
 			client.HostPort(f.GetFrom()),

@@ -237,7 +237,7 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sent
 		m.GetHold() != nil, r.status == "odown", m.GetFailover() != nil || r.status == "silent",
 		!r.isUp(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
 	}, true)
-	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note)
+	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note + " " + m.GetZone())
 	return r
 }
 
@@ -296,7 +296,7 @@ func (m *Model) selectIndex(i int) {
 }
 
 // findNext selects the first shown master at or after index from that matches the search, wrapping
-// around. The search ignores case, and covers the name, status, address and note. If nothing
+// around. The search ignores case, and covers the name, status, address, note and zone. If nothing
 // matches, the selection does not change.
 func (m *Model) findNext(from int) {
 	for i := range m.shown {

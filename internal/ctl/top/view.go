@@ -127,7 +127,7 @@ func (m *Model) clusterSummary() []line {
 			),
 		},
 	}
-	rows, styles := [][]string{{"NODE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}},
+	rows, styles := [][]string{{"NODE", "ZONE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}},
 		[]style{head}
 	nodes := slices.Clone(m.lastPoll.Nodes)
 	missing := func(n *sentinelv1.Node) bool { return n.Role == nil || n.Heard != nil && !n.GetHeard() }
@@ -154,12 +154,12 @@ func (m *Model) clusterSummary() []line {
 			s = bad
 		}
 		rows = append(rows, []string{
-			cmp.Or(n.GetNodeId(), n.GetRaftId()), render.Member(n), heard, lag, uptime, fmt.Sprint(n.GetVotes()),
-			client.HostPort(n.GetGrpc()), n.GetVersion(),
+			cmp.Or(n.GetNodeId(), n.GetRaftId()), n.GetZone(), render.Member(n), heard, lag, uptime,
+			fmt.Sprint(n.GetVotes()), client.HostPort(n.GetGrpc()), n.GetVersion(),
 		})
 		styles = append(styles, s)
 	}
-	return append(out, table(rows, styles)...)
+	return append(out, table(render.OmitEmptyColumn(rows, "ZONE"), styles)...)
 }
 
 // masterList returns the visible part of the master list, and scrolls it to show the selection.
@@ -167,7 +167,7 @@ func (m *Model) masterList() []line {
 	space, at := m.bodyHeight(), m.selectedIndex()
 	m.scroll = max(0, min(m.scroll, at, len(m.shown)-space), at-space+1)
 	part := m.shown[min(m.scroll, len(m.shown)):min(m.scroll+space, len(m.shown))]
-	heads := []string{"MASTER", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "NOTE"}
+	heads := []string{"MASTER", "STATUS", "ADDRESS", "ZONE", "EPOCH", "REPLICAS", "NOTE"}
 	if i := slices.Index(heads, sortColumns[m.sort].head); i >= 0 {
 		heads[i] += map[bool]string{true: "^", false: "*"}[m.reversed]
 	}
@@ -179,12 +179,12 @@ func (m *Model) masterList() []line {
 			name, s = "> "+name[2:], marked
 		}
 		rows = append(rows, []string{
-			name, r.status, r.address, fmt.Sprint(r.m.GetEpoch()), r.replicas, cmp.Or(r.note, " "),
+			name, r.status, r.address, r.m.GetZone(), fmt.Sprint(r.m.GetEpoch()), r.replicas, cmp.Or(r.note, " "),
 		})
 		styles = append(styles, s)
 	}
 	heads[0] = "  " + heads[0]
-	out := table(rows, styles)
+	out := table(render.OmitEmptyColumn(rows, "ZONE"), styles)
 	if len(m.shown) == 0 && m.filter != "" {
 		out = append(out, line{plain, "   No master matches the filter " + m.filter})
 	} else if s := m.lastPoll.Status; s != nil && s.GetMasters() == 0 {
