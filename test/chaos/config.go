@@ -25,6 +25,8 @@ const (
 	allGuards    guards = "all"
 	syncOn       guards = "sync on"
 	syncStrict   guards = "sync strict"
+	// defaultGuards leaves the options at their defaults. Only runs with -sites use it.
+	defaultGuards guards = "default"
 )
 
 var everyGuard = []guards{noGuard, crashAfter, restartGuard, maxLoss, fence, keepLost, allGuards}
@@ -50,6 +52,10 @@ type groupConfig struct {
 	program program
 	// appendOnly is true if the servers use an append-only file instead of an RDB file.
 	appendOnly bool
+	// home is the group's home-zone, or noSite.
+	home string
+	// manual is true if the group has cross-zone-failover manual.
+	manual bool
 }
 
 func (p groupConfig) String() string {
@@ -57,7 +63,14 @@ func (p groupConfig) String() string {
 	if p.appendOnly {
 		keeps = "an append-only file"
 	}
-	return fmt.Sprintf("%s with %s; guards: %s", p.program.version, keeps, p.guards)
+	text := fmt.Sprintf("%s with %s; guards: %s", p.program.version, keeps, p.guards)
+	if p.home != noSite {
+		text += "; home-zone " + p.home
+	}
+	if p.manual {
+		text += "; cross-zone-failover manual"
+	}
+	return text
 }
 
 // losesByRestart reports whether the documentation allows the replicas to resync from a master that
@@ -80,7 +93,9 @@ func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
 	family, appendOnly := r.IntN(2), r.IntN(2)
 	for i, g := range slices.Concat([]guards{noGuard}, everyGuard, []guards{allGuards}) {
 		of := families[(family+i)%2]
-		out = append(out, groupConfig{g, of[r.IntN(len(of))], (appendOnly+(i+1)/2+i/8)%2 == 0})
+		out = append(out, groupConfig{
+			guards: g, program: of[r.IntN(len(of))], appendOnly: (appendOnly+(i+1)/2+i/8)%2 == 0,
+		})
 	}
 	return out
 }

@@ -316,15 +316,17 @@ func setSyncDelay(ctx context.Context, s *server, seconds string) error {
 	})
 }
 
-// faultsNamed returns the faults whose names contain text. It includes syncFaults if sync is true.
-func faultsNamed(text string, sync bool) ([]fault, error) {
+// selectFaults returns the faults of the run's mode whose names contain the text of -only.
+func selectFaults(o options) ([]fault, error) {
 	all := slices.Clone(faults)
-	if sync {
+	if o.sites != "" {
+		all = siteFaults(o)
+	} else if o.sync {
 		all = append(all, syncFaults...)
 	}
-	some := slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, text) })
+	some := slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, o.only) })
 	if len(some) == 0 {
-		return nil, fmt.Errorf("no fault has %q in its name", text)
+		return nil, fmt.Errorf("no fault has %q in its name", o.only)
 	}
 	return some, nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// group is a master with two replicas, and its writers.
+// group is a master with its replicas and writers.
 type group struct {
 	*lab.Group
 	groupConfig
@@ -36,6 +36,8 @@ type group struct {
 	// is true if that master lost its disk.
 	restart *server
 	wiped   bool
+	// siteResults has one entry for each step of a run with -sites.
+	siteResults []siteResult
 }
 
 // server is one Redis instance. Its port is unique in the run, so that a writer can identify the
@@ -46,14 +48,14 @@ type server struct {
 	client *redis.Client
 }
 
-// newGroup creates the three servers of a group without starting them. place is the index of the
+// newGroup creates the servers of a group without starting them. place is the index of the
 // group, and determines its name and ports.
 func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group, error) {
 	g := &group{Group: w.lab.NewGroup(fmt.Sprint("g", place+1)), groupConfig: p, proxyPort: 6401 + place}
-	for i := range 3 {
-		s := &server{port: 7011 + 10*place + i}
+	for i, site := range p.serverSites() {
+		s := &server{member: member{site: site}, port: 7011 + 10*place + i}
 		var err error
-		if s.host, err = w.newHost(); err != nil {
+		if s.host, err = w.newHost(site); err != nil {
 			return nil, err
 		}
 		name := fmt.Sprint(g.Name, "-", s.port)
@@ -123,8 +125,7 @@ func (s *server) replication(ctx context.Context) (map[string]string, error) {
 	return info["Replication"], err
 }
 
-// intactMaster returns the master if all three servers are running and two of them replicate from
-// the third.
+// intactMaster returns the master if all servers are running and the others replicate from it.
 func (g *group) intactMaster(ctx context.Context) (*server, error) {
 	master, err := g.Intact(ctx)
 	if err != nil {
@@ -133,13 +134,13 @@ func (g *group) intactMaster(ctx context.Context) (*server, error) {
 	return g.servers[slices.Index(g.Servers, master)], nil
 }
 
-// checkFence returns an error unless min-replicas-to-write is 2 on a master with a fence, and 0 on
-// every other server.
+// checkFence returns an error unless min-replicas-to-write is the number of replicas on a master
+// with a fence, and 0 on every other server.
 func (g *group) checkFence(ctx context.Context, master *server) error {
 	for _, s := range g.servers {
 		want := "0"
 		if s == master && g.guards.has(fence) {
-			want = "2"
+			want = strconv.Itoa(len(g.servers) - 1)
 		}
 		c, err := s.client.ConfigGet(ctx, "min-replicas-to-write").Result()
 		if err != nil {

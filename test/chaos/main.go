@@ -36,6 +36,8 @@ type options struct {
 	redisSentinel bool
 	sync          bool
 	keep          bool
+	// sites is fullSitesRun, shortSitesRun, or empty for a run without sites.
+	sites string
 }
 
 func main() {
@@ -48,6 +50,7 @@ func main() {
 	flag.BoolVar(&o.redisSentinel, "redis-sentinel", false,
 		"run redis-sentinel in their place, and report what would fail")
 	flag.BoolVar(&o.sync, "sync", false, "test synchronous mode instead of the data-loss guards")
+	flag.StringVar(&o.sites, "sites", "", "test two sites and a witness: full or short")
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes, too")
 	check := flag.Bool("check", false, "only say whether this machine can run it")
 	flag.Parse()

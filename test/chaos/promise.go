@@ -11,7 +11,7 @@ type promise string
 const (
 	switchoverLost     promise = "a switchover lost writes"
 	lossUnreported     promise = "writes were lost and nobody told it"
-	replicatedLost     promise = "writes were lost that all three servers had"
+	replicatedLost     promise = "writes were lost that all servers had"
 	notKept            promise = "keep-lost-writes did not keep writes"
 	unfenced           promise = "a master with a fence took writes on while cut off"
 	lossLimitExceeded  promise = "a replica took over that lacked more than max-failover-loss"
@@ -23,7 +23,20 @@ const (
 	notStabilized      promise = "a group did not come to rest after the fault"
 	syncWriteLost      promise = "a synchronous group lost acknowledged writes"
 	syncReadLost       promise = "a synchronous group lost values that were read"
+
+	slowSiteFailover promise = "a group had no master within down-after plus 3 s after the loss of a site"
+	needlessFailover promise = "a failover began although the master's site was up"
+	masterFlapped    promise = "the loss and return of a site caused unexpected failovers"
+	earlyFailback    promise = "a failback began before failback-after had passed"
+	lostWithoutCrash promise = "a failback, a returning site or a broken link lost writes"
+	mispredicted     promise = "explain --without-zone predicted another outcome"
 )
+
+// sitePromises are the promises that a run with -sites can violate.
+var sitePromises = []promise{
+	slowSiteFailover, needlessFailover, masterFlapped, earlyFailback, lostWithoutCrash, mispredicted, lossUnreported,
+	replicatedLost, twoMasters, misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost,
+}
 
 var promises = []promise{
 	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // switchovers is the step that runs between faults. It requests a switchover of every group.
@@ -20,10 +22,15 @@ var switchovers = fault{name: "switchover", planned: true, inject: func(ctx cont
 // run performs one run and prints its tables. It does not stop the processes, which exit with the
 // namespaces.
 func run(ctx context.Context, out io.Writer, dir string, o options) error {
-	if o.sync && o.redisSentinel {
+	switch {
+	case o.sync && o.redisSentinel:
 		return errors.New("redis-sentinel has no synchronous mode; use either SYNC=1 or RS=1")
+	case o.sites != "" && (o.sync || o.redisSentinel):
+		return errors.New("a run with SITES has its own groups; omit SYNC and RS")
+	case o.sites != "" && o.sites != fullSitesRun && o.sites != shortSitesRun:
+		return fmt.Errorf("%q is not a run with sites; use SITES=1 or SITES=short", o.sites)
 	}
-	kinds, err := faultsNamed(o.only, o.sync)
+	kinds, err := selectFaults(o)
 	if err != nil {
 		return err
 	}
@@ -50,6 +57,9 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	}
 	r := &runner{world: w, options: o, checked: began}
 	err = r.runFaults(ctx, kinds, began.Add(o.length))
+	if err == nil && o.sites != "" {
+		wait.Sleep(ctx, failbackAfter+time.Second) // The masters must stay at home after the last step too.
+	}
 	stop()
 	wg.Wait()
 	for _, g := range w.groups {
@@ -65,7 +75,11 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	if err == nil && o.sync && o.only == "" {
 		err = w.forEachGroup((*group).checkSensitivity)
 	}
-	w.tally.write(out, o, time.Since(began))
+	if o.sites != "" {
+		w.writeSiteTables(out, o, time.Since(began))
+	} else {
+		w.tally.write(out, o, time.Since(began))
+	}
 	if o.sync {
 		writeDurabilityTable(out, w.groups)
 	}
@@ -109,8 +123,8 @@ func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) er
 				return nil
 			}
 			// Every second fault directly follows the previous fault, without switchovers in
-			// between.
-			if r.tally.faults()%2 == 0 {
+			// between. With sites, the failbacks are the only switchovers.
+			if r.sites == "" && r.tally.faults()%2 == 0 {
 				if err := r.switchOver(ctx); err != nil {
 					return err
 				}

@@ -19,7 +19,7 @@ import (
 // callTimeout limits one call to a node.
 const callTimeout = 5 * time.Second
 
-// sentineld is a monitorSystem of three nodes, each with a proxy for every group.
+// sentineld is a monitorSystem whose nodes each have a proxy for every group.
 type sentineld struct {
 	nodes   []*node
 	cluster *lab.Cluster
@@ -57,6 +57,11 @@ func newSentineld(ctx context.Context, w *world, binary, ctl string) (*sentineld
 		if err := n.attach(ctx, p.Process, p.Addr(), filepath.Join(p.Dir(), "data")); err != nil {
 			return nil, err
 		}
+		if n.site != noSite {
+			if err := p.AppendConfig("zone " + n.site); err != nil {
+				return nil, err
+			}
+		}
 		n.client, d.api[n] = p.Client, p
 	}
 	return d, nil
@@ -71,18 +76,20 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 		}
 		return &on
 	}
-	_, err := d.api[d.nodes[0]].Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
-		Name: g.Name, Address: lab.Address(g.master.addr),
-		Options: &sentinelv1.MasterOptions{
-			Quorum: new(int32(2)), DownAfterMs: new(downAfter.Milliseconds()),
-			FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
-			// Otherwise a master that fails every few seconds would count as flapping.
-			FailoverCooldownMs: new(int64(0)),
-			CrashAfterMs:       milliseconds(crashAfter, 500), MaxFailoverLossMs: milliseconds(maxLoss, 1000),
-			RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)),
-			KeepLostWrites: new(g.guards.has(keepLost)), SyncReplication: new(g.guards.syncMode()),
-		},
-	})
+	options := &sentinelv1.MasterOptions{
+		Quorum: new(int32(len(d.nodes)/2 + 1)), DownAfterMs: new(downAfter.Milliseconds()),
+		FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
+		// Otherwise a master that fails every few seconds would count as flapping.
+		FailoverCooldownMs: new(int64(0)),
+		CrashAfterMs:       milliseconds(crashAfter, 500), MaxFailoverLossMs: milliseconds(maxLoss, 1000),
+		RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)),
+		KeepLostWrites: new(g.guards.has(keepLost)), SyncReplication: new(g.guards.syncMode()),
+	}
+	if g.home != noSite {
+		options.CrashAfterMs, options.RestartGuard = nil, nil // These guards are enabled by default.
+	}
+	_, err := d.api[d.nodes[0]].Admin.MonitorMaster(ctx,
+		&sentinelv1.MonitorMasterRequest{Name: g.Name, Address: lab.Address(g.master.addr), Options: options})
 	return err
 }
 

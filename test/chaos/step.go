@@ -37,6 +37,8 @@ type step struct {
 	// afterRest, if not nil, undoes the fault's setup once the groups are stable.
 	afterRest func() error
 	lost      atomic.Int64
+	// lostSite is nil unless the fault has powered off a site.
+	lostSite *lostSite
 }
 
 // leadIn is the number of acknowledged writes that each writer must make right before a fault.
@@ -195,6 +197,9 @@ func (s *step) awaitStable(ctx context.Context) error {
 					return v.recoverFromFullDisk(ctx)
 				}))
 			}
+			if master.site != g.home {
+				return fmt.Errorf("the master %s has not failed back to %s", master.addr, g.home)
+			}
 			for _, w := range g.writers {
 				if err := w.checkServed(since, func(server string) bool { return server == master.addr }); err != nil {
 					return err
@@ -280,6 +285,13 @@ func (s *step) check(ctx context.Context, g *group) error {
 	g.durability.reads.add(reads, lostReads, excused)
 	s.reportViolations(g, slices.Concat(l.violations, violations)...)
 	s.reportViolations(g, g.tracker.takeViolations(arrivals, g.tracker.epochAt(s.nodes[0]))...)
+	if g.home != noSite {
+		o := siteOutcome{
+			groupConfig: g.groupConfig, name: g.Name, found: found, lost: lost, history: h, site: s.lostSite,
+		}
+		s.reportViolations(g, o.violations()...)
+		g.siteResults = append(g.siteResults, siteResult{s.fault.name, o.summary(s.injectedAt)})
+	}
 	s.lost.Add(int64(len(lost)))
 	s.tally.add(s.fault.name, g.guards, writes, l,
 		[numRoutes]time.Duration{longestGap(found, bySentinel, s.injectedAt), longestGap(found, byProxy, s.injectedAt)})

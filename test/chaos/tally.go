@@ -213,8 +213,12 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		})
 	}
 
+	t.writeViolations(out, checkedPromises(o.sync))
+}
+
+func (t *tally) writeViolations(out io.Writer, checked []promise) {
 	writeTableHeader(out, "what must not happen", "times, in one group")
-	for _, p := range checkedPromises(o.sync) {
+	for _, p := range checked {
 		writeTableRow(out, p, t.broken[p])
 	}
 }

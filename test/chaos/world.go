@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -45,6 +46,7 @@ type world struct {
 // member is a process with its own host and disk.
 type member struct {
 	*harness.Process
+	site string
 	host string
 	addr string
 	disk disk
@@ -96,18 +98,26 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 	if w.net, err = network.New(); err != nil {
 		return nil, fmt.Errorf("%s: %w", requirements, err)
 	}
-	for range 3 {
-		n := &node{}
-		if n.host, err = w.newHost(); err != nil {
+	nodeSites := []string{noSite, noSite, noSite}
+	if o.sites != "" {
+		if nodeSites, err = w.addSites(); err != nil {
 			return nil, err
 		}
-		if n.app, err = w.newHost(); err != nil {
+	}
+	for _, site := range nodeSites {
+		n := &node{member: member{site: site}}
+		if n.host, err = w.newHost(site); err != nil {
+			return nil, err
+		}
+		if n.app, err = w.newHost(site); err != nil {
 			return nil, err
 		}
 		w.nodes = append(w.nodes, n)
 	}
 	var configs []groupConfig
-	if r := rand.New(rand.NewPCG(o.seed, 0)); !o.sync {
+	if r := rand.New(rand.NewPCG(o.seed, 0)); o.sites != "" {
+		configs = siteGroupConfigs(r, redises, valkeys)
+	} else if !o.sync {
 		configs = groupConfigs(r, redises, valkeys)
 	} else if configs, err = syncGroupConfigs(r, slices.Concat(redises, valkeys)); err != nil {
 		return nil, err
@@ -134,7 +144,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 	if err := w.start(ctx); err != nil {
 		return nil, err
 	}
-	return w, w.forEachGroup(func(g *group) error {
+	err = w.forEachGroup(func(g *group) error {
 		return until(ctx, "the master is watched", func() error {
 			if _, err := g.Intact(ctx); err != nil {
 				return err
@@ -142,14 +152,21 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 			return w.system.monitor(ctx, g)
 		})
 	})
+	if err != nil || o.sites == "" {
+		return w, err
+	}
+	return w, errors.Join(w.checkDelay(ctx), w.configureZones(ctx))
 }
 
 // newHost adds a host to the network and returns its address, which is also its name.
-func (w *world) newHost() (string, error) {
+func (w *world) newHost(site string) (string, error) {
 	place := len(w.hosts) + 1
 	host := fmt.Sprint(network.Subnet, place)
 	w.hosts = append(w.hosts, host)
-	return host, w.net.Join(host, place)
+	if err := w.net.Join(host, place); err != nil || site == noSite {
+		return host, err
+	}
+	return host, w.net.MoveToSite(host, site)
 }
 
 // attach binds a process to the member and mounts the member's disk at dir.

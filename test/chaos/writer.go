@@ -51,6 +51,9 @@ type application struct {
 
 func (w *world) addWriters(g *group, r route) {
 	for i, n := range w.nodes {
+		if n.site == witness {
+			continue
+		}
 		g.writers = append(g.writers,
 			&application{name: fmt.Sprintf("%c%d", "sp"[r], i+1), group: g, route: r, node: n})
 	}

@@ -21,7 +21,7 @@ type write struct {
 	// Server is empty if the connection broke before the server identified itself.
 	writer.Write
 	route route
-	// found counts the steps after which all three servers had the write.
+	// found counts the steps after which all servers had the write.
 	found int
 }
 

@@ -19,3 +19,5 @@ func SettleIn() error { return errors.ErrUnsupported }
 
 // Dial always fails, because only Linux has namespaces.
 func Dial(context.Context, string, string) (net.Conn, error) { return nil, SettleIn() }
+
+func openTAP(string) (io.ReadWriteCloser, error) { return nil, errors.ErrUnsupported }

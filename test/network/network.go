@@ -15,7 +15,8 @@ import (
 type Network struct{}
 
 const (
-	bridge = "br0"
+	bridge        = "br0"
+	bridgeOptions = " type bridge stp_state 0 forward_delay 0 mcast_snooping 0"
 	// Subnet is the prefix of every address on the network. The host number follows it.
 	Subnet        = "10.77.0."
 	ownHostNumber = 254
@@ -25,7 +26,7 @@ const (
 func New() (*Network, error) {
 	err := ip(
 		"link set lo up",
-		"link add "+bridge+" type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
+		"link add "+bridge+bridgeOptions,
 		fmt.Sprintf("addr add %s%d/24 dev %s", Subnet, ownHostNumber, bridge),
 		"link set "+bridge+" up",
 	)
