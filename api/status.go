@@ -168,12 +168,13 @@ func (r *statusReporter) localStatus(
 	v, unjudged := r.reader.view(st), 0
 	found := doctor.CheckRaftStatus(st, status)
 	if checkReadiness {
-		found = append(found, doctor.CheckZones(st)...)
+		found = append(found, doctor.CheckZones(st, r.deployment.Platform)...)
 	}
 	for _, m := range masters {
 		countMaster(out, v, m)
 		w := doctor.MasterView{
 			Now: v.now, State: st, Master: m, Node: status.NodeID, IsLeader: status.Role == RoleLeader, Seen: v.observe,
+			Platform:  r.deployment.Platform,
 			Successor: func() raftfsm.Addr { return r.failovers.ExplainCached(st, m).Choice.Best },
 		}
 		if checkReadiness {

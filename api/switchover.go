@@ -37,7 +37,8 @@ func (s *adminService) SwitchoverMaster(
 	if err != nil {
 		return err
 	}
-	if first.GetChanged() && !isForwarded(ctx) {
+	// The node that the client called inspects the candidate, unless it may be of an earlier release.
+	if first.GetChanged() && (!isForwarded(ctx) || s.node.State().FeatureLevel() < raftfsm.ZonesLevel) {
 		if !req.GetValidateOnly() {
 			s.starter.awaitSwitch(ctx, req.GetName(), first.GetRevision())
 		}

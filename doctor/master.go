@@ -23,6 +23,7 @@ type MasterView struct {
 	// Node is the name of this node, and IsLeader is set if it is the leader.
 	Node     string
 	IsLeader bool
+	Platform Platform
 	// Seen returns this node's latest observation of an instance.
 	Seen func(raftfsm.Addr) detector.Observation
 	// Ready reports whether a failover would succeed. It is nil if this node leaves that evaluation
@@ -146,7 +147,7 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 		failover.BlockBrake:
 		return // each has a finding of its own
 	case failover.BlockNoReplica:
-		if w.Ready.Remote.IsZero() {
+		if w.Ready.ManualChoice.IsZero() {
 			rep.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
 		} else {
 			rep.add("no_replica", "%s", b.Detail).setAdvice(

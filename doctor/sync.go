@@ -115,7 +115,7 @@ func joinMembers(m *raftfsm.Master) string {
 }
 
 func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
-	return MayJoinSyncSet(in, w.Seen(in.Addr))
+	return MayJoinSyncSet(in, w.Seen(in.Addr)) && !w.Master.NeedsManualFailover(in.Addr)
 }
 
 // MayJoinSyncSet reports whether a replica with the observation o can join the in-sync set without an

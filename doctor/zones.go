@@ -22,14 +22,34 @@ func votersByZone(st *raftfsm.State) map[string][]string {
 	return voters
 }
 
+// hasZoneLabels reports whether an operator has labelled nodes or instances. In Kubernetes, nodes get their
+// zones without being configured.
+func hasZoneLabels(st *raftfsm.State, platform Platform) bool {
+	return len(st.ZoneMap()) > 0 || platform != InKubernetes && st.ZonesConfigured()
+}
+
+func hasZoneOptions(m *raftfsm.Master) bool {
+	return m.Options.HomeZone != "" || m.Options.CrossZoneFailover == raftfsm.CrossZoneManual
+}
+
+// operatorConfiguredZones reports whether the cluster has zone labels or a master with a zone option.
+func operatorConfiguredZones(st *raftfsm.State, platform Platform) bool {
+	for m := range st.Masters() {
+		if hasZoneOptions(m) {
+			return true
+		}
+	}
+	return hasZoneLabels(st, platform)
+}
+
 // CheckZones returns the findings about drained zones, and about the placement of the voters.
-func CheckZones(st *raftfsm.State) []Finding {
+func CheckZones(st *raftfsm.State, platform Platform) []Finding {
 	rep := &reporter{report: &report{}}
 	for _, drain := range st.ZoneDrains() {
 		rep.withValue(drain.Zone).add("zone_drained", "zone %s is drained by %s: %s", drain.Zone,
 			cmp.Or(drain.Actor, "the cluster"), cmp.Or(drain.Reason, noReason))
 	}
-	if !st.ZonesConfigured() {
+	if !operatorConfiguredZones(st, platform) {
 		return rep.report.findings
 	}
 	voters := votersByZone(st)
@@ -67,8 +87,7 @@ func IsWitness(st *raftfsm.State, n *raftfsm.Node) bool {
 // configured zones for the cluster or for this master.
 func checkMasterZones(rep *reporter, w MasterView) {
 	m := w.Master
-	manual := m.Options.CrossZoneFailover == raftfsm.CrossZoneManual
-	if !w.State.ZonesConfigured() && m.Options.HomeZone == "" && !manual {
+	if !hasZoneLabels(w.State, w.Platform) && !hasZoneOptions(m) {
 		return
 	}
 	if unknown := m.WithoutZone(); len(unknown) > 0 {
@@ -149,9 +168,9 @@ func checkHomeZone(rep *reporter, w MasterView) {
 	case obstacle != "":
 		rep.add("failback_pending", "%s, and cannot fail back while %s", away, obstacle)
 	case retry.After(w.Now):
-		f := rep.add("failback_pending", "%s; the failback was rolled back, and is not retried before %s", away,
+		f := rep.add("failback_pending", "%s; the last failback failed, and is not retried before %s", away,
 			retry.UTC().Format("15:04:05 UTC"))
-		f.setAdvice("fix the cause of the rollback", rep.expand(m.Address, "sentinelctl history {master}"))
+		f.setAdvice("fix the cause of the rollback, or of the failover that followed it", rep.expand(m.Address, "sentinelctl history {master}"))
 	default:
 		rep.add("failback_pending", "%s; it fails back once %s", away, failover.FailbackCondition(m))
 	}
@@ -159,7 +178,7 @@ func checkHomeZone(rep *reporter, w MasterView) {
 
 // adviseOnCrossZone sets the advice of f for a group that has no master until an operator decides.
 func adviseOnCrossZone(f *Finding, w MasterView) {
-	m, remote := w.Master, w.Ready.Remote.String()
+	m, remote := w.Master, w.Ready.ManualChoice.String()
 	f.setAdvice("if "+m.Address.String()+" can return soon with its data, wait for it. Otherwise make sure that it "+
 		"accepts no writes, and promote "+remote+". That permanently loses the writes that this replica is missing",
 		"sentinelctl failover "+text.Args(m.Name, "--force", "--to", remote))

@@ -53,14 +53,16 @@ func zoneCases() []findingCase {
 	replicaIn := func(zone string) func(*scene) { return func(s *scene) { s.Instances[1].Zone = zone } }
 	away := func(s *scene) { s.Options.HomeZone, s.Options.FailbackAfter = "b", time.Minute }
 	manual := func(code string) func(*scene) {
-		return func(s *scene) { s.ready.Blockers, s.ready.Remote = []failover.Blocker{{Code: code}}, at("r2") }
+		return func(s *scene) { s.ready.Blockers, s.ready.ManualChoice = []failover.Blocker{{Code: code}}, at("r2") }
 	}
+	onHost := func(st *raftfsm.State) []Finding { return CheckZones(st, OnHost) }
 	return []findingCase{
-		{"no zones", CheckZones(stateWithZones("", "", "")), "", ""},
-		{"two sites and a witness", CheckZones(stateWithZones("a", "a", "b", "b", "w")), "", ""},
-		{"half of the voters in one zone", CheckZones(stateWithZones("a", "a", "b", "c")), "zone_majority/", "-zone a"},
-		{"a voter without a zone", CheckZones(stateWithZones("a", "b", "")), "node_zone_unknown/", "n3"},
-		{"a drained zone", CheckZones(withDrainedZone(stateWithZones("a", "b", "c"), "b")), "zone_drained/", "undrain b"},
+		{"labels that Kubernetes has added", CheckZones(stateWithZones("a", "a", "a"), InKubernetes), "", ""},
+		{"no zones", onHost(stateWithZones("", "", "")), "", ""},
+		{"two sites and a witness", onHost(stateWithZones("a", "a", "b", "b", "w")), "", ""},
+		{"half of the voters in one zone", onHost(stateWithZones("a", "a", "b", "c")), "zone_majority/", "-zone a"},
+		{"a voter without a zone", onHost(stateWithZones("a", "b", "")), "node_zone_unknown/", "n3"},
+		{"a drained zone", onHost(withDrainedZone(stateWithZones("a", "b", "c"), "b")), "zone_drained/", "undrain b"},
 		{"a well-placed group", zoneFindings(), "", ""},
 		{"zones that only Valkey reports", zoneFindings(voters("", "", ""), replicaIn("a")), "", ""},
 		{"all instances in one zone", zoneFindings(replicaIn("a")), "zone_no_replica/", "outside zone a"},

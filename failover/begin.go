@@ -49,7 +49,7 @@ func beginIfDue(v observed.View) steps.Step {
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
 		return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach master %s", m.Address)}
 	}
-	return nil
+	return transferToWitness(v)
 }
 
 // planFailover returns the next step toward a failover that has been due since the given time. That
@@ -174,7 +174,7 @@ func cooldownLeft(v observed.View) time.Duration {
 func adoptExternalPromotion(v observed.View) steps.Step {
 	successor, ok := lineage.PromotedSuccessor(v)
 	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) ||
-		!lineage.SyncAllowsAdoption(v, successor) {
+		!lineage.SyncAllowsAdoption(v, successor) || isRemoteRestartedAsMaster(v, successor) {
 		return nil
 	}
 	i, _ := v.Info(successor)

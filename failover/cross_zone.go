@@ -9,13 +9,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/failover/topology"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // With cross-zone-failover manual, a failed master may wait a long time for an operator, while the
 // only copies of its data are in other zones. If it restarted empty meanwhile, those replicas could
-// resync before any node noticed. The leader therefore detaches them. They keep their offsets, and
-// are repointed or quarantined like any other instance once there is a master.
+// resync before any node noticed. The leader therefore detaches them, even in maintenance mode. They
+// keep their offsets, and are repointed or quarantined like any other instance once there is a master.
 
 // deadLinkSilence is how long a replica must have received nothing before its link counts as broken,
 // although it reports the link as up. An idle master sends a PING every 10 s.
@@ -37,7 +38,7 @@ func detachRemoteReplica(v observed.View) steps.Step {
 func MustDetach(v observed.View, a raftfsm.Addr) bool {
 	m := v.Master
 	i, fresh := v.Info(a)
-	if !m.IsODown() || !m.NeedsManualFailover(a) || m.PausedOrHeld() || m.InMaintenance(a) || !fresh {
+	if !m.IsODown() || !m.NeedsManualFailover(a) || m.PausedOrHeld() || !fresh {
 		return false
 	}
 	disconnected := !i.MasterLinkUp || i.MasterLastIO > deadLinkSilence
@@ -45,46 +46,74 @@ func MustDetach(v observed.View, a raftfsm.Addr) bool {
 		m.IsMember(a) && lineage.NamesMaster(v, i)
 }
 
-// crossZoneBlocker describes a group without a candidate in which an operator could promote a replica
-// in another zone, and returns that replica. The address is zero if that is not the situation, or if
-// the master serves and the replicas in its zone need repair.
+// reattachRemoteReplica is the rule that undoes [detachRemoteReplica] if the same master serves again. Unlike
+// reconciliation, it does not wait for a minority's down votes, a pause or a maintenance to end.
+func reattachRemoteReplica(v observed.View) steps.Step {
+	for _, in := range v.Master.Instances {
+		if MustReattach(v, in.Addr) && !v.Memory.Follow.InBackoff(in.Addr, v.Now) {
+			return steps.Reattach{Instance: in.Addr}
+		}
+	}
+	return nil
+}
+
+// MustReattach reports whether the instance at a is a detached replica whose master has all of its data.
+func MustReattach(v observed.View, a raftfsm.Addr) bool {
+	m := v.Master
+	if !m.NeedsManualFailover(a) || a == m.Address || m.IsODown() || m.Hold != nil || m.Restored || m.Quarantined(a) {
+		return false
+	}
+	i, _ := v.Info(a)
+	master, fresh := v.Info(m.Address)
+	return i != nil && topology.IsIsolated(i) && fresh && master.Role == raftfsm.RoleMaster &&
+		i.History().SameHistory(master.History())
+}
+
+// crossZoneBlocker describes a group in which only cross-zone-failover manual prevents a failover, and returns
+// the best replica that an operator could promote. The address is zero if that is not the situation, or if the
+// master serves and the replicas in its zone need repair.
 func crossZoneBlocker(v observed.View) (Blocker, raftfsm.Addr) {
 	m := v.Master
 	if m.Options.CrossZoneFailover != raftfsm.CrossZoneManual {
 		return Blocker{}, raftfsm.Addr{}
 	}
-	sel, remote := candidates.Select(v, raftfsm.Addr{}), candidates.SelectRemote(v)
+	sel, manual := candidates.Select(v, raftfsm.Addr{}), candidates.SelectRemote(v)
+	why := "cross-zone-failover is manual, and no replica in the master's zone can be promoted"
+	for _, c := range sel.Candidates {
+		if c.Rejection != candidates.RejectBehindRemote {
+			continue
+		}
+		why = fmt.Sprintf("%s is not promoted, because %s", c.Addr, c.Detail)
+		if !manual.OK { // The better copy is unreachable or has priority 0.
+			manual = candidates.SelectManual(v, raftfsm.Addr{})
+		}
+	}
 	isLocal := func(in raftfsm.Instance) bool { return !m.NeedsManualFailover(in.Addr) }
 	switch {
-	case sel.OK || !remote.OK:
+	case sel.OK || !manual.OK:
 	case m.IsODown() || v.MasterIsReplica():
-		why := "no replica in the master's zone can be promoted"
-		for _, c := range sel.Candidates {
-			if c.Rejection == candidates.RejectBehindRemote {
-				why = fmt.Sprintf("%s in the master's zone has significantly less data", c.Addr)
-			}
-		}
-		return Blocker{BlockCrossZone, fmt.Sprintf("cross-zone-failover is manual, and %s; promoting %s would lose %s",
-			why, remote.Best, describeLoss(v, remote))}, remote.Best
+		return Blocker{
+			BlockCrossZone, fmt.Sprintf("%s; promoting %s would lose %s", why, manual.Best, describeLoss(v, manual.Best)),
+		}, manual.Best
 	case !slices.ContainsFunc(m.Replicas(), isLocal):
 		return Blocker{BlockNoReplica, "the master has no replica in its zone, and cross-zone-failover is manual"},
-			remote.Best
+			manual.Best
 	}
 	return Blocker{}, raftfsm.Addr{}
 }
 
-// describeLoss describes the writes that the selected replica is missing, as far as this node knows.
-func describeLoss(v observed.View, sel candidates.Selection) string {
-	switch missing, known := candidates.MissingWrites(v, sel.Best); {
+// describeLoss describes the writes that a replica is missing, as far as this node knows. A partitioned master
+// may have accepted any amount since it was last read.
+func describeLoss(v observed.View, replica raftfsm.Addr) string {
+	master, _ := v.Observe(v.Master.Address)
+	later := "any unreplicated writes since " + master.InfoAt.UTC().Format("15:04:05 UTC")
+	switch missing, known := candidates.MissingWrites(v, replica); {
 	case !known:
 		return "an unknown amount of unreplicated writes"
 	case missing == 0:
-		return "any unreplicated writes (none are known)"
-	case lossOf(sel).Bytes > 0:
-		return fmt.Sprintf("about the last %v of writes (at least %d bytes)", max(missing.Round(time.Second), time.Second),
-			lossOf(sel).Bytes)
+		return later
 	default:
-		return fmt.Sprintf("about the last %v of writes", max(missing.Round(time.Second), time.Second))
+		return fmt.Sprintf("about %v of earlier writes, and %s", max(missing.Round(time.Second), time.Second), later)
 	}
 }
 

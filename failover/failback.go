@@ -20,7 +20,9 @@ const (
 	maxAckLag = 2 * time.Second
 	// failbackMaxWait is the max-wait of a failback. It allows for a slow link between the zones.
 	failbackMaxWait = 30 * time.Second
-	// The delay after a rollback doubles from minFailbackBackoff up to maxFailbackBackoff.
+	// failbackProbation is how long a master must stay up at home for its failback to count as successful.
+	failbackProbation = time.Minute
+	// The delay after a failed failback doubles from minFailbackBackoff up to maxFailbackBackoff.
 	minFailbackBackoff = 30 * time.Second
 	maxFailbackBackoff = time.Hour
 )
@@ -58,39 +60,48 @@ func failBack(v observed.View) steps.Step {
 }
 
 // replicasNeededAtHome returns how many in-sync replicas the home zone needs for a failback. If only
-// replicas in the master's zone can be members of the in-sync set, the new master needs one too.
+// replicas in the master's zone can be members of the in-sync set, the new master needs members too.
 func replicasNeededAtHome(o raftfsm.Options) int {
-	if o.Synchronous() && o.CrossZoneFailover == raftfsm.CrossZoneManual {
-		return 2
+	switch {
+	case !o.Synchronous() || o.CrossZoneFailover != raftfsm.CrossZoneManual:
+		return 1
+	case o.SyncReplication == raftfsm.SyncStrict:
+		return 3
 	}
-	return 1
+	return 2
 }
 
-// FailbackRetryAt returns the earliest time for the next failback after failbacks that were rolled
-// back, or zero if there were none since the master last changed. It reads the history, so that a new
-// leader does not start again.
-func FailbackRetryAt(m *raftfsm.Master) time.Time {
-	var lastMs int64
+// FailbackRetryAt returns the earliest time for the next failback after failbacks that have failed, or
+// zero if the last one did not. A failback has failed if it was rolled back, or if its new master was
+// failed over within failbackProbation. The result comes from the history, so a new leader keeps to it.
+func FailbackRetryAt(m *raftfsm.Master) (retry time.Time) {
 	var delay time.Duration
-	for _, f := range slices.Backward(m.History) {
+	var lastSwitch *raftfsm.Failover
+	for _, f := range m.History {
+		undone := f.Switched && f.Kind == raftfsm.KindAutomatic && lastSwitch != nil && lastSwitch.Failback &&
+			f.SwitchedAtMs-lastSwitch.SwitchedAtMs < (failbackProbation+m.Options.DownAfter).Milliseconds()
+		switch {
+		case undone, f.Failback && !f.Switched:
+			delay = min(max(2*delay, minFailbackBackoff), maxFailbackBackoff)
+			retry = time.UnixMilli(f.EndedAtMs).Add(delay)
+		case f.Switched && !f.Failback:
+			delay, retry = 0, time.Time{}
+		}
 		if f.Switched {
-			break
-		}
-		if f.Failback {
-			lastMs, delay = max(lastMs, f.EndedAtMs), min(max(2*delay, minFailbackBackoff), maxFailbackBackoff)
+			lastSwitch = f
 		}
 	}
-	if delay == 0 {
-		return time.Time{}
-	}
-	return time.UnixMilli(lastMs).Add(delay)
+	return retry
 }
 
 // FailbackCondition describes what the failback of m waits for if nothing forbids it.
 func FailbackCondition(m *raftfsm.Master) string {
-	replicas := "a replica that can be promoted has"
-	if replicasNeededAtHome(m.Options) > 1 {
-		replicas = "two replicas that can be promoted have"
+	if len(m.VotesAgainst(m.Address)) > 0 {
+		return "every node reaches the master again"
+	}
+	replicas := "a healthy replica has"
+	if n := replicasNeededAtHome(m.Options); n > 1 {
+		replicas = fmt.Sprintf("%d healthy replicas have", n)
 	}
 	return fmt.Sprintf("%s been in sync there for %v", replicas, m.Options.FailbackAfter)
 }

@@ -64,7 +64,9 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Isolate:
 		c.isolate(step.Instance)
 	case steps.Detach:
-		c.detach(step.Instance)
+		c.redirect(step.Instance, raftfsm.QuarantineAddr, "detached from the failed master")
+	case steps.Reattach:
+		c.redirect(step.Instance, m.Address, "attached to the master again")
 	case steps.EndQuarantine:
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
 		c.logf("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)

@@ -70,9 +70,9 @@ type Readiness struct {
 	// LossTolerable is set if replication is broken for all replicas, but the best one is not
 	// missing significant writes yet. That needs a repair, but a failover would still succeed.
 	LossTolerable bool
-	// Remote is the replica in another zone that an operator could promote, if cross-zone-failover
-	// manual leaves no candidate. Otherwise it is zero.
-	Remote raftfsm.Addr
+	// ManualChoice is the best replica that an operator could promote, if cross-zone-failover manual
+	// leaves no candidate. Otherwise it is zero.
+	ManualChoice raftfsm.Addr
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
 	// next is the step that the rules would choose.
@@ -123,7 +123,7 @@ func Ready(v observed.View) Readiness {
 	r.next = predict(v)
 	without, broken := replicaBlockers(v)
 	if b, remote := crossZoneBlocker(v); len(without) > 0 && !remote.IsZero() {
-		without[0], r.Remote = b, remote
+		without[0], r.ManualChoice = b, remote
 	}
 	r.Blockers, r.Warnings = append(r.Blockers, without...),
 		slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v),

@@ -75,6 +75,8 @@ var rules = []func(observed.View) steps.Step{
 	beginIfDue,
 	// A master that the restart guard has not replaced may accept writes.
 	pauseUntilChecked,
+	// The cluster itself has detached the replica, so this applies even during a pause.
+	reattachRemoteReplica,
 	// The wait must end before the master can fail again.
 	endAwait,
 	// The state is checked against the instances before any of them is demoted.
@@ -135,9 +137,12 @@ func prepareFailover(v observed.View) steps.Step {
 
 // limitWrites is the rule that keeps the min-replicas settings of the instances in line with the
 // option fence: see [fence.LimitWrites]. It does nothing while a failover is imminent, because the
-// replicas may be on the other side of a partition.
+// replicas may be on the other side of a partition. In a group with zones, the votes of a minority
+// do not count as that, because a broken link between two zones causes them for as long as it lasts.
 func limitWrites(v observed.View) steps.Step {
-	if failoverImminent(v) {
+	m := v.Master
+	onlyLinkFailed := m.Zone() != "" && !m.IsODown() && v.State.MayDropReplicas(m) && !v.Unresponsive(m.Address)
+	if failoverImminent(v) && !onlyLinkFailed {
 		return nil
 	}
 	return fence.LimitWrites(v)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -92,4 +93,23 @@ func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 		}
 	}
 	return to, ok
+}
+
+// witnessVoteWait is how long the leader waits for a witness to confirm that the master is down, before it
+// concludes that only the link between two zones has failed.
+const witnessVoteWait = 3 * time.Second
+
+// transferToWitness returns the step that hands leadership to a witness, even a drained one, if this node's
+// zone is partitioned from a master that the witness reaches. Otherwise it returns nil.
+func transferToWitness(v observed.View) steps.Step {
+	m, since := v.Master, v.Memory.Master.MinoritySince
+	if since.IsZero() || v.Now.Sub(since) < witnessVoteWait || v.Responds(m.Address) {
+		return nil
+	}
+	for _, id := range v.Reachable {
+		if v.State.IsVoter(id) && !slices.Contains(v.NotProbing, id) && v.State.IsBridgeTo(id, m) {
+			return steps.Transfer{To: id, Reason: "this zone cannot reach master " + m.Address.String()}
+		}
+	}
+	return nil
 }

@@ -69,16 +69,16 @@ func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SuspendFailback{SuspendFailback: command}})
 }
 
-// detach makes a replica of a failed master replicate from nowhere.
-func (c *cluster) detach(a raftfsm.Addr) {
+// redirect detaches or reattaches a replica.
+func (c *cluster) redirect(a, to raftfsm.Addr, what string) {
 	c.refreshInfo(a)
 	r, ok := c.reach(a)
 	if !ok || r.role != raftfsm.RoleReplica {
 		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a, c.now.Add(100*time.Millisecond))
 		return
 	}
-	c.logf("%s is detached from the failed master", a)
-	r.follow(raftfsm.QuarantineAddr)
+	c.logf("%s is %s", a, what)
+	r.follow(to)
 	r.rewrite()
 }
 

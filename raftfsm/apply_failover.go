@@ -183,8 +183,8 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 		e.AutomaticBeforeMs, e.AutomaticAtMs = e.AutomaticAtMs, f.SwitchedAtMs
 	}
 	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.lastStepAtMs()})
-	d.installMaster(e, from, to)
 	d.suspendFailbackAfter(e, &f)
+	d.installMaster(e, from, to)
 	e.extendLineage(c.GetBranch())
 	return accept()
 }

@@ -34,7 +34,7 @@ func (p *Pause) Expired(nowMs int64) bool { return p.UntilMs != 0 && p.UntilMs <
 func (s *State) FailbackObstacle(m *Master, nowMs int64) string {
 	switch suspension := m.FailbackSuspension(nowMs); {
 	case suspension != nil:
-		return "failback is suspended: " + suspension.Reason
+		return "a suspension applies (" + suspension.Reason + ")"
 	case m.PausedOrHeld():
 		return "the master is paused or held"
 	case m.Restored || m.Unverified || m.Enforce:
@@ -104,13 +104,13 @@ func (d *draft) suspendFailback(c *raftlogv1.SuspendFailback) applyStatus {
 	return accept()
 }
 
-// suspendFailbackAfter suspends the failback if f, which has just switched, is an operator's move of
+// suspendFailbackAfter suspends the failback if f, which is switching now, is an operator's move of
 // a running master out of its home zone. A zone drain, a roll or a drill needs the master elsewhere
 // only while it lasts, and already keeps it there.
 func (d *draft) suspendFailbackAfter(m *Master, f *Failover) {
 	home, now := m.Options.HomeZone, d.header.GetProposedAtMs()
-	leftHome := m.Options.FailbackAfter > 0 && SameZone(m.ZoneOf(f.From), home) && m.Zone() != home
-	byChoice := f.Kind != KindAutomatic && f.ODownAtMs == 0
+	leftHome := m.Options.FailbackAfter > 0 && SameZone(m.ZoneOf(f.From), home) && m.ZoneOf(f.To) != home
+	byChoice := f.Kind != KindAutomatic && f.ODownAtMs == 0 && !m.Quarantined(f.To)
 	temporary := d.s.ZoneDrain(home) != nil || m.FailbackSuspension(now) != nil
 	if leftHome && byChoice && !temporary {
 		reason := "an operator moved the master out of zone " + home

@@ -73,3 +73,33 @@ func (d *draft) undrainZone(zone string) {
 		}
 	}
 }
+
+// BridgesZones reports whether a drained node must lead anyway, because the link between two other zones
+// has failed: see [State.IsBridgeTo].
+func (s *State) BridgesZones(raftID string) bool {
+	for m := range s.MastersWithVotes() {
+		if s.IsBridgeTo(raftID, m) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsBridgeTo reports whether a node is a witness that reaches the master of m, while all voters of another
+// zone do not. A witness is in a zone without instances of the group. Only a leader that reaches the master
+// can stop its writes from waiting for the replicas behind the failed link.
+func (s *State) IsBridgeTo(raftID string, m *Master) bool {
+	zone := s.NodeZone(raftID)
+	if zone == "" || s.ZoneDrain(zone) != nil || m.IsODown() ||
+		slices.ContainsFunc(m.Instances, func(in Instance) bool { return in.Zone == zone }) {
+		return false
+	}
+	votes := m.VotesAgainst(m.Address)
+	voted := func(id string) bool { return slices.ContainsFunc(votes, func(v Vote) bool { return v.Node == id }) }
+	return !voted(raftID) && slices.ContainsFunc(votes, func(v Vote) bool {
+		other := s.NodeZone(v.Node)
+		return other != "" && !slices.ContainsFunc(s.servers, func(peer Server) bool {
+			return peer.Voter && s.NodeZone(peer.ID) == other && !voted(peer.ID)
+		})
+	})
+}

@@ -52,9 +52,11 @@ type contender struct {
 	upToDate bool
 	// syncMember is set if it is a member of the in-sync set and still has its data.
 	syncMember bool
-	// zone ranks after the offset, and losslessZone before it. losslessZone equals zone if promoting
-	// the replica loses nothing, and has the lowest rank otherwise.
-	zone, losslessZone zoneRank
+	// zone ranks after the offset. plannedZone ranks before it, and is only set in a switchover.
+	zone, plannedZone zoneRank
+	// keepsUp is set in a prediction if the replica is expected to have all writes. Offsets are then
+	// not compared.
+	keepsUp bool
 }
 
 // Select chooses the replica for an automatic failover, and explains why each other replica is not
@@ -171,7 +173,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	if !known {
 		cut = linkDownTime(v, o)
 	}
-	if planned && cmp.Or(v.Master.Zone(), v.Master.Options.HomeZone) != "" {
+	if planned && usesZones(v.Master) {
 		cut = 0 // The link is up, and writes in transit must not outrank the zone.
 	}
 	if missing <= ToleratedLag {
@@ -182,13 +184,13 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 		Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
 		votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
 		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
-		zone: zoneRankOf(v, in.Zone), losslessZone: drainedZone,
+		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr),
 	}
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
 	}
-	if planned || predictedToLoseNothing(v, out.Data) {
-		out.losslessZone = out.zone
+	if planned {
+		out.plannedZone = out.zone
 	}
 	return out
 }
@@ -251,13 +253,23 @@ func compareContenders(a, b contender) int {
 		cmp.Compare(a.extraDisconnected, b.extraDisconnected),
 		cmp.Compare(b.keys, a.keys),
 		cmp.Compare(a.Priority, b.Priority),
-		cmp.Compare(a.losslessZone, b.losslessZone),
-		cmp.Compare(b.Shared, a.Shared),
-		cmp.Compare(a.History, b.History),
-		cmp.Compare(b.Offset, a.Offset), // the histories are equal here
+		cmp.Compare(a.plannedZone, b.plannedZone),
+		compareOffsets(a, b),
 		cmp.Compare(a.zone, b.zone),
 		cmp.Compare(a.RunID, b.RunID),
 		a.Addr.Compare(b.Addr),
+	)
+}
+
+// compareOffsets puts the contender first that has received more of the master's writes.
+func compareOffsets(a, b contender) int {
+	if a.keepsUp || b.keepsUp {
+		return compareBool(b.keepsUp, a.keepsUp)
+	}
+	return cmp.Or(
+		cmp.Compare(b.Shared, a.Shared),
+		cmp.Compare(a.History, b.History),
+		cmp.Compare(b.Offset, a.Offset), // the histories are equal here
 	)
 }
 
@@ -298,19 +310,28 @@ func outrankedReason(best, c contender) string {
 	case c.Priority != best.Priority:
 		return fmt.Sprintf("its replica-priority is %d; %s has %d, and the lower value wins", c.Priority, best.Addr,
 			best.Priority)
-	case c.losslessZone != best.losslessZone && c.losslessZone == c.zone:
+	case c.plannedZone != best.plannedZone:
 		return zoneReason(best, c)
-	case c.Shared != best.Shared:
-		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
-	case c.History != best.History:
-		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.ShortID(c.History),
-			best.Addr, observed.ShortID(best.History))
-	case c.Offset != best.Offset:
-		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
+	case compareOffsets(best, c) != 0:
+		return offsetReason(best, c)
 	case c.zone != best.zone:
 		return zoneReason(best, c)
 	case c.RunID != best.RunID:
 		return fmt.Sprintf("it ties with %s, which has the lower run ID", best.Addr)
 	}
 	return fmt.Sprintf("it ties with %s, which has the lower address", best.Addr)
+}
+
+// offsetReason explains why [compareOffsets] puts best before c.
+func offsetReason(best, c contender) string {
+	switch {
+	case best.keepsUp:
+		return fmt.Sprintf("it does not keep up with the master, but %s does", best.Addr)
+	case c.Shared != best.Shared:
+		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
+	case c.History != best.History:
+		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.ShortID(c.History),
+			best.Addr, observed.ShortID(best.History))
+	}
+	return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
 }

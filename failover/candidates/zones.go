@@ -2,6 +2,7 @@ package candidates
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
@@ -42,13 +43,23 @@ func zoneReason(best, c contender) string {
 	return fmt.Sprintf("it is not in the master's zone, but %s is", best.Addr)
 }
 
-// predictedToLoseNothing reports whether v is a prediction, and a replica has reached the master's
-// last reading. While the master takes writes, the replica that is read last has the highest offset,
-// which must not hide the preference for a zone.
-func predictedToLoseNothing(v observed.View, replica lineage.Data) bool {
+// predictedToLoseNothing reports whether v is a prediction for a group with zones, and the replica at a
+// keeps up with the master. While the master takes writes, the offsets of such replicas show only which was
+// read last. They are equal once the master has failed.
+func predictedToLoseNothing(v observed.View, a raftfsm.Addr) bool {
 	master, _ := v.Observe(v.Master.Address)
-	return v.Predicted && master.Info != nil && replica.Shared >= master.Info.Offset
+	o, _ := v.Observe(a)
+	if !v.Predicted || !usesZones(v.Master) || master.Info == nil || !o.Info.MasterLinkUp ||
+		!o.Info.History().SameHistory(master.Info.History()) {
+		return false
+	}
+	line, listed := observed.ReplicaLine(master.Info, a)
+	acknowledges := listed && line.Lag <= time.Second && o.Info.MasterLastIO <= time.Second
+	return o.Info.Offset >= master.Info.Offset || acknowledges && !IsLagging(v, o)
 }
+
+// usesZones reports whether a replica of m can be preferred for its zone.
+func usesZones(m *raftfsm.Master) bool { return m.Zone() != "" || m.Options.HomeZone != "" }
 
 // checkZone returns the rejection code and the explanation if cross-zone-failover manual forbids an
 // automatic failover to a replica. The code is "" if it does not.
@@ -77,7 +88,8 @@ func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (co
 // significantly more than promoting other: many keys, or more than [ToleratedLag] of writes. If that
 // period is unknown, it is enough that the replica is behind and was not in sync.
 func hasSignificantlyLessData(v observed.View, in raftfsm.Instance, o detector.Observation, other raftfsm.Instance) bool {
-	info, _ := v.Info(other.Addr)
+	seen, _ := v.Observe(other.Addr) // Its data still exists while it is unreachable.
+	info := seen.Info
 	masterServes := v.Predicted || !v.Master.IsODown() && v.RespondedRecently(v.Master.Address)
 	stillReplicating := masterServes && o.Info.MasterLinkUp && !IsLagging(v, o)
 	if info == nil || stillReplicating || lineage.HasAcknowledgedWrites(v, in.Addr, o.Info) {

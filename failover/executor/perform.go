@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -47,7 +48,9 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.Isolate:
 		return d.isolate(ctx, s, m, step.Instance)
 	case steps.Detach:
-		d.detach(ctx, s, m, step.Instance)
+		d.redirect(ctx, s, m, step.Instance, raftfsm.QuarantineAddr, failover.MustDetach)
+	case steps.Reattach:
+		d.redirect(ctx, s, m, step.Instance, d.replicaOfAddr(ctx, m, m.Address), failover.MustReattach)
 	case steps.EndQuarantine:
 		return d.endQuarantine(ctx, m, step.Instance, step.Reason)
 	case steps.PauseWrites:

@@ -164,11 +164,11 @@ func isAmbiguous(master *detector.Info, listed raftfsm.Addr) bool {
 
 // stoppedAcknowledging reports whether the master's replies would wait too long for a replica. A
 // replica that the master does not list gets time to connect, unless this node has lost its
-// connection to it too.
+// connection to it too, or considers it down.
 func stoppedAcknowledging(v observed.View, master *detector.Info, r raftfsm.SyncReplica) bool {
 	o, probed := v.Observe(r.Addr)
 	line, listed := observed.ReplicaLine(master, r.Listed)
-	crashed := !listed && probed && !o.Connected
+	crashed := !listed && probed && (!o.Connected || o.Down)
 	resyncing := listed && line.State != observed.Online
 	return crashed || resyncing || isBehind(v, r.Addr)
 }

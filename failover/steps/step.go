@@ -147,6 +147,11 @@ type Detach struct{ Instance raftfsm.Addr }
 
 func (Detach) step() {}
 
+// Reattach makes a replica replicate from the master that it was detached from.
+type Reattach struct{ Instance raftfsm.Addr }
+
+func (Reattach) step() {}
+
 // EndQuarantine ends a quarantine that no longer protects anything.
 type EndQuarantine struct {
 	Instance raftfsm.Addr

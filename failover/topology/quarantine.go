@@ -156,7 +156,9 @@ func isAtRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bo
 	switch {
 	case i.Keys <= 0 || i.Loading || i.History().SameHistory(master.History()):
 		return false
-	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded || IgnoredForMaintenance(in, i):
+	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded:
+		return false
+	case IgnoredForMaintenance(in, i) && !v.Master.NeedsManualFailover(in.Addr):
 		return false
 	case lineage.TargetsMaster(v.Master, i):
 		// If it is connected, it has resynced already, or has not noticed yet that the master

@@ -51,14 +51,15 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 }
 
 // transferIfDrained waits for drainDelay, and then transfers leadership if this node is still
-// drained. It returns nil without a transfer if the node was undrained or ctx is done first.
+// drained. It returns nil without a transfer if the node was undrained, must bridge two zones, or ctx
+// is done first.
 func (ho *handover) transferIfDrained(ctx context.Context) error {
 	select {
 	case <-time.After(drainDelay):
 	case <-ctx.Done():
 		return nil
 	}
-	if !ho.server.state().Drained(string(ho.server.self)) {
+	if s, self := ho.server.state(), string(ho.server.self); !s.Drained(self) || s.BridgesZones(self) {
 		return nil
 	}
 	return ho.transferLeadership(ctx, "")

@@ -70,7 +70,7 @@ func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, erro
 		return target, fmt.Errorf("%w: %s is not a voter of this cluster", ErrNoSuccessor, name)
 	case target.ID == ho.server.self:
 		return target, fmt.Errorf("%w: %s is already the leader", ErrNoSuccessor, name)
-	case s.Drained(raftID):
+	case s.Drained(raftID) && !s.BridgesZones(raftID):
 		return target,
 			fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
 	case !ho.server.isReachable(target.ID, r):

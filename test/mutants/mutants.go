@@ -164,7 +164,7 @@ var mutants = []mutant{
 
 	{
 		"a zone outranks the offset in a failover", "failover/candidates/select.go",
-		"if planned || predictedToLoseNothing(v, out.Data) {", "if true {",
+		"if planned {", "if true {",
 	},
 	{
 		"a failback does not wait for the replica at home to stay in sync", "failover/failback.go",
