@@ -203,11 +203,15 @@ func (mm *maintenanceManager) promotableReplicas(ctx context.Context, name strin
 		}
 		slices.SortStableFunc(ranked, func(a, b *sentinelv1.Candidate) int { return rank(a) - rank(b) })
 	}
-	var out []raftfsm.Addr
+	return eligibleAddrs(ranked), nil
+}
+
+// eligibleAddrs returns the addresses of the candidates that could be promoted, in the same order.
+func eligibleAddrs(ranked []*sentinelv1.Candidate) (out []raftfsm.Addr) {
 	for _, c := range ranked {
 		if c.GetRejection() == "" || c.GetRejection() == candidates.RejectOutranked {
 			out = append(out, raftfsm.Addr{Host: c.GetAddress().GetHost(), Port: uint16(c.GetAddress().GetPort())})
 		}
 	}
-	return out, nil
+	return out
 }

@@ -118,6 +118,20 @@ type zoneDrainSteps struct {
 	zone string
 }
 
+// Group also returns the replicas that only an operator may promote, if the master must leave the zone.
+func (d zoneDrainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error) {
+	m, promotable, err := d.drainSteps.Group(ctx, name)
+	if err != nil || m == nil || m.Zone() != d.zone || m.Options.CrossZoneFailover != raftfsm.CrossZoneManual {
+		return m, promotable, err
+	}
+	err = d.retry(ctx, func(ctx context.Context) error {
+		x, err := d.maintenance.adminClient.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
+		promotable = eligibleAddrs(x.GetPlannedCandidates())
+		return err
+	})
+	return m, promotable, err
+}
+
 // ExtendMaintenance starts a maintenance that UndrainZone will end. It does not change an existing
 // maintenance.
 func (d zoneDrainSteps) ExtendMaintenance(

@@ -45,7 +45,8 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 	for _, in := range m.Replicas() {
 		switch {
 		case !slices.Contains(promotable, in.Addr):
-			joining = joining || doctor.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr))
+			joining = joining || doctor.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr)) &&
+				!m.NeedsManualFailover(in.Addr)
 		case !d.Scope.Has(in):
 			remaining++
 		}

@@ -55,3 +55,19 @@ func TestManualFailoverAcrossZones(t *testing.T) {
 		t.Errorf("the former master has %d keys, %v; want %d", keys, err, quarantinedKeys)
 	}
 }
+
+// TestZoneDrainWithManualFailover drains the master's zone, although no replica elsewhere is a member of the
+// in-sync set or could be promoted automatically.
+func TestZoneDrainWithManualFailover(t *testing.T) {
+	tier.Extended(t)
+	s := newGroupInZones(t)
+	a, b := s.Servers[0], s.Servers[1]
+	s.start("zone", "set", "b", "127.0.0.2", "127.0.0.3").expectExit(0)
+	s.configure(b, "replica-priority", "10")
+	s.start("set", "m", "sync-replication=on").expectExit(0)
+	s.start("set", "m", "cross-zone-failover=manual").expectExit(0)
+	s.start("host", "drain", "127.0.0.1").expectExit(4, "is eligible for promotion")
+	s.start("zone", "drain", "a").expectExit(0, "master moves to "+b.At)
+	s.start("zone", "undrain", "a", "--wait").expectExit(0, a.At)
+	s.start("drill", "m", "--yes", "--no-save").expectExit(0)
+}

@@ -59,7 +59,7 @@ func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Addres
 			}
 			o := in.GetObservation()
 			joining := m.GetSyncSet() != nil && o.GetPriority() > 0 && in.GetMaintenance() == nil &&
-				!render.IsSyncMember(m, a)
+				!render.NeedsManualFailover(m, in) && !render.IsSyncMember(m, a)
 			if joining || o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {
 				left = append(left, client.HostPort(a))
 			}

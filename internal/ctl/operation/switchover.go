@@ -57,7 +57,8 @@ func (t *Tracker) AwaitInSync(
 				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name,
 					text.Args(name))
 			}
-			if m.GetSyncSet() != nil && c.GetRejection() != "priority" && !render.IsSyncMember(m, c.GetAddress()) {
+			mayJoin := m.GetSyncSet() != nil && c.GetRejection() != "priority" && !render.NeedsManualFailover(m, in)
+			if mayJoin && !render.IsSyncMember(m, c.GetAddress()) {
 				return poll.NotYet("replica %s of %s has not joined the in-sync set; see sentinelctl replicas %s", at,
 					name, text.Args(name))
 			}

@@ -52,6 +52,12 @@ func Membership(set *sentinelv1.SyncSet, a *sentinelv1.Address) string {
 	return member
 }
 
+// NeedsManualFailover reports whether cross-zone-failover manual keeps a replica from being promoted
+// automatically, and so from joining the in-sync set.
+func NeedsManualFailover(m *sentinelv1.Master, in *sentinelv1.Instance) bool {
+	return m.GetOptions().GetCrossZoneFailover() == "manual" && (in.GetZone() == "" || in.GetZone() != m.GetZone())
+}
+
 // IsSyncMember reports whether the process that was last seen at a is a member of the in-sync set
 // of m.
 func IsSyncMember(m *sentinelv1.Master, a *sentinelv1.Address) bool {

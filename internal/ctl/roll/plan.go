@@ -273,10 +273,23 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 			away = 0
 		}
 		return []int{
-			-max(in.unitIndex, index), away, int(in.GetObservation().GetPriority()), p.mastersOn[Host(in.Instance)],
+			-max(in.unitIndex, index), away, int(in.GetObservation().GetPriority()), g.zoneRank(in),
+			p.mastersOn[Host(in.Instance)],
 		}
 	}
 	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
+}
+
+// zoneRank returns 0 for an instance in the home zone, 1 for one in the master's zone, and otherwise 2.
+func (g *group) zoneRank(in *instance) int {
+	switch in.GetZone() {
+	case "":
+	case g.GetOptions().GetHomeZone():
+		return 0
+	case g.master.GetZone():
+		return 1
+	}
+	return 2
 }
 
 // planSwitchover records in the model that the instance to becomes the master of g, and returns the
