@@ -28,7 +28,7 @@ func (p *parser) addZoneLine(l line) {
 	}
 	for _, pattern := range zone.Patterns {
 		if owner := p.zones.Owner(pattern); owner != "" && owner != name {
-			p.addFault(l.location, "sentinel zone %s: %s is already listed for zone %s; remove it from one of the zones",
+			p.addFault(l.location, "sentinel zone %s: %s is already listed for zone %s; remove it from one zone",
 				name, pattern, owner)
 			return
 		}

@@ -100,7 +100,9 @@ func (z *Zones) AdjustDryRun(c *Change) {
 			return
 		}
 	}
-	others := slices.DeleteFunc(slices.Clone(c.named), func(name string) bool { return name == raftfsm.CrossZoneOption })
+	others := slices.DeleteFunc(slices.Clone(c.named), func(name string) bool {
+		return name == raftfsm.CrossZoneOption
+	})
 	c.Request = nil
 	if len(others) > 0 {
 		c.buildRequest(others)
