@@ -60,6 +60,19 @@ async function look(name) {
 }
 
 const scenarios = {
+  async zones() {
+    await page.goto(url)
+    await page.locator(".nodes li", { hasText: "zone north" }).first().waitFor()
+    await page.locator(".rows .address", { hasText: "north" }).waitFor()
+    await lab("map")
+    await page.getByRole("searchbox").fill("east")
+    await page.locator(".rows .address", { hasText: "east" }).waitFor()
+    await look("zones")
+    await page.locator(".name a").click()
+    await see("master in zone east")
+    await see("replica in zone east")
+  },
+
   async reading() {
     await page.goto(url)
     await see("No problems found")

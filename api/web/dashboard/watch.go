@@ -46,6 +46,7 @@ const (
 type masterRow struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
+	Zone    string `json:"zone,omitempty"`
 	// Status is the name of the [sentinelv1.MasterStatus], in lower case.
 	Status   string `json:"status"`
 	Votes    uint32 `json:"votes"`
@@ -64,7 +65,7 @@ type masterRow struct {
 // rowOf summarizes a master and its replicas as one row of the dashboard's list of masters.
 func rowOf(m *sentinelv1.Master) masterRow {
 	r := masterRow{
-		Name: m.GetName(), Address: hostPort(m.GetAddress()), Votes: m.GetDownVotes(),
+		Name: m.GetName(), Address: hostPort(m.GetAddress()), Zone: m.GetZone(), Votes: m.GetDownVotes(),
 		Quorum: m.GetOptions().GetQuorum(), Replicas: m.GetReplicaCount(),
 		Epoch: m.GetEpoch(), Status: strings.ToLower(strings.TrimPrefix(m.GetStatus().String(), "MASTER_STATUS_")),
 	}

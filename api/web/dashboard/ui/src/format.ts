@@ -59,7 +59,7 @@ export const stepDetail = (s: Step) => s.detail || (s.name === "fence" ? "also d
 export const isOpen = (f: Failover) => f.outcome === "FAILOVER_OUTCOME_UNSPECIFIED"
 
 /** Names the kind of a failover. A planned one, which loses no writes, is a switchover. */
-export const kindOf = (f: Failover) => (f.kind === "FAILOVER_KIND_PLANNED" ? "switchover" : f.kind === "FAILOVER_KIND_FORCED" ? "forced failover" : "failover") + (f.drill ? " (drill)" : "")
+export const kindOf = (f: Failover) => (f.kind === "FAILOVER_KIND_PLANNED" ? "switchover" : f.kind === "FAILOVER_KIND_FORCED" ? "forced failover" : "failover") + (f.drill ? " (drill)" : f.failback ? " (failback)" : "")
 
 /** Formats the time from the decision until the master switch, as in sentinelctl history. */
 export const took = (f: Failover) => (f.switched_at ? span(Date.parse(f.switched_at) - Date.parse(f.begun_at)) : "")

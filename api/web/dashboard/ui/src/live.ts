@@ -145,7 +145,8 @@ function take(m: Masters) {
   for (const row of m.masters ?? []) {
     const old = live.masters.get(row.name)
     if (old && old.epoch !== row.epoch) worst.delete(row.name) // the problem concerned the previous master
-    const known = Object.assign(old ?? {}, row, { state: stateIn(row), key: `${row.name} ${row.address}`.toLowerCase() }) as Known
+    const zone = row.zone ?? "" // an unknown zone is omitted, and must still replace the previous one
+    const known = Object.assign(old ?? {}, row, { zone, state: stateIn(row), key: `${row.name} ${row.address} ${zone}`.toLowerCase() }) as Known
     if (old) continue
     live.masters.set(row.name, known)
     live.list.push(known)

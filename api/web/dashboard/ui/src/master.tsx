@@ -26,7 +26,7 @@ function Shown({ d }: { d: Detail }) {
   return <>
     <section class={"verdict " + (live.lost || !v ? "busy" : colour(found))} aria-live="polite">
       <h1>{m.name}</h1>
-      <p><b>{live.lost && "Last known status: "}{stateLine(m, x, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The master on record is ${at(m.address)}` : `The master is ${at(m.address)}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
+      <p><b>{live.lost && "Last known status: "}{stateLine(m, x, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The master on record is ${at(m.address)}` : `The master is ${at(m.address)}`}{m.zone && ` in zone ${m.zone}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
       {x && x.writes_need.length > 0 && <p>The master accepts writes only while {x.writes_need.map(at).join(" and ")} {x.writes_need.length === 1 ? "is" : "are"} in sync.</p>}
       {m.pause && <p>Paused {by(m.pause)}.</p>}
       {m.hold && <p>Held {by(m.hold)}.</p>}
@@ -125,7 +125,7 @@ function Card({ i, m }: { i: Instance; m: Master }) {
       : top || o.link_up || o.info_age_ms < 0 ? ["good", "up"] : ["bad", "link down"]
   return <div class={"card " + kind}>
     <p><b>{at(i.address)}</b> <span class={"badge " + kind}>{state}</span></p>
-    <p>{top ? "master" : "replica"}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
+    <p>{top ? "master" : "replica"}{i.zone && ` in zone ${i.zone}`}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
       : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, version {o.version}</span>}</>)}</p>
     {top !== isMaster(i, m) && <p>The cluster expects this instance to be {top ? "a replica" : "the master"}.</p>}
     {m.sync_set && !isMaster(i, m) && <p>{membership(m, i.address)}</p>}

@@ -37,7 +37,7 @@ function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {
       return <li key={n.raft_id} class={lost ? "bad" : ""}>
         <b>{n.http && !n.self ? <a href={`${location.protocol}//${n.http.host.includes(":") ? `[${n.http.host}]` : n.http.host}:${n.http.port}/`}>{name}</a> : name}</b>
         <span class={"badge " + kind}>{state}</span>
-        <small>{lost ? (n.last_contact_ms === null ? "" : `last contact ${span(n.last_contact_ms)} ago`)
+        <small>{n.zone && <>zone {n.zone}<br /></>}{lost ? (n.last_contact_ms === null ? "" : `last contact ${span(n.last_contact_ms)} ago`)
           : [n.self && "this node", n.drain && "drained", n.uptime_ms !== null && `up for ${span(n.uptime_ms)}`, n.lag_entries ? `${n.lag_entries} entries behind` : ""].filter(Boolean).join(", ")}</small>
       </li>
     })}</ul>
@@ -131,7 +131,8 @@ function RowOf({ m, at, height }: { m: Known; at: number; height: number }) {
   return <div class="row" role="row" aria-rowindex={at + 2} style={{ top: at * height + "px" }}>
     <span class="state" role="cell"><span class={"badge " + m.state.kind}>{m.state.text}</span></span>
     <span class="name" role="cell"><a href={masterLink(m.name)}>{m.name}</a></span>
-    <span class="address" role="cell">{m.moving !== null && m.moving !== m.address ? "→ " + m.moving : m.address}</span>
+    <span class="address" role="cell">{m.moving !== null && m.moving !== m.address ? "→ " + m.moving
+      : <>{m.address}{m.zone && <span class="dim"> {m.zone}</span>}</>}</span>
     <span class="replicas" role="cell">{m.replicas}<span class="unit"> replica{m.replicas !== 1 && "s"}</span>{m.down > 0 && `, ${m.down} down`}</span>
     <span class="epoch" role="cell">{m.epoch}</span>
   </div>

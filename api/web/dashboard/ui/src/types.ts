@@ -7,6 +7,7 @@ export interface Address { host: string; port: number }
 export interface Row {
   name: string
   address: string
+  zone?: string
   status: "ok" | "sdown" | "odown" | "unknown" | "auth_rejected" | "unspecified"
   votes: number
   quorum: number
@@ -65,6 +66,7 @@ export interface ClusterNode {
   uptime_ms: number | null
   instances_probed: number | null
   drain: Pause | null
+  zone: string
 }
 
 export interface Overview {
@@ -101,6 +103,7 @@ export interface Instance {
   observation: Observation | null
   maintenance: Pause | null
   quarantine: Quarantine | null
+  zone: string
 }
 
 export interface Quarantine { keys: number; master_keys: number }
@@ -139,6 +142,7 @@ export interface Failover {
   actor: string
   kept_writes: string
   drill: boolean
+  failback: boolean
   durability: string
 }
 
@@ -156,6 +160,7 @@ export interface Master {
   hold: Pause | null
   failover: Failover | null
   sync_set: SyncSet | null
+  zone: string
 }
 
 export interface Blocker { code: string; detail: string }
