@@ -11,6 +11,12 @@ const (
 	// node stands for election anyway. By then the other nodes are probably down, and a cluster
 	// without a leader could not even undrain the node.
 	abstainTimeouts = 10
+	// yieldTimeouts is the number of election timeouts for which a former leader leaves the election
+	// to the other nodes. It allows them to notice the loss, and to repeat a failed round.
+	yieldTimeouts = 6
+	// recentAckTimeouts is the number of election timeouts for which a former leader assumes that a
+	// voter is still running after its last acknowledgement.
+	recentAckTimeouts = 2 * yieldTimeouts
 	// leaderLossTimeouts is the number of heartbeat timeouts within which every follower notices
 	// the loss of its leader. Raft checks for a timeout at random intervals of up to two timeouts.
 	leaderLossTimeouts = 3
@@ -85,7 +91,30 @@ func (t candidacyTransport) mayAsk(voter raft.ServerID, req *raft.RequestPreVote
 	if t.server.state().Drained(string(t.server.self)) {
 		return leaderless >= abstainTimeouts*election || t.blocksElectionOf(voter, req)
 	}
-	return true
+	return leaderless >= yieldTimeouts*election || !t.wasLastLeader(req) || !t.othersCanElect()
+}
+
+// wasLastLeader reports whether this node was the leader in the term of its last log entry. If such
+// a node is a candidate, it has lost leadership without a successor, usually because its lease
+// expired on slow or lossy links. It would probably win again: it has the longest log, and it is
+// the only candidate that its former followers accept before their own timeouts.
+func (t candidacyTransport) wasLastLeader(req *raft.RequestPreVoteRequest) bool {
+	return t.server.lastLedTerm.Load() == req.LastLogTerm
+}
+
+// othersCanElect reports whether the voters that recently responded to this node are a majority
+// without it, and at least one of them is not drained.
+func (t candidacyTransport) othersCanElect() bool {
+	s := t.server.state()
+	running, hasCandidate := 0, false
+	for _, v := range s.Servers() {
+		lastAck := t.server.acks.latest(raft.ServerID(v.ID)).at
+		if v.Voter && time.Since(lastAck) < recentAckTimeouts*t.server.o.Timing.Election {
+			running++
+			hasCandidate = hasCandidate || !s.Drained(v.ID)
+		}
+	}
+	return hasCandidate && running > s.Voters()/2
 }
 
 // blocksElectionOf reports whether a voter stands for election with a log that is behind the log in

@@ -52,6 +52,7 @@ type member struct {
 	number  int
 	peers   []string
 	expect  int
+	zone    string
 	moved   uint16 // added to the Raft port, and to the gRPC port
 	host    int    // number of the host that it runs on; 0 = its own
 	stores  *stores
@@ -134,7 +135,7 @@ func (m *member) create(id *identity.Identity, voters []raft.Server) {
 	n, err := newNode(Options{
 		NodeID: fmt.Sprintf("n%d", m.number), ClusterName: "test", Timing: TimingDefault, Log: log,
 		Peers: m.peers, BootstrapExpect: m.expect, Observer: m.watches, Raft: addr(host, 26579+m.moved),
-		GRPC: addr(host, 26479+m.moved), Version: "test",
+		GRPC: addr(host, 26479+m.moved), Version: "test", Zone: m.zone,
 		ConfirmsVote: func(raftfsm.Vote) bool { return !m.blind.Load() },
 		Probes: func(*raftfsm.State) Probes {
 			if p := m.probes.Load(); p != nil {

@@ -147,6 +147,9 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestab
 			lr.log.Info("leadership ended")
 		}
 		lr.server.leaderChanged.signal()
+		if term := r.CurrentTerm(); r.State() == raft.Leader {
+			lr.server.lastLedTerm.Store(term)
+		}
 		for r.State() == raft.Leader && ctx.Err() == nil && !lr.storage.disk.stalled() {
 			err := lr.establish(ctx, r)
 			if err == nil || errors.Is(err, errStopping) {

@@ -118,6 +118,7 @@ func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentia
 	n.reader = &reader{log: log, server: server, client: client, leader: leader}
 	n.reader.readIndexes.fetch = n.reader.fetchReadIndex
 	n.reader.minIndex.Store(minIndexUnknown)
+	n.reader.unconfirmed.Store(o.Zone != "")
 
 	n.membership = &membership{
 		o: o, log: log, server: server, client: client, leader: leader, changeLock: make(chan struct{}, 1),

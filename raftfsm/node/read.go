@@ -33,6 +33,8 @@ type reader struct {
 	// knownLeaderIndex is the index that the leader's state had at least a second ago. While a
 	// leader is known, an older state is not served to clients.
 	knownLeaderIndex atomic.Uint64
+	// unconfirmed is set while [Node.confirmStoredState] withholds the state from clients.
+	unconfirmed atomic.Bool
 	// readIndexes batches a follower's requests for the leader's read index.
 	readIndexes readIndexBatcher
 }
@@ -55,10 +57,20 @@ func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
 // canServe reports whether s may be served to clients. This node must be a member in s, s must be
 // at least as new as any state served before a restart, and s must not lag behind a known leader.
 func (rd *reader) canServe(s *raftfsm.State) bool {
-	if s.Index() < rd.knownLeaderIndex.Load() && rd.server.leaderID() != "" {
+	if rd.unconfirmed.Load() || s.Index() < rd.knownLeaderIndex.Load() && rd.server.leaderID() != "" {
 		return false
 	}
 	return s.Index() >= rd.minIndex.Load() && s.Cluster().ID != "" && isMember(s, rd.server.self)
+}
+
+// confirmStoredState lets a node with a zone serve clients once it has caught up with a leader, or has
+// found none for five seconds. Such a node often starts together with its whole site, and its stored state
+// would send the site's clients to a former master that has just restarted too.
+func (n *Node) confirmStoredState(ctx context.Context) {
+	if n.reader.unconfirmed.Load() {
+		_, _ = n.Read(ctx) // Without a leader, the stored state is better than none.
+		n.reader.unconfirmed.Store(false)
+	}
 }
 
 // LastContact returns the time since this node's last contact with a leader. It returns 0 on the

@@ -231,6 +231,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.finder.findLeader(life, r) })
 	wg.Go(func() { n.pruneFormerMembers(life, r) })
 	wg.Go(func() { n.server.recordHasState(life) })
+	wg.Go(func() { n.confirmStoredState(life) })
 	wg.Go(func() { n.reader.syncWithLeader(life) })
 	wg.Go(func() { n.storage.reserveLogSpace(life) })
 	wg.Go(func() { n.server.watchMainLoop(life, n.server.liveness.Load()) })

@@ -33,6 +33,8 @@ type raftServer struct {
 	acks *ackTracker
 	// rivals records the other candidates in an election.
 	rivals rivalTracker
+	// lastLedTerm is the latest term in which this process was the Raft leader, or 0.
+	lastLedTerm atomic.Uint64
 
 	// raft is nil until this node has joined a cluster, and again after Raft has been shut down.
 	// The three transport fields are set before raft is.

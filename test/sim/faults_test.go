@@ -20,6 +20,16 @@ type fault struct {
 	solo soloMode
 }
 
+const lossyLinksName = "links lose packets"
+
+// outageLimit returns how long a group may be without a master if f is the only fault.
+func (f fault) outageLimit() time.Duration {
+	if f.name == lossyLinksName {
+		return lossyOutageLimit
+	}
+	return time.Minute
+}
+
 // target is the node and the instance that a fault is aimed at. rng makes the fault's other random
 // choices.
 type target struct {
@@ -58,7 +68,7 @@ var faults = []fault{
 	{"hosts are split in two", splitHosts, notSolo},
 	{"random links are cut one way", cutAtRandom, notSolo},
 	{"links are slow", slowLinks, atLeader},
-	{"links lose packets", lossyLinks, atLeader},
+	{lossyLinksName, lossyLinks, atLeader},
 	{"disk is slow", slowDisk, atLeader},
 	{"disk hangs", hangDisk, atLeader},
 	{"disk is full", failDisk(syscall.ENOSPC), atLeader},

@@ -272,7 +272,7 @@ func (w *harness) measureOutage(f fault, r rng) {
 		defer crashRedis(w, at)()
 	}
 	stop := w.injectFault(f, at)
-	w.awaitNewMaster(g, at.instance, keys, time.Minute)
+	w.awaitNewMaster(g, at.instance, keys, f.outageLimit())
 	w.stats.outages = map[string][]time.Duration{f.name: {time.Since(began)}}
 	stop()
 }

@@ -1,0 +1,53 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// lossyOutageLimit is the longest time without a master if the leader's links lose packets.
+const lossyOutageLimit = 8 * time.Second
+
+// A master crashes at the moment at which the leader's links begin to lose 40% of their packets.
+// Another node takes over and remains the leader.
+func TestLossyLeader(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			simulate(t, size, func(t *testing.T, w *harness) {
+				w.start()
+				w.addRedis(2)
+				w.monitorDefaultGroup(size/2 + 1)
+				lossy := w.leader()
+				w.breakLinks(&linkFault{
+					directions: directionsBetween([]string{lossy.host}, w.allHosts()),
+					loss:       0.4, rng: newRNG(uint64(*firstSeed)),
+				})
+				w.instances[0].Crash()
+				w.awaitNewMaster(w.groups[0], w.instances[0], 1, lossyOutageLimit)
+				w.leader(w.others(lossy)...)
+				for range 20 {
+					w.advanceCoarsely(time.Second)
+					if w.leader() == lossy {
+						t.Fatalf("%v is the leader again despite its lossy links", lossy)
+					}
+				}
+			})
+		})
+	}
+}
+
+// If all links between the nodes lose packets, every leader soon loses its lease. The cluster must
+// keep electing leaders, and complete a failover.
+func TestAllLinksAreLossy(t *testing.T) {
+	threeNodes(t, func(t *testing.T, w *harness) {
+		w.breakLinks(&linkFault{
+			directions: directionsBetween(w.nodeHosts(), w.nodeHosts()), loss: 0.25, rng: newRNG(uint64(*firstSeed)),
+		})
+		w.advanceCoarsely(10 * time.Second)
+		began, term := time.Now(), w.nodes[0].Status().Term
+		w.instances[0].Crash()
+		w.awaitNewMaster(w.groups[0], w.instances[0], 1, healLimit)
+		t.Logf("%v without a master, %d elections", time.Since(began), w.nodes[0].Status().Term-term)
+	})
+}
