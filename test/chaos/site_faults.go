@@ -20,6 +20,9 @@ const (
 // bootPause separates the stages of a site's boot. It is long enough for the nodes to act on each.
 const bootPause = downAfter + time.Second
 
+// minSiteDowntime is longer than outageLimit, and than the 6.1 s after which a fence rejects writes.
+const minSiteDowntime = 7 * time.Second
+
 // bootStage is a set of hosts that boot together. Servers count by their role before the fault.
 type bootStage string
 
@@ -158,7 +161,7 @@ func (s *step) cutLink(ctx context.Context, length time.Duration) error {
 }
 
 // loseSite records the prediction for the loss of a site, and then powers the site off. It returns
-// once outageLimit has passed and the groups that should survive accept writes.
+// once minSiteDowntime has passed and the groups that should survive accept writes.
 func (s *step) loseSite(ctx context.Context, site string) error {
 	predicted, err := s.cluster().predictZoneLoss(ctx, site)
 	if err != nil {
@@ -175,7 +178,7 @@ func (s *step) loseSite(ctx context.Context, site string) error {
 	if err := checkUnreachable(ctx, s.nodeIn(survivor).app, victims); err != nil {
 		return err
 	}
-	wait.Sleep(ctx, outageLimit)
+	wait.Sleep(ctx, minSiteDowntime)
 	err = s.forEachGroup(func(g *group) error {
 		if g.survivesLossOf(site) {
 			s.reportIfError(g, writesUnavailable, awaitServedIn(ctx, g, survivor))
