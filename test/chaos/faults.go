@@ -30,6 +30,8 @@ type fault struct {
 	// outsidePromise is true if the fault kills all servers of a group. Synchronous mode does not
 	// promise to keep writes then.
 	outsidePromise bool
+	// losesSite is true if the fault powers off a site.
+	losesSite bool
 }
 
 var faults = []fault{

@@ -36,7 +36,7 @@ type group struct {
 	// is true if that master lost its disk.
 	restart *server
 	wiped   bool
-	// siteResults has one entry for each step of a run with -sites.
+	// siteResults has one entry for each fault of a run with -sites.
 	siteResults []siteResult
 }
 

@@ -122,9 +122,7 @@ func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) er
 			if !first && time.Now().After(end) {
 				return nil
 			}
-			// Every second fault directly follows the previous fault, without switchovers in
-			// between. With sites, the failbacks are the only switchovers.
-			if r.sites == "" && r.tally.faults()%2 == 0 {
+			if r.needsSwitchover(kinds[i]) {
 				if err := r.switchOver(ctx); err != nil {
 					return err
 				}
@@ -134,6 +132,16 @@ func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) er
 			}
 		}
 	}
+}
+
+// needsSwitchover reports whether a switchover step precedes the next fault. Without sites, one precedes
+// every second fault. With sites, one precedes each loss of a site, because the cluster would otherwise
+// count the previous failback as failed, and double its backoff each time.
+func (r *runner) needsSwitchover(next fault) bool {
+	if r.sites != "" {
+		return next.losesSite
+	}
+	return r.tally.faults()%2 == 0
 }
 
 // switchOver runs the switchover step and counts the switchovers that changed the master.

@@ -34,6 +34,8 @@ type siteOutcome struct {
 	history     history
 	// site is nil if the step lost no site.
 	site *lostSite
+	// planned is true if the step requested a switchover.
+	planned bool
 }
 
 // violations returns the violations of the guarantees for sites.
@@ -47,10 +49,14 @@ func (o siteOutcome) violations() []violation {
 func (o siteOutcome) lostMaster() bool { return o.site != nil && o.site.name == o.home }
 
 // checkFailovers requires one failover and one failback if the master's site was lost, and otherwise
-// an empty history.
+// no failover that the step did not request.
 func (o siteOutcome) checkFailovers() []violation {
 	all := o.history.failovers
 	switch {
+	case o.planned:
+		if len(all) != 1 {
+			return []violation{{needlessFailover, "want only the requested switchover:" + o.history.String()}}
+		}
 	case !o.lostMaster():
 		if len(all) > 0 {
 			return []violation{{needlessFailover, o.history.String()}}

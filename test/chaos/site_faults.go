@@ -62,7 +62,7 @@ func siteFaults(o options) []fault {
 func siteLoss(site, leaderSite string, order []bootStage) fault {
 	return fault{
 		name:   fmt.Sprintf("%s lost, leader in %s, boot %v", site, leaderSite, order),
-		inSync: true, prepare: moveLeaderTo(leaderSite),
+		inSync: true, losesSite: true, prepare: moveLeaderTo(leaderSite),
 		inject: func(ctx context.Context, s *step) error {
 			if err := errors.Join(s.loseSite(ctx, site), s.net.Heal()); err != nil {
 				return err
@@ -84,7 +84,7 @@ func siteLoss(site, leaderSite string, order []bootStage) fault {
 // returnOverFlappingLink brings a lost site back while its link is never up for failbackAfter. No
 // failback may begin before the link is stable.
 var returnOverFlappingLink = fault{
-	name: "east lost, returns over a flapping link", inSync: true, prepare: moveLeaderTo(east),
+	name: "east lost, returns over a flapping link", inSync: true, losesSite: true, prepare: moveLeaderTo(east),
 	inject: func(ctx context.Context, s *step) error {
 		if err := s.loseSite(ctx, east); err != nil {
 			return err

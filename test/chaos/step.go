@@ -288,9 +288,12 @@ func (s *step) check(ctx context.Context, g *group) error {
 	if g.home != noSite {
 		o := siteOutcome{
 			groupConfig: g.groupConfig, name: g.Name, found: found, lost: lost, history: h, site: s.lostSite,
+			planned: s.fault.planned,
 		}
 		s.reportViolations(g, o.violations()...)
-		g.siteResults = append(g.siteResults, siteResult{s.fault.name, o.summary(s.injectedAt)})
+		if !o.planned {
+			g.siteResults = append(g.siteResults, siteResult{s.fault.name, o.summary(s.injectedAt)})
+		}
 	}
 	s.lost.Add(int64(len(lost)))
 	s.tally.add(s.fault.name, g.guards, writes, l,
