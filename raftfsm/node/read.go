@@ -63,13 +63,25 @@ func (rd *reader) canServe(s *raftfsm.State) bool {
 	return s.Index() >= rd.minIndex.Load() && s.Cluster().ID != "" && isMember(s, rd.server.self)
 }
 
+// confirmRetryDelay is the time between two attempts to confirm the stored state.
+const confirmRetryDelay = 50 * time.Millisecond
+
 // confirmStoredState lets a node with a zone serve clients once it has caught up with a leader, or has
 // found none for five seconds. Such a node often starts together with its whole site, and its stored state
 // would send the site's clients to a former master that has just restarted too.
 func (n *Node) confirmStoredState(ctx context.Context) {
-	if n.reader.unconfirmed.Load() {
-		_, _ = n.Read(ctx) // Without a leader, the stored state is better than none.
-		n.reader.unconfirmed.Store(false)
+	defer n.reader.unconfirmed.Store(false) // Without a leader, the stored state is better than none.
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	for n.reader.unconfirmed.Load() {
+		if _, err := n.Read(ctx); err == nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(confirmRetryDelay):
+		}
 	}
 }
 
