@@ -49,7 +49,7 @@ func beginIfDue(v observed.View) steps.Step {
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
 		return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach master %s", m.Address)}
 	}
-	return transferToWitness(v)
+	return transferToWitness(v, m.Address, v.Memory.Master.MinoritySince)
 }
 
 // planFailover returns the next step toward a failover that has been due since the given time. That
@@ -260,6 +260,9 @@ func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {
 			return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach replica %s", c.Addr)}
+		}
+		if step := transferToWitness(v, c.Addr, v.NoMasterSince()); step != nil {
+			return step
 		}
 	}
 	return steps.Measure{

@@ -93,7 +93,8 @@ func crossZoneBlocker(v observed.View) (Blocker, raftfsm.Addr) {
 	case sel.OK || !manual.OK:
 	case m.IsODown() || v.MasterIsReplica():
 		return Blocker{
-			BlockCrossZone, fmt.Sprintf("%s; promoting %s would lose %s", why, manual.Best, describeLoss(v, manual.Best)),
+			BlockCrossZone,
+			fmt.Sprintf("%s; promoting %s would lose %s", why, manual.Best, describeLoss(v, manual.Best)),
 		}, manual.Best
 	case !slices.ContainsFunc(m.Replicas(), isLocal):
 		return Blocker{BlockNoReplica, "the master has no replica in its zone, and cross-zone-failover is manual"},
@@ -122,5 +123,6 @@ func describeLoss(v observed.View, replica raftfsm.Addr) string {
 func isRemoteRestartedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	in, _ := v.Master.Instance(a)
 	i, _ := v.Info(a)
-	return v.Master.NeedsManualFailover(a) && (in.RoleBefore == raftfsm.RoleReplica || i != nil && i.Restarted(in.RunID))
+	return v.Master.NeedsManualFailover(a) &&
+		(in.RoleBefore == raftfsm.RoleReplica || i != nil && i.Restarted(in.RunID))
 }

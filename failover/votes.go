@@ -95,20 +95,21 @@ func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 	return to, ok
 }
 
-// witnessVoteWait is how long the leader waits for a witness to confirm that the master is down, before it
+// witnessVoteWait is how long the leader waits for a witness to confirm that an instance is down, before it
 // concludes that only the link between two zones has failed.
 const witnessVoteWait = 3 * time.Second
 
-// transferToWitness returns the step that hands leadership to a witness, even a drained one, if this node's
-// zone is partitioned from a master that the witness reaches. Otherwise it returns nil.
-func transferToWitness(v observed.View) steps.Step {
-	m, since := v.Master, v.Memory.Master.MinoritySince
-	if since.IsZero() || v.Now.Sub(since) < witnessVoteWait || v.Responds(m.Address) {
+// transferToWitness returns the step that hands leadership to a witness, even a drained one, if this
+// node's zone is partitioned from the instance at a, which the witness reaches. Otherwise it returns nil.
+// The argument since is when this node began to need that instance.
+func transferToWitness(v observed.View, a raftfsm.Addr, since time.Time) steps.Step {
+	if since.IsZero() || v.Now.Sub(since) < witnessVoteWait || v.Responds(a) {
 		return nil
 	}
 	for _, id := range v.Reachable {
-		if v.State.IsVoter(id) && !slices.Contains(v.NotProbing, id) && v.State.IsBridgeTo(id, m) {
-			return steps.Transfer{To: id, Reason: "this zone cannot reach master " + m.Address.String()}
+		canTakeOver := id != v.Self && v.State.IsVoter(id) && !slices.Contains(v.NotProbing, id)
+		if canTakeOver && v.State.IsBridgeTo(id, v.Master, a) {
+			return steps.Transfer{To: id, Reason: "this zone cannot reach " + a.String()}
 		}
 	}
 	return nil

@@ -92,8 +92,10 @@ func writeObstacle(v observed.View, master raftfsm.Addr, zone string, majority b
 		_, inSet := m.Sync.Replica(in.Addr)
 		switch {
 		case in.Zone == zone && !majority && (inSet || m.Fence.Includes(in.Addr)):
-			return fmt.Sprintf("the master's writes depend on replica %s, and that cannot be changed without a Raft majority",
-				in.Addr)
+			return fmt.Sprintf(
+				"the master's writes depend on replica %s, and that cannot be changed without a Raft majority",
+				in.Addr,
+			)
 		case in.Addr == master || !v.Responds(in.Addr):
 		case inSet:
 			replicas, members = replicas+1, members+1
@@ -107,8 +109,10 @@ func writeObstacle(v observed.View, master raftfsm.Addr, zone string, majority b
 	}
 	switch {
 	case m.Options.SyncReplication == raftfsm.SyncStrict && members == 0:
-		return fmt.Sprintf("%s would have no member in its in-sync set, so sync-replication strict would stop all replies",
-			master)
+		return fmt.Sprintf(
+			"%s would have no member in its in-sync set, so sync-replication strict would stop all replies",
+			master,
+		)
 	case replicas < own.ToWrite && !(m.Options.Fence && master != m.Address && replicas == 0):
 		// The fence lets a new master accept writes until its first replica connects.
 		return fmt.Sprintf("%s would have %s, fewer than its min-replicas-to-write", master,

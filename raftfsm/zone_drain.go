@@ -40,7 +40,10 @@ func (d *draft) drainZone(c *raftlogv1.DrainZone) applyStatus {
 		return accept()
 	}
 	drain := &Pause{
-		Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), Zone: zone,
+		Actor:   d.header.GetActor(),
+		Reason:  truncateText(c.GetReason()),
+		SinceMs: d.header.GetProposedAtMs(),
+		Zone:    zone,
 	}
 	d.s.zoneDrains = append(slices.Clone(d.s.zoneDrains), drain)
 	slices.SortFunc(d.s.zoneDrains, func(a, b *Pause) int { return strings.Compare(a.Zone, b.Zone) })
@@ -78,23 +81,23 @@ func (d *draft) undrainZone(zone string) {
 // has failed: see [State.IsBridgeTo].
 func (s *State) BridgesZones(raftID string) bool {
 	for m := range s.MastersWithVotes() {
-		if s.IsBridgeTo(raftID, m) {
+		if slices.ContainsFunc(m.Instances, func(in Instance) bool { return s.IsBridgeTo(raftID, m, in.Addr) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// IsBridgeTo reports whether a node is a witness that reaches the master of m, while all voters of another
-// zone do not. A witness is in a zone without instances of the group. Only a leader that reaches the master
-// can stop its writes from waiting for the replicas behind the failed link.
-func (s *State) IsBridgeTo(raftID string, m *Master) bool {
+// IsBridgeTo reports whether a node is a witness that reaches the instance at a, while all voters of
+// another zone do not. A witness is in a zone without instances of the group. The leader must reach the
+// master to stop its writes from waiting for lost replicas, and must reach a replica to promote it.
+func (s *State) IsBridgeTo(raftID string, m *Master, a Addr) bool {
 	zone := s.NodeZone(raftID)
-	if zone == "" || s.ZoneDrain(zone) != nil || m.IsODown() ||
+	if zone == "" || s.ZoneDrain(zone) != nil ||
 		slices.ContainsFunc(m.Instances, func(in Instance) bool { return in.Zone == zone }) {
 		return false
 	}
-	votes := m.VotesAgainst(m.Address)
+	votes := m.VotesAgainst(a)
 	voted := func(id string) bool { return slices.ContainsFunc(votes, func(v Vote) bool { return v.Node == id }) }
 	return !voted(raftID) && slices.ContainsFunc(votes, func(v Vote) bool {
 		other := s.NodeZone(v.Node)

@@ -165,8 +165,14 @@ func checkZoneOptions(m *Master, o Options, needsZones bool) applyStatus {
 		return refuse(InvalidArgument, "master %s: %s manual needs quarantine yes and restart-guard yes, "+
 			"or a master that restarts empty would erase the replicas in other zones", m.Name, CrossZoneOption)
 	case manual && needsZones && len(unknown) > 0:
-		return refuse(InvalidArgument, "master %s: %s manual needs the zone of every instance, but none is known for %s: "+
-			"assign zones with sentinelctl zone set first", m.Name, CrossZoneOption, text.JoinFirstFew(unknown, ", "))
+		return refuse(
+			InvalidArgument,
+			"master %s: %s manual needs the zone of every instance, but none is known for %s: "+
+				"assign zones with sentinelctl zone set first",
+			m.Name,
+			CrossZoneOption,
+			text.JoinFirstFew(unknown, ", "),
+		)
 	}
 	return accept()
 }

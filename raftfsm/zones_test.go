@@ -11,7 +11,9 @@ import (
 )
 
 func setZone(name string, patterns ...string) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: &raftlogv1.SetZone{Name: name, Patterns: patterns}}}
+	return &raftlogv1.Command{
+		Op: &raftlogv1.Command_SetZone{SetZone: &raftlogv1.SetZone{Name: name, Patterns: patterns}},
+	}
 }
 
 func drainZone(zone string, end bool) *raftlogv1.Command {

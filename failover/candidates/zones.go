@@ -87,7 +87,12 @@ func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (co
 // hasSignificantlyLessData reports whether promoting the replica in, whose observation is o, would lose
 // significantly more than promoting other: many keys, or more than [ToleratedLag] of writes. If that
 // period is unknown, it is enough that the replica is behind and was not in sync.
-func hasSignificantlyLessData(v observed.View, in raftfsm.Instance, o detector.Observation, other raftfsm.Instance) bool {
+func hasSignificantlyLessData(
+	v observed.View,
+	in raftfsm.Instance,
+	o detector.Observation,
+	other raftfsm.Instance,
+) bool {
 	seen, _ := v.Observe(other.Addr) // Its data still exists while it is unreachable.
 	info := seen.Info
 	masterServes := v.Predicted || !v.Master.IsODown() && v.RespondedRecently(v.Master.Address)

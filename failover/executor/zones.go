@@ -10,7 +10,12 @@ import (
 
 // WithoutZone predicts what would happen to a group if a zone were lost. If the master is in that
 // zone and ctx is not done, it first reads the instances, as [Executor.Explain] does.
-func (e *Executor) WithoutZone(ctx context.Context, s *raftfsm.State, m *raftfsm.Master, zone string) failover.ZoneLoss {
+func (e *Executor) WithoutZone(
+	ctx context.Context,
+	s *raftfsm.State,
+	m *raftfsm.Master,
+	zone string,
+) failover.ZoneLoss {
 	if m.Zone() == zone && ctx.Err() == nil {
 		_, _ = e.measure(ctx, m.Name, nil) // If this fails, the latest observations are good enough.
 	}
