@@ -113,7 +113,8 @@ var nodeEntries = map[string]Entry{
 		Advice:    "try again. If this persists, check the node's connections to the Raft ports of the other nodes",
 	},
 	"node_drained": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning,
+		Effect:   effectNone,
 		Condition: "A node is drained, for example by `sentinelctl node drain`. A witness, which is a drained voter in " +
 			"a zone without instances, is not reported.",
 		Why:      "the node is not a candidate for Raft leadership until it is undrained",

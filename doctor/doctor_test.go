@@ -159,6 +159,12 @@ func TestFindings(t *testing.T) {
 		{"port_unreachable", "node c", "raft port of node b at b:26579: refused", func(f *Facts) {
 			f.Nodes[2].Ports[1].DialError = "refused"
 		}},
+		{"port_unreachable", "node c", "any node in zone east", func(f *Facts) {
+			f.Nodes[0].Zone, f.Nodes[1].Zone, f.Nodes[2].Zone = "east", "east", "west"
+			for i := range f.Nodes[2].Ports {
+				f.Nodes[2].Ports[i].DialError = "timeout"
+			}
+		}},
 		{"name_unresolved", "node c", "redis-7 of master m", func(f *Facts) {
 			f.Nodes[2].Unresolved = []UnresolvedHost{{"redis-7", "m", "no such host"}}
 		}},

@@ -97,6 +97,10 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
+		if w.State.ZonesConfigured() {
+			f.Advice = "if the master still responds to the other nodes, do not force a failover. Repair the " +
+				"network between the master and the nodes that consider it down"
+		}
 	case has(failover.BlockCrossZone):
 		adviseOnCrossZone(f, w)
 	case has(failover.BlockNoReplica), has(failover.BlockNoSyncReplica) && len(m.Replicas()) == 0:

@@ -37,6 +37,8 @@ type Facts struct {
 
 // Node holds the facts about a member.
 type Node struct {
+	// Zone is the zone of the node, or "" if it has none.
+	Zone string
 	// ID is the node's name, or its Raft ID if it has not registered.
 	ID, RaftID string
 	// Unregistered is set if the node has not registered, so that its address is unknown.

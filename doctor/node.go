@@ -40,8 +40,10 @@ func checkNode(r *report, f Facts, n Node) {
 	r.runCheck(subject, "disk", diskPassedText(n.Disk), func(rep *reporter) { checkDisk(rep, n.Disk) })
 	r.runCheck(subject, "ports", "can reach every port of the other nodes", func(rep *reporter) {
 		rep.skipped = true
+		cutOff := checkZoneLinks(rep, f, n)
 		for _, p := range n.Ports {
 			switch {
+			case cutOff[f.node(p.Node).Zone]:
 			case f.isDead(f.node(p.Node)): // The dead node has a finding of its own.
 			case p.DialError == "":
 				rep.skipped = false

@@ -58,8 +58,9 @@ func CheckZones(st *raftfsm.State, platform Platform) []Finding {
 		case zone == "":
 			rep.add("node_zone_unknown", "these voters have no zone: %s", text.JoinFirstFew(names, ", "))
 		case 2*len(names) >= st.Voters():
-			rep.withValue(zone).add("zone_majority", "zone %s has %d of %s, so its loss would leave no Raft majority", zone,
-				len(names), text.Count(st.Voters(), "voter"))
+			rep.withValue(zone).
+				add("zone_majority", "zone %s has %d of %s, so its loss would leave no Raft majority", zone,
+					len(names), text.Count(st.Voters(), "voter"))
 		}
 	}
 	return rep.report.findings
@@ -131,7 +132,10 @@ func checkQuorumPlacement(rep *reporter, w MasterView) {
 	for _, zone := range zones {
 		quorum, total, inside := m.Options.Quorum, w.State.Voters(), len(voters[zone])
 		keepsMajority := 2*inside < total
-		hasInstanceOutside := slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool { return in.Zone != zone })
+		hasInstanceOutside := slices.ContainsFunc(
+			m.Instances,
+			func(in raftfsm.Instance) bool { return in.Zone != zone },
+		)
 		switch {
 		case keepsMajority && total-inside < quorum && quorum <= total:
 			rep.withValue(majorityArg(total)).add("zone_quorum_lost",
@@ -141,8 +145,10 @@ func checkQuorumPlacement(rep *reporter, w MasterView) {
 			f := rep.withValue(strconv.Itoa(inside+1)).add("zone_quorum_alone",
 				"zone %s has %s, and reaches the quorum of %d alone", zone, text.Count(inside, "voter"), quorum)
 			if !keepsMajority { // A higher quorum would make every failover depend on the link.
-				f.setAdvice("spread the voters so that no zone has half of them. Until then, keep the master in zone "+zone,
-					"sentinelctl nodes")
+				f.setAdvice(
+					"spread the voters so that no zone has half of them. Until then, keep the master in zone "+zone,
+					"sentinelctl nodes",
+				)
 			}
 			return
 		}
@@ -160,17 +166,27 @@ func checkHomeZone(rep *reporter, w MasterView) {
 		return
 	}
 	away := "the master is in zone " + m.Zone() + ", not in home zone " + home
-	suspension, obstacle, retry := m.FailbackSuspension(now), w.State.FailbackObstacle(m, now), failover.FailbackRetryAt(m)
+	suspension, obstacle, retry := m.FailbackSuspension(
+		now,
+	), w.State.FailbackObstacle(
+		m,
+		now,
+	), failover.FailbackRetryAt(
+		m,
+	)
 	switch {
 	case suspension != nil && suspension.UntilMs == 0:
-		rep.add("failback_suspended", "%s; failback is suspended because %s moved it", away,
-			cmp.Or(suspension.Actor, "an operator"))
+		rep.add("failback_suspended", "%s; failback is suspended because an operator (%s) moved it", away,
+			cmp.Or(suspension.Actor, "unknown"))
 	case obstacle != "":
 		rep.add("failback_pending", "%s, and cannot fail back while %s", away, obstacle)
 	case retry.After(w.Now):
 		f := rep.add("failback_pending", "%s; the last failback failed, and is not retried before %s", away,
 			retry.UTC().Format("15:04:05 UTC"))
-		f.setAdvice("fix the cause of the rollback, or of the failover that followed it", rep.expand(m.Address, "sentinelctl history {master}"))
+		f.setAdvice(
+			"fix the cause of the rollback, or of the failover that followed it",
+			rep.expand(m.Address, "sentinelctl history {master}"),
+		)
 	default:
 		rep.add("failback_pending", "%s; it fails back once %s", away, failover.FailbackCondition(m))
 	}

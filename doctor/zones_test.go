@@ -34,7 +34,10 @@ func stateWithZones(zones ...string) *raftfsm.State {
 }
 
 func withDrainedZone(st *raftfsm.State, zone string) *raftfsm.State {
-	return applied(st, &raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone}}})
+	return applied(
+		st,
+		&raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone}}},
+	)
 }
 
 // zoneFindings returns the findings about a master in zone a with a replica in zone b. The cluster has

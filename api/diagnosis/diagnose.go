@@ -134,7 +134,7 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 	if id == self.RaftID {
 		return nodeFromResponse(st, s.examineSelf(ctx, names), doctor.Clock{})
 	}
-	out := doctor.Node{ID: st.NodeName(id), RaftID: id}
+	out := doctor.Node{ID: st.NodeName(id), RaftID: id, Zone: st.NodeZone(id)}
 	known, registered := st.Node(id)
 	if !registered {
 		out.Unregistered = true
@@ -182,7 +182,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 	out := doctor.Node{
 		ID: r.GetNodeId(), RaftID: r.GetRaftId(), Version: r.GetVersion(), MaxLevel: r.GetMaxLevel(),
 		Role:   strings.ToLower(strings.TrimPrefix(r.GetRole().String(), "NODE_ROLE_")),
-		Leader: r.GetLeaderNodeId(), Clock: clock,
+		Leader: r.GetLeaderNodeId(), Clock: clock, Zone: st.NodeZone(r.GetRaftId()),
 		Config: doctor.Config{
 			File: c.GetFile(), Faults: c.GetFaults(), Warnings: c.GetWarnings(), ReloadPending: c.GetReloadPending(),
 			RestartPending: c.GetRestartPending(), ClusterName: c.GetClusterName(), RaftTiming: c.GetRaftTiming(),
