@@ -20,10 +20,12 @@ func (z Zone) Has(in raftfsm.Instance) bool { return raftfsm.SameZone(in.Zone, s
 
 func (Zone) elsewhere() string { return "in another zone" }
 
-// votersOutside returns the Raft IDs of the reachable voters that are not in the zone.
+// votersOutside returns the Raft IDs of the reachable voters outside the zone. It omits those in
+// other drained zones, which may be stopped at any time.
 func (z Zone) votersOutside(st *raftfsm.State, reachable func(id string) bool) (ids []string) {
 	for _, v := range st.Servers() {
-		if v.Voter && st.NodeZone(v.ID) != string(z) && reachable(v.ID) {
+		zone := st.NodeZone(v.ID)
+		if v.Voter && zone != string(z) && st.ZoneDrain(zone) == nil && reachable(v.ID) {
 			ids = append(ids, v.ID)
 		}
 	}
@@ -44,7 +46,7 @@ func (z Zone) CheckLeadership(st *raftfsm.State, reachable func(id string) bool)
 // of a master.
 func (z Zone) VoterWarnings(st *raftfsm.State, reachable func(id string) bool) []string {
 	left := len(z.votersOutside(st, reachable))
-	remaining := fmt.Sprintf("stopping zone %s would leave %d of %d voters", z, left, st.Voters())
+	remaining := fmt.Sprintf("stopping zone %s would leave %d of %d voters in service", z, left, st.Voters())
 	if left <= st.Voters()/2 {
 		return []string{remaining + ", which is not a Raft majority, so no master could fail over. " +
 			"Keep the zone's nodes running, or start more voters in other zones first"}

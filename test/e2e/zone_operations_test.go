@@ -81,7 +81,7 @@ func TestZoneDrain(t *testing.T) {
 	s.start("maintenance", "end", a.At).expectExit(0)
 	s.waitSettled(c)
 	s.start("maintenance", "start", b.At, "--reason", "disk").expectExit(0)
-	s.start("zone", "drain", "c").expectExit(4, "outside the drained zones")
+	s.start("zone", "drain", "c").expectExit(4, "outside the drained zones", "not a Raft majority")
 	s.start("zone", "undrain", "c").expectExit(0, "zone c is undrained\n")
 	s.start("node", "transfer-leadership", witness).expectExit(4, "is drained")
 	s.start("zone", "undrain", "a").expectExit(0, "nodes: "+first)
