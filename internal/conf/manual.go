@@ -106,9 +106,12 @@ var manual = []Chapter{
 				"voter",
 				"Role of this node: voter or observer. An observer serves reads, but does not probe instances or vote.",
 			),
-			entryWithExample("zone", "east",
+			entryWithExample(
+				"zone",
+				"east",
 				"The availability zone or data centre of this node. Redis instances on the same host are in this zone, "+
-					"unless the zone map or the instance names another. A replicas proxy prefers replicas in this zone."),
+					"unless the zone map or the instance names another. A replicas proxy prefers replicas in this zone.",
+			),
 			entryWithDefault("raft-timing", "default",
 				"Raft timing profile: default, lan or wan. Use the same value on every node. "+
 					"On a stable network, the lan profile elects a new sentineld leader faster after the leader fails. "+

@@ -43,6 +43,12 @@ func TestManualFailoverAcrossZones(t *testing.T) {
 		}
 		return nil
 	})
+	s.eventually("the replicas are shown as detached", waitLimit, func(context.Context) error {
+		if out := s.start("replicas", "m").expectExit(0).stdout.String(); !strings.Contains(out, "detached") {
+			return fmt.Errorf("got:\n%s", out)
+		}
+		return nil
+	})
 	s.must(a.Restart(ctx))
 	for _, v := range s.Servers[1:] {
 		s.waitQuarantined(v)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // describedBlockers lists the blocker codes that [MasterNote] skips, because it describes those
@@ -198,6 +199,8 @@ func InstanceStatus(in *sentinelv1.Instance) string {
 		return "loading"
 	case in.GetUnconfirmed():
 		return "unconfirmed"
+	case client.HostPort(o.GetFollows()) == raftfsm.QuarantineAddr.String():
+		return "detached"
 	}
 	return "ok"
 }
