@@ -53,7 +53,7 @@ func (z Zone) VoterWarnings(st *raftfsm.State, reachable func(id string) bool) [
 	}
 	var names []string
 	for m := range st.Masters() {
-		if int(m.Options.Quorum) > left {
+		if m.Options.Quorum > left {
 			names = append(names, m.Name)
 		}
 	}
