@@ -20,7 +20,7 @@ func TestJSON(t *testing.T) {
 		{&sentinelv1.Address{}, `{"host":"","port":0}`},
 		{
 			&sentinelv1.Pause{Actor: `a "<b>"`, Since: at},
-			`{"actor":"a \"<b>\"","reason":"","since":"2026-11-22T12:00:00.005Z","until":null}`,
+			`{"actor":"a \"<b>\"","reason":"","since":"2026-11-22T12:00:00.005Z","until":null,"zone":""}`,
 		},
 		{
 			&sentinelv1.EventCursor{ClusterId: "c", Index: math.MaxUint64},
