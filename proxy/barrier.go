@@ -45,8 +45,10 @@ type barrier struct {
 	cluster string
 	queue   *holdQueue
 
-	// Only the goroutine of run uses these fields.
-	conn BarrierConn
+	// connMu guards conn, set and lastOffset. The goroutine of run holds it from the barrier's
+	// creation, and unlocks it only while it waits for work. A relay may then take it for tryRound.
+	connMu sync.Mutex
+	conn   BarrierConn
 	// set is the adopted set, under which the rounds run.
 	set *SyncSet
 	// lastOffset is the master's offset at the last round or idle check.
@@ -78,10 +80,12 @@ type barrierState struct {
 // newBarrier returns a barrier for a group in synchronous mode. It holds replies immediately, and
 // releases none before run is called.
 func newBarrier(g *gate, group Group) *barrier {
-	return &barrier{
+	b := &barrier{
 		gate: g, master: group.Master, cluster: group.Cluster, queue: newHoldQueue(), latest: group.Sync,
 		revision: group.Revision, state: barrierState{problem: errNotOpenYet, lastReply: time.Now()},
 	}
+	b.connMu.Lock()
+	return b
 }
 
 // offer passes a committed state of the group to the barrier, which adopts the set before its next
@@ -182,18 +186,51 @@ func (b *barrier) runRounds(ctx context.Context) error {
 		if !b.set.Blocked && (b.queue.needsRound() || unproven) {
 			triedSet, err = b.set, b.runRound()
 		} else {
-			select {
-			case <-ctx.Done():
-				err = ctx.Err()
-			case <-b.queue.work:
-			case <-idle.C:
-				err = b.checkIdle()
-			}
+			err = b.awaitWork(ctx, idle.C)
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// awaitWork lends the connection to the relays until there is work, or until an idle check is due.
+func (b *barrier) awaitWork(ctx context.Context, idle <-chan time.Time) error {
+	checkDue := false
+	b.connMu.Unlock()
+	select {
+	case <-ctx.Done():
+	case <-b.queue.work:
+	case <-idle:
+		checkDue = true
+	}
+	b.connMu.Lock()
+	if checkDue {
+		return b.checkIdle()
+	}
+	return ctx.Err()
+}
+
+// tryRound runs a round of one exchange in the calling goroutine, if the barrier is idle. It reports
+// whether the bytes that were read before the call may be released. If not, the caller must hold
+// them in the queue, and the goroutine of run handles the cause.
+//
+// Passing a single reply to that goroutine and back would wake two threads, which accounts for a
+// fifth of the latency of a lone client.
+func (b *barrier) tryRound() bool {
+	if b.queue.length() > 0 || !b.connMu.TryLock() {
+		return false
+	}
+	defer b.connMu.Unlock()
+	if b.set != b.latestSet() || b.set.Blocked || len(b.set.Replicas) == 0 {
+		return false
+	}
+	offset, acks, ok := b.conn.TryBegin(len(b.set.Replicas), waitTimeout)
+	if !ok || len(b.set.lagging(acks, offset)) > 0 {
+		return false
+	}
+	b.markPassed(offset)
+	return true
 }
 
 // adopt switches to the latest set, and only then shows its version to the leader. No exchange is in
@@ -240,10 +277,8 @@ func (b *barrier) runRound() error {
 	for err == nil {
 		lagging := b.set.lagging(acks, offset)
 		if len(lagging) == 0 {
-			b.lastOffset = offset
 			b.queue.pass(round)
-			b.gate.rounds.Add(1)
-			b.markPassed()
+			b.markPassed(offset)
 			return nil
 		}
 		b.update(func(s *barrierState) { s.lagging, s.lastReply = lagging, time.Now() })
@@ -297,8 +332,10 @@ func (b *barrier) markPending() {
 	})
 }
 
-// markPassed records that a round has passed under the adopted set.
-func (b *barrier) markPassed() {
+// markPassed records that a round has passed under the adopted set, at the master's offset.
+func (b *barrier) markPassed(offset int64) {
+	b.lastOffset = offset
+	b.gate.rounds.Add(1)
 	b.update(func(s *barrierState) {
 		s.passedVersion, s.pendingSince, s.lagging, s.lastReply = b.set.Version, time.Time{}, nil, time.Now()
 	})

@@ -88,7 +88,10 @@ func forward(to, from net.Conn, count *atomic.Int64, replies *link) error {
 // meantime, which limits the memory and keeps EOF behind the held bytes.
 func (l *link) awaitRelease(b *barrier, r *reader) error {
 	r.gather()
-	err := b.queue.hold(l, l.gate.proxy.settings.Load().Wait)
+	var err error
+	if !b.tryRound() {
+		err = b.queue.hold(l, l.gate.proxy.settings.Load().Wait)
+	}
 	if l.draining.Load() {
 		l.limitWrite()
 	}

@@ -40,6 +40,9 @@ type BarrierConn interface {
 	// Begin returns the master's current offset, and the acknowledgements after any n replicas have
 	// reached that offset or the timeout has expired.
 	Begin(n int, timeout time.Duration) (offset int64, acks []Ack, err error)
+	// TryBegin is like Begin, but gives up shortly after the timeout, and on any error. The next call
+	// of another method then returns the error, if there is one.
+	TryBegin(n int, timeout time.Duration) (offset int64, acks []Ack, ok bool)
 	// Wait continues to wait for the offset of the last Begin.
 	Wait(n int, timeout time.Duration) ([]Ack, error)
 	Close() error

@@ -27,9 +27,9 @@ type Ack = struct {
 }
 
 // Barrier is the connection on which a proxy finds out which replicas have acknowledged a master's
-// writes. Its methods have no timeout, and retry while the master replies BUSY. Only Close may be
-// called concurrently, and it interrupts the other methods. After an error, the Barrier is unusable.
-// A returned slice is valid until the next call.
+// writes. Except for TryBegin, its methods have no timeout, and retry while the master replies BUSY.
+// Only Close may be called concurrently, and it interrupts the other methods. After an error, the
+// Barrier is unusable. A returned slice is valid until the next call.
 type Barrier struct {
 	conn    *Conn
 	proxy   string
@@ -41,6 +41,8 @@ type Barrier struct {
 	wire          *wakingConn
 	acks          []Ack
 	scratch       []byte
+	// abandoned is set while the replies of a failed TryBegin have not been consumed.
+	abandoned bool
 }
 
 // DialBarrier connects to a master, names the connection with [BarrierName], and then reads the
@@ -112,6 +114,9 @@ func (b *Barrier) SetVersion(version uint64) error {
 	if version == b.version {
 		return nil
 	}
+	if err := b.consumeAbandoned(); err != nil {
+		return err
+	}
 	b.version = version
 	if err := b.wire.stopWaking(); err != nil { // SetName clears the deadline without telling b.wire.
 		return err
@@ -135,20 +140,48 @@ func (b *Barrier) Offsets() (offset int64, acks []Ack, err error) {
 // that offset or the timeout has expired. It sends ROLE, SPUBLISH if necessary, WAIT and ROLE in one
 // write.
 func (b *Barrier) Begin(n int, timeout time.Duration) (offset int64, acks []Ack, err error) {
-	b.conn.out = append(append(b.conn.out[:0], b.role...), b.publish...)
-	b.appendWait(n, timeout)
+	b.encodeBegin(n, timeout)
 	err = b.exchange(timeout, func() (err error) {
-		if offset, err = b.readRole(); err != nil && !isBusy(err) {
-			return err
-		}
-		if b.publish != nil {
-			if err = worseError(err, b.readCount("SPUBLISH")); err != nil && !isBusy(err) {
-				return err
-			}
-		}
-		return worseError(err, b.readWait())
+		offset, err = b.readBegin()
+		return err
 	})
 	return offset, b.acks, err
+}
+
+// TryBegin is like [Barrier.Begin], but gives up shortly after the timeout, and on any error. The
+// next call of another method then waits for the outstanding replies, and returns their error.
+func (b *Barrier) TryBegin(n int, timeout time.Duration) (offset int64, acks []Ack, ok bool) {
+	if b.abandoned {
+		return 0, nil, false
+	}
+	b.encodeBegin(n, timeout)
+	err := b.send(timeout)
+	if err != nil {
+		return 0, nil, false
+	}
+	b.wire.failIfOverdue = true
+	offset, err = b.readBegin()
+	b.wire.failIfOverdue = false
+	b.abandoned = err != nil
+	return offset, b.acks, err == nil
+}
+
+// consumeAbandoned reads the replies of a failed TryBegin from their first byte, and discards them.
+func (b *Barrier) consumeAbandoned() error {
+	if !b.abandoned {
+		return nil
+	}
+	b.abandoned, b.conn.in.pos = false, 0
+	if _, err := b.readBegin(); !isBusy(err) {
+		return err
+	}
+	return nil
+}
+
+// encodeBegin puts the commands of Begin into the output buffer.
+func (b *Barrier) encodeBegin(n int, timeout time.Duration) {
+	b.conn.out = append(append(b.conn.out[:0], b.role...), b.publish...)
+	b.appendWait(n, timeout)
 }
 
 // Wait continues after [Barrier.Begin]. It returns the acknowledgements after n replicas have caught
@@ -170,17 +203,24 @@ func (b *Barrier) appendWait(n int, timeout time.Duration) {
 // exchange sends the output buffer, and calls read to consume the replies. waitTimeout is the
 // timeout of the WAIT among the commands, or 0 if there is none.
 func (b *Barrier) exchange(waitTimeout time.Duration, read func() error) error {
-	c := b.conn
+	if err := b.consumeAbandoned(); err != nil {
+		return err
+	}
 	return retryWhileBusy(func() error {
-		c.in.limit = maxReply
-		if err := c.in.begin(); err != nil {
-			return err
-		}
-		if err := b.wire.send(c.out, waitTimeout); err != nil {
+		if err := b.send(waitTimeout); err != nil {
 			return err
 		}
 		return read()
 	})
+}
+
+// send starts an exchange by writing the output buffer.
+func (b *Barrier) send(waitTimeout time.Duration) error {
+	b.conn.in.limit = maxReply
+	if err := b.conn.in.begin(); err != nil {
+		return err
+	}
+	return b.wire.send(b.conn.out, waitTimeout)
 }
 
 // retryWhileBusy calls try until it returns anything other than a BUSY reply.

@@ -10,6 +10,20 @@ import (
 // This file parses the replies on a barrier connection. It does not allocate, because a busy proxy
 // runs thousands of barriers per second.
 
+// readBegin reads the replies to the commands of [Barrier.Begin], and returns the master's offset
+// before the wait.
+func (b *Barrier) readBegin() (offset int64, err error) {
+	if offset, err = b.readRole(); err != nil && !isBusy(err) {
+		return 0, err
+	}
+	if b.publish != nil {
+		if err = worseError(err, b.readCount("SPUBLISH")); err != nil && !isBusy(err) {
+			return 0, err
+		}
+	}
+	return offset, worseError(err, b.readWait())
+}
+
 // readWait reads the replies to WAIT and ROLE.
 func (b *Barrier) readWait() error {
 	err := b.readCount("WAIT")

@@ -42,6 +42,14 @@ func TestBarrierCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	setUser("-role")
+	tried := b
+	b = mustDialBarrier(t, tg)
+	if _, _, ok := tried.TryBegin(0, time.Millisecond); ok {
+		t.Error("TryBegin succeeded although ROLE is rejected")
+	}
+	if err := tried.SetVersion(2); err == nil || !strings.Contains(err.Error(), "rejected ROLE") {
+		t.Errorf("got %v after TryBegin; want ROLE to be rejected", err)
+	}
 	if _, _, err := b.Begin(0, time.Millisecond); err == nil || !strings.Contains(err.Error(), "rejected ROLE") {
 		t.Errorf("got %v; want ROLE to be rejected", err)
 	}
@@ -65,6 +73,42 @@ func TestBarrierWakesIdleMaster(t *testing.T) {
 	}
 	if took := time.Since(began); took > waits*time.Second/2 {
 		t.Errorf("%d waits of 10 ms took %v", waits, took)
+	}
+}
+
+// TryBegin does not wait for a frozen master, and its late replies are not taken for those of the
+// next exchange.
+func TestBarrierAbandonsOverdueExchange(t *testing.T) {
+	stage := newStage(t)
+	master := realRedis(t, stage, harness.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
+	realRedis(t, stage, harness.RedisOptions{ReplicaOf: master.Addr()})
+	tg := target(t, master.Addr())
+	admin, b := mustDial(t, new(Dialer), tg, ""), mustDialBarrier(t, tg)
+	poll.True(t, "TryBegin to list the replica", func() bool {
+		if _, _, err := b.Offsets(); err != nil {
+			t.Fatal(err)
+		}
+		_, acks, ok := b.TryBegin(0, time.Second)
+		return ok && len(acks) == 1
+	})
+
+	if err := master.Freeze(); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if _, _, ok := b.TryBegin(0, time.Millisecond); ok {
+			t.Fatal("TryBegin succeeded although the master is frozen")
+		}
+	}
+	if err := master.Thaw(); err != nil {
+		t.Fatal(err)
+	}
+	before := infoOf(t, admin).Offset
+	if _, err := admin.Do(bounded(t), "SET", "k", "v"); err != nil {
+		t.Fatal(err)
+	}
+	if offset, _, err := b.Begin(0, time.Millisecond); err != nil || offset <= before {
+		t.Errorf("got offset %d, %v; want an offset above %d, which covers the write", offset, err, before)
 	}
 }
 

@@ -27,6 +27,8 @@ type wakingConn struct {
 	wakeAfter time.Duration
 	// deadline is the read deadline that was set last.
 	deadline time.Time
+	// failIfOverdue makes Read return a timeout instead of waking the master.
+	failIfOverdue bool
 }
 
 func newWakingConn(conn net.Conn) *wakingConn {
@@ -48,7 +50,7 @@ func (c *wakingConn) send(commands []byte, waitTimeout time.Duration) error {
 	return nil
 }
 
-// Read implements [io.Reader]. It has no timeout.
+// Read implements [io.Reader]. It has no timeout, unless failIfOverdue is set.
 func (c *wakingConn) Read(p []byte) (int, error) {
 	for {
 		n, err := c.read(p)
@@ -56,6 +58,9 @@ func (c *wakingConn) Read(p []byte) (int, error) {
 			return n, err
 		}
 		if now := time.Now(); !c.wakeAt.IsZero() && !now.Before(c.wakeAt) {
+			if c.failIfOverdue {
+				return 0, err
+			}
 			if _, err := c.write([]byte("\r\n")); err != nil {
 				return 0, err
 			}

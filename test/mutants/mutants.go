@@ -158,6 +158,10 @@ var mutants = []mutant{
 		"if len(lagging) == 0 {", "if countAcknowledged(acks, offset) >= len(b.set.Replicas) {",
 	},
 	{
+		"a relay that runs its own round counts acknowledgements", "proxy/barrier.go",
+		"len(b.set.lagging(acks, offset)) > 0 {", "countAcknowledged(acks, offset) < len(b.set.Replicas) {",
+	},
+	{
 		"a broken barrier connection is redialed for the same clients", "proxy/supervise.go",
 		"g.dropLinks(everyLink)", "",
 	},
