@@ -44,11 +44,18 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 		return nil
 	}
 	return topology.NextQuarantine(v, func(a raftfsm.Addr) bool {
-		return slices.Contains(lost.Holders, a) && !slices.Contains(lost.Stale, a) &&
+		return mayHaveLostData(v, lost, a) && !slices.Contains(lost.Stale, a) &&
 			slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
 				return c.Addr == a && !c.Chosen && c.Rejection != candidates.RejectOutranked
 			})
 	})
+}
+
+// mayHaveLostData reports whether the replica at a must be checked for data that a restarted master lost.
+// The rule [quarantine] is not reached while a failover is due, and the holders omit replicas that are in
+// maintenance mode or that return after [lineage.GuardWindow].
+func mayHaveLostData(v observed.View, lost lineage.RestartLoss, a raftfsm.Addr) bool {
+	return slices.Contains(lost.Holders, a) || v.Master.NeedsManualFailover(a)
 }
 
 // recordGuess returns the step that records a choice of the first master by key count. It returns
