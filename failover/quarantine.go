@@ -55,7 +55,8 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 // The rule [quarantine] is not reached while a failover is due, and the holders omit replicas that are in
 // maintenance mode or that return after [lineage.GuardWindow].
 func mayHaveLostData(v observed.View, lost lineage.RestartLoss, a raftfsm.Addr) bool {
-	return slices.Contains(lost.Holders, a) || v.Master.NeedsManualFailover(a)
+	outsideSyncSet := v.Master.Sync != nil && !v.Master.Sync.HasMember(a)
+	return slices.Contains(lost.Holders, a) || v.Master.NeedsManualFailover(a) || outsideSyncSet
 }
 
 // recordGuess returns the step that records a choice of the first master by key count. It returns
