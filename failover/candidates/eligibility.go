@@ -102,9 +102,9 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 
 // replicatesFromOutsider reports whether a replica that replicates from the address follows has left the
 // group. An address that belongs to no group may be another name of a member, and counts as outside
-// only if the replica does not have the master's replication ID.
+// only if the replica does not have the master's replication ID. A detached replica has not left.
 func replicatesFromOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
-	if follows == v.Master.Address {
+	if follows == v.Master.Address || follows == raftfsm.QuarantineAddr && mayHaveDetachedReplicas(v.Master) {
 		return false
 	}
 	if owner, owned := v.State.Owner(follows); owned {
