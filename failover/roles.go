@@ -180,7 +180,7 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 		}
 	}
 	next, ok := lineage.PromotedSuccessor(v)
-	if !ok || v.DownByQuorum(next) {
+	if !ok || v.DownByQuorum(next) || isRemoteRestartedAsMaster(v, next) {
 		return nil
 	}
 	promoted, _ := v.Info(next)
@@ -268,7 +268,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
 	if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) &&
-		lineage.SyncAllowsAdoption(v, successor) {
+		lineage.SyncAllowsAdoption(v, successor) && !isRemoteRestartedAsMaster(v, successor) {
 		return steps.Adopt{
 			Address: successor,
 			Reason:  fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address),
@@ -345,7 +345,8 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 // handleSwappedRoles returns the step for a restart that has swapped the roles: as their
 // configuration files dictate, the committed master now replicates from another member that has the
 // master role. That member is adopted once the resync has finished, unless it is empty, in which
-// case the committed master is promoted again. The result is nil if this is not the situation.
+// case the committed master is promoted again. The result is nil if this is not the situation, or if
+// cross-zone-failover leaves the adoption to an operator.
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	restartedAsReplica := v.MasterRecord().RoleBefore == raftfsm.RoleMaster
@@ -361,6 +362,8 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 		}
 	case lineage.EmptyWhileOthersHaveKeys(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
+	case v.Master.NeedsManualFailover(at):
+		return nil
 	case master.InSync() && master.History().SameHistory(i.History()):
 		return steps.Adopt{
 			Address: at, Reason: fmt.Sprintf("after a restart it is the master, and %s is its in-sync replica",
