@@ -52,6 +52,8 @@ type contender struct {
 	upToDate bool
 	// syncMember is set if it is a member of the in-sync set and still has its data.
 	syncMember bool
+	// ranksAsMember is set for a member, and in a switchover if [preferredZoneHasNoMembers] is true.
+	ranksAsMember bool
 	// zone ranks after the offset. plannedZone ranks before it, and is only set in a switchover.
 	zone, plannedZone zoneRank
 	// keepsUp is set in a prediction if the replica is expected to have all writes. Offsets are then
@@ -189,6 +191,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
 	}
+	out.ranksAsMember = out.syncMember || planned && preferredZoneHasNoMembers(v, in)
 	if planned {
 		out.plannedZone = out.zone
 	}
@@ -242,7 +245,7 @@ func rank(eligible []contender, o raftfsm.Options) {
 // the same keys in the same order.
 func compareContenders(a, b contender) int {
 	return cmp.Or(
-		compareBool(b.syncMember, a.syncMember),
+		compareBool(b.ranksAsMember, a.ranksAsMember),
 		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.longDisconnected, b.longDisconnected),
@@ -287,7 +290,9 @@ func compareBool(a, b bool) int {
 // outrankedReason explains the first ranking key in which c is worse than best.
 func outrankedReason(best, c contender) string {
 	switch {
-	case c.syncMember != best.syncMember:
+	case c.ranksAsMember != best.ranksAsMember && !best.syncMember:
+		return zoneReason(best, c)
+	case c.ranksAsMember != best.ranksAsMember:
 		return fmt.Sprintf("it is not a member of the in-sync set, but %s is", best.Addr)
 	case c.missingWrites != best.missingWrites:
 		return fmt.Sprintf("it is missing the last %v of writes", c.missingWrites)

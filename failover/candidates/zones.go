@@ -43,6 +43,13 @@ func zoneReason(best, c contender) string {
 	return fmt.Sprintf("it is not in the master's zone, but %s is", best.Addr)
 }
 
+// preferredZoneHasNoMembers reports whether the zone of a replica is preferred to the master's zone, but
+// cross-zone-failover manual keeps the replicas there out of the in-sync set.
+func preferredZoneHasNoMembers(v observed.View, in raftfsm.Instance) bool {
+	m := v.Master
+	return m.Sync != nil && m.NeedsManualFailover(in.Addr) && zoneRankOf(v, in.Zone) < zoneRankOf(v, m.Zone())
+}
+
 // predictedToLoseNothing reports whether v is a prediction for a group with zones, and the replica at a
 // keeps up with the master. While the master takes writes, the offsets of such replicas show only which was
 // read last. They are equal once the master has failed.
