@@ -482,6 +482,10 @@ func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 		d.emitOn(m, EventNewEpoch, m.Address, Event{Epoch: m.Epoch})
 	}
 	d.emitOn(m, EventAdopt, to, Event{Epoch: m.Epoch, Detail: reason})
+	// A master that became a replica without a restart was demoted by an operator.
+	if old, _ := m.Instance(from); old.Role == RoleReplica && old.RoleBefore != RoleMaster && !m.IsODown() {
+		d.suspendFailbackForMove(m, to, truncateText(d.header.GetActor()))
+	}
 	d.installMaster(m, from, to)
 	m.Enforce = d.s.level >= enforceAfterAdoptLevel // The previous master may still report the master role.
 }

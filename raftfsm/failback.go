@@ -105,16 +105,23 @@ func (d *draft) suspendFailback(c *raftlogv1.SuspendFailback) applyStatus {
 }
 
 // suspendFailbackAfter suspends the failback if f, which is switching now, is an operator's move of
-// a running master out of its home zone. A zone drain, a roll or a drill needs the master elsewhere
-// only while it lasts, and already keeps it there.
+// a running master out of its home zone.
 func (d *draft) suspendFailbackAfter(m *Master, f *Failover) {
+	if f.Kind != KindAutomatic && f.ODownAtMs == 0 {
+		d.suspendFailbackForMove(m, f.To, f.Actor)
+	}
+}
+
+// suspendFailbackForMove suspends the failback if the running master, which an operator is replacing
+// with the instance at to, leaves its home zone. A zone drain, a roll or a drill needs the master
+// elsewhere only while it lasts, and already keeps it there.
+func (d *draft) suspendFailbackForMove(m *Master, to Addr, actor string) {
 	home, now := m.Options.HomeZone, d.header.GetProposedAtMs()
-	leftHome := m.Options.FailbackAfter > 0 && SameZone(m.ZoneOf(f.From), home) && m.ZoneOf(f.To) != home
-	byChoice := f.Kind != KindAutomatic && f.ODownAtMs == 0 && !m.Quarantined(f.To)
+	leftHome := m.Options.FailbackAfter > 0 && SameZone(m.Zone(), home) && m.ZoneOf(to) != home
 	temporary := d.s.ZoneDrain(home) != nil || m.FailbackSuspension(now) != nil
-	if leftHome && byChoice && !temporary {
+	if leftHome && !m.Quarantined(to) && !temporary {
 		reason := "an operator moved the master out of zone " + home
-		m.FailbackSuspensions = []*Pause{{Actor: f.Actor, Reason: reason, SinceMs: now}}
+		m.FailbackSuspensions = []*Pause{{Actor: actor, Reason: reason, SinceMs: now}}
 	}
 }
 
