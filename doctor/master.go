@@ -147,9 +147,13 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 		failover.BlockBrake:
 		return // each has a finding of its own
 	case failover.BlockNoReplica:
-		if w.Ready.ManualChoice.IsZero() {
+		switch {
+		case w.Ready.ManualChoice.IsZero():
 			rep.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
-		} else {
+		case m.Zone() == "":
+			rep.add("no_replica", "%s", b.Detail).setAdvice(
+				"assign a zone to the master with sentinelctl zone set", "sentinelctl zone list")
+		default:
 			rep.add("no_replica", "%s", b.Detail).setAdvice(
 				"add a replica in the master's zone, unless every failover should be manual", "sentinelctl zone list")
 		}

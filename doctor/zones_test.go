@@ -100,6 +100,11 @@ func zoneCases() []findingCase {
 		},
 		{"only a remote replica", zoneFindings(manual(failover.BlockNoReplica)), "no_replica/", "in the master's zone"},
 		{
+			"a master without a zone",
+			zoneFindings(manual(failover.BlockNoReplica), func(s *scene) { s.Instances[0].Zone = "" }),
+			"no_replica/ zone_unknown/", "assign a zone to the master",
+		},
+		{
 			"waiting for an operator", zoneFindings(manual(failover.BlockCrossZone), func(s *scene) { s.ODown = 1 }),
 			"master_down/master_down", "is missing; sentinelctl failover m --force --to r2:6379",
 		},

@@ -79,6 +79,10 @@ func crossZoneBlocker(v observed.View) (Blocker, raftfsm.Addr) {
 	}
 	sel, manual := candidates.Select(v, raftfsm.Addr{}), candidates.SelectRemote(v)
 	why := "cross-zone-failover is manual, and no replica in the master's zone can be promoted"
+	const unknownZone = "the master's zone is unknown, and cross-zone-failover is manual"
+	if m.Zone() == "" {
+		why = unknownZone
+	}
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectBehindRemote {
 			continue
@@ -96,6 +100,8 @@ func crossZoneBlocker(v observed.View) (Blocker, raftfsm.Addr) {
 			BlockCrossZone,
 			fmt.Sprintf("%s; promoting %s would lose %s", why, manual.Best, describeLoss(v, manual.Best)),
 		}, manual.Best
+	case m.Zone() == "":
+		return Blocker{BlockNoReplica, unknownZone}, manual.Best
 	case !slices.ContainsFunc(m.Replicas(), isLocal):
 		return Blocker{BlockNoReplica, "the master has no replica in its zone, and cross-zone-failover is manual"},
 			manual.Best

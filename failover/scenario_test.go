@@ -307,6 +307,9 @@ var events = []event{
 	}},
 	{form("the nodes are in the zones W W W"), func(c *cluster, w eventArgs) { c.placeNodes(w.text) }},
 	{form("zone W is lost"), func(c *cluster, w eventArgs) { c.loseZone(w.text[0]) }},
+	{form("an operator removes zone W"), func(c *cluster, w eventArgs) {
+		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: &raftlogv1.SetZone{Name: w.text[0]}}})
+	}},
 	{form("an operator drains zone W"), func(c *cluster, w eventArgs) { c.drainZone(w.text[0], false) }},
 	{form("an operator undrains zone W"), func(c *cluster, w eventArgs) { c.drainZone(w.text[0], true) }},
 	{form("an operator resumes the failback"), func(c *cluster, _ eventArgs) {
