@@ -166,20 +166,17 @@ func checkHomeZone(rep *reporter, w MasterView) {
 		return
 	}
 	away := "the master is in zone " + m.Zone() + ", not in home zone " + home
-	suspension, obstacle, retry := m.FailbackSuspension(
-		now,
-	), w.State.FailbackObstacle(
-		m,
-		now,
-	), failover.FailbackRetryAt(
-		m,
-	)
+	suspension, obstacle := m.FailbackSuspension(now), w.State.FailbackObstacle(m, now)
+	retry := failover.FailbackRetryAt(m)
 	switch {
 	case suspension != nil && suspension.UntilMs == 0:
 		rep.add("failback_suspended", "%s; failback is suspended because an operator (%s) moved it", away,
 			cmp.Or(suspension.Actor, "unknown"))
 	case obstacle != "":
 		rep.add("failback_pending", "%s, and cannot fail back while %s", away, obstacle)
+	case w.Ready.FailbackRejection != "":
+		rep.add("failback_pending", "%s, and cannot fail back, because %s", away, w.Ready.FailbackRejection).
+			Advice = "fix the replica in the home zone. If the master should stay, set failback-after-milliseconds to 0"
 	case retry.After(w.Now):
 		f := rep.add("failback_pending", "%s; the last failback failed, and is not retried before %s", away,
 			retry.UTC().Format("15:04:05 UTC"))

@@ -85,6 +85,11 @@ func zoneCases() []findingCase {
 		{"a misspelled home zone", zoneFindings(func(s *scene) { s.Options.HomeZone = "A" }), "home_zone_empty/", ""},
 		{"away from home", zoneFindings(away), "failback_pending/", "in sync there for 1m0s"},
 		{
+			"a rejected replica at home",
+			zoneFindings(away, func(s *scene) { s.ready.FailbackRejection = "r2 is too far" }),
+			"failback_pending/", "cannot fail back, because r2 is too far",
+		},
+		{
 			"a drained home", zoneFindings(away, func(s *scene) { s.state = withDrainedZone(s.state, "b") }),
 			"failback_pending/", "zone b is drained",
 		},

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -104,6 +105,29 @@ func FailbackCondition(m *raftfsm.Master) string {
 		replicas = fmt.Sprintf("%d healthy replicas have", n)
 	}
 	return fmt.Sprintf("%s been in sync there for %v", replicas, m.Options.FailbackAfter)
+}
+
+// failbackRejection returns why a switchover would reject a replica in the home zone, if it would reject all of
+// them. It returns "" if one is eligible, or is only waiting to be read or to finish a resync or a save.
+func failbackRejection(v observed.View) (why string) {
+	m := v.Master
+	if !m.WantsFailback() {
+		return ""
+	}
+	for _, in := range m.Replicas() {
+		if in.Zone != m.Options.HomeZone {
+			continue
+		}
+		o, _ := v.Observe(in.Addr)
+		switch code, detail := candidates.CheckPlanned(v, in, o); code {
+		case "", candidates.RejectUnseen, candidates.RejectStale, candidates.RejectLoading, candidates.RejectSyncing,
+			candidates.RejectSaving:
+			return ""
+		default:
+			why = cmp.Or(why, fmt.Sprintf("%s cannot be promoted: %s", in.Addr, detail))
+		}
+	}
+	return why
 }
 
 // replicasAtHome returns the replicas in the home zone, or nil if the group must not fail back now.

@@ -73,6 +73,9 @@ type Readiness struct {
 	// ManualChoice is the best replica that an operator could promote, if cross-zone-failover manual
 	// leaves no candidate. Otherwise it is zero.
 	ManualChoice raftfsm.Addr
+	// FailbackRejection explains why no replica in the home zone could take over in a failback. It is ""
+	// if one could, or if the master does not wait for a failback.
+	FailbackRejection string
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
 	// next is the step that the rules would choose.
@@ -120,7 +123,7 @@ func Ready(v observed.View) Readiness {
 	if v.Master.Unverified {
 		return r
 	}
-	r.next = predict(v)
+	r.next, r.FailbackRejection = predict(v), failbackRejection(v)
 	without, broken := replicaBlockers(v)
 	if b, remote := crossZoneBlocker(v); len(without) > 0 && !remote.IsZero() {
 		without[0], r.ManualChoice = b, remote

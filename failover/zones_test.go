@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -95,4 +96,33 @@ func (c *cluster) withoutZone(zone string) string {
 		fmt.Fprintf(&b, "does not survive (%s): %s\n", x.Code, x.Detail)
 	}
 	return b.String()
+}
+
+func TestReadyNamesTheRejectionOfAFailback(t *testing.T) {
+	c := group(t, nil, "A master, 1000 keys, zone west\nB replica, zone east\nC replica, zone east")
+	c.set("home-zone", "east", "failback-after-milliseconds", "600000")
+	rejection := func() string {
+		c.pass(time.Second)
+		c.measure()
+		return c.named(failover.Ready(c.view()).FailbackRejection)
+	}
+	c.play("B has priority 0")
+	if got := rejection(); got != "" {
+		t.Errorf("C is eligible, but got %q", got)
+	}
+	c.play("C has priority 0")
+	if got, want := rejection(), "B cannot be promoted: replica-priority is 0"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	c.play("B has priority 100")
+	distant := c.view()
+	distant.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+		o, ok := c.leader.obs[a]
+		o.RoundTrip = 2 * time.Second
+		return o, ok
+	}
+	c.measure()
+	if got := failover.Ready(distant).FailbackRejection; !strings.Contains(got, "writes would pause") {
+		t.Errorf("B is too far away, but got %q", got)
+	}
 }
