@@ -228,3 +228,18 @@ func TestARestoreBringsBackTheZoneMap(t *testing.T) {
 		t.Errorf("got zones %v, want those of the backup", got)
 	}
 }
+
+// A configuration file names its masters before an operator can fill the zone map.
+func TestASeededMasterMayBeManualWithoutZones(t *testing.T) {
+	l := newLog(t)
+	l.ok(raise(raftfsm.ZonesLevel))
+	c := monitor("m", 1, raftfsm.CrossZoneOption, raftfsm.CrossZoneManual, "quorum", "1")
+	l.refused(raftfsm.InvalidArgument, c)
+	c.GetMonitor().Seed = true
+	l.ok(c)
+	l.ok(l.facts("m", 901))
+	l.ok(l.down("a", "m", 1, raftfsm.CauseTimeout))
+	l.refused(raftfsm.BadCandidate, l.begin("m", 901))
+	l.ok(setZone("east", "10.0.0.1", "*.example"))
+	l.ok(l.begin("m", 901))
+}
