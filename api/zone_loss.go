@@ -37,9 +37,13 @@ func (s *zoneService) ExplainZoneLoss(
 	if err != nil {
 		return nil, err
 	}
+	losses := s.predictGroups(ctx, st, masters, zone)
 	resp := &sentinelv1.ExplainZoneLossResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Zone: zone, Voters: uint32(st.Voters()),
-		Masters: s.predictGroups(ctx, st, masters, zone), Warnings: unknownZoneWarnings(st, masters, zone),
+		Warnings: append(unknownZoneWarnings(st, masters, zone), writeLimitWarnings(masters, losses)...),
+	}
+	for i, m := range masters {
+		resp.Masters = append(resp.Masters, zoneLossMessage(m, losses[i]))
 	}
 	var reachable []string
 	if status := s.node.Status(); status.Role == RoleLeader {
@@ -62,26 +66,45 @@ func (s *zoneService) predictGroups(
 	st *raftfsm.State,
 	masters []*raftfsm.Master,
 	zone string,
-) []*sentinelv1.MasterAfterZoneLoss {
+) []ZoneLoss {
 	ctx, cancel := context.WithTimeout(ctx, zoneLossReadTime)
 	defer cancel()
-	out := make([]*sentinelv1.MasterAfterZoneLoss, len(masters))
+	out := make([]ZoneLoss, len(masters))
 	var each errgroup.Group
 	each.SetLimit(maxParallelPredictions)
 	for i, m := range masters {
 		each.Go(func() error {
-			loss := s.failovers.WithoutZone(ctx, st, m, zone)
-			out[i] = &sentinelv1.MasterAfterZoneLoss{
-				Name: m.Name, Address: addressMessage(m.Address), Zone: m.Zone(), Survives: len(loss.Blockers) == 0,
-				Promoted: addressMessage(loss.Promoted), PromotedZone: m.ZoneOf(loss.Promoted),
-				Quorum: uint32(m.Options.Quorum), QuorumReachable: loss.Quorum.QuorumOK,
-				Blockers: blockerMessages(loss.Blockers),
-			}
+			out[i] = s.failovers.WithoutZone(ctx, st, m, zone)
 			return nil
 		})
 	}
 	_ = each.Wait() // The goroutines return no errors.
 	return out
+}
+
+func zoneLossMessage(m *raftfsm.Master, loss ZoneLoss) *sentinelv1.MasterAfterZoneLoss {
+	return &sentinelv1.MasterAfterZoneLoss{
+		Name: m.Name, Address: addressMessage(m.Address), Zone: m.Zone(), Survives: len(loss.Blockers) == 0,
+		Promoted: addressMessage(loss.Promoted), PromotedZone: m.ZoneOf(loss.Promoted),
+		Quorum: uint32(m.Options.Quorum), QuorumReachable: loss.Quorum.QuorumOK,
+		Blockers: blockerMessages(loss.Blockers),
+	}
+}
+
+// writeLimitWarnings names the masters whose survival depends on the value of min-replicas-to-write.
+func writeLimitWarnings(masters []*raftfsm.Master, losses []ZoneLoss) []string {
+	var names []string
+	for i, m := range masters {
+		if losses[i].MayRejectWrites {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"min-replicas-to-write is set for " + text.JoinFirstFew(names, ", ") +
+		", and this prediction assumes that it is 1. A master with fewer replicas left than its setting rejects " +
+		"all writes (NOREPLICAS). Check the value with CONFIG GET min-replicas-to-write"}
 }
 
 // unknownZoneWarnings names the voters and instances that a prediction assumes to be outside the zone.

@@ -120,6 +120,9 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.modules = append(r.modules, rest)
 			case first == "priority":
 				r.priority, _ = strconv.Atoi(rest)
+			case first == "min-replicas-to-write":
+				n, _ := strconv.ParseUint(rest, 10, 32)
+				r.limits = raftfsm.WriteLimits{ToWrite: uint32(n), MaxLag: 10}
 			case rest == "keys":
 				keys, _ := strconv.ParseInt(first, 10, 64)
 				r.record(name, []batch{{write: name, keys: keys}})

@@ -22,6 +22,9 @@ type ZoneLoss struct {
 	// Blockers explain why the group would have no master that accepts writes. If there are none, it
 	// survives.
 	Blockers []Blocker
+	// MayRejectWrites is true if the group survives only if its min-replicas-to-write, whose value is
+	// unknown, is low enough for the replicas that would be left.
+	MayRejectWrites bool
 }
 
 // WithoutZone predicts the loss of a zone. It applies the same rules as [Explain] to a view in which the
@@ -47,8 +50,19 @@ func WithoutZone(v observed.View, zone string) ZoneLoss {
 	}
 	if why := writeObstacle(v, master, zone, loss.Quorum.MajorityOK); why != "" {
 		loss.Blockers = []Blocker{{BlockWritesRefused, why}}
+		return loss
 	}
+	losesInstance := slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool { return in.Zone == zone })
+	loss.MayRejectWrites = losesInstance && hasUnknownWriteLimit(v, master)
 	return loss
+}
+
+// hasUnknownWriteLimit reports whether an instance has a min-replicas-to-write that the fence has not
+// recorded. INFO shows only that the setting is not 0.
+func hasUnknownWriteLimit(v observed.View, a raftfsm.Addr) bool {
+	_, recorded := v.Master.OriginalLimits(a)
+	i, _ := v.Info(a)
+	return !recorded && i != nil && i.LimitsWrites
 }
 
 // NodesOutside returns the Raft server IDs of the reachable nodes outside a zone, and never nil. If
@@ -103,9 +117,9 @@ func writeObstacle(v observed.View, master raftfsm.Addr, zone string, majority b
 			replicas++
 		}
 	}
-	own, recorded := m.OriginalLimits(master)
-	if i, _ := v.Info(master); !recorded && i != nil && i.LimitsWrites {
-		own.ToWrite = 1 // INFO shows only that the setting is not 0.
+	own, _ := m.OriginalLimits(master)
+	if hasUnknownWriteLimit(v, master) {
+		own.ToWrite = 1 // the lowest possible value
 	}
 	switch {
 	case m.Options.SyncReplication == raftfsm.SyncStrict && members == 0:

@@ -92,6 +92,9 @@ func (c *cluster) withoutZone(zone string) string {
 	if !loss.Promoted.IsZero() {
 		fmt.Fprintf(&b, "%s would be promoted\n", loss.Promoted)
 	}
+	if loss.MayRejectWrites {
+		b.WriteString("may have too few replicas to accept writes\n")
+	}
 	for _, x := range loss.Blockers {
 		fmt.Fprintf(&b, "does not survive (%s): %s\n", x.Code, x.Detail)
 	}
