@@ -110,7 +110,8 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 			continue
 		}
 		result := &sentinelv1.DrainHostResponse{Master: name, Instance: addressMessage(in.Addr)}
-		if promotable, err = d.takeOutOfService(ctx, m, in.Addr, promotable, result); err != nil {
+		assume := d.Request.GetValidateOnly() && dependsOnSwitchover(m, in, moved)
+		if promotable, err = d.takeOutOfService(ctx, m, in.Addr, promotable, assume, result); err != nil {
 			return err
 		}
 		d.Report(result)
@@ -119,12 +120,20 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 		return nil
 	}
 	if moved.GetRefusal() == "" {
-		if _, err = d.takeOutOfService(ctx, m, m.Address, promotable, moved); err != nil {
+		if _, err = d.takeOutOfService(ctx, m, m.Address, promotable, d.Request.GetValidateOnly(), moved); err != nil {
 			return err
 		}
 	}
 	d.Report(moved)
 	return nil
+}
+
+// dependsOnSwitchover reports whether the maintenance of a replica can be validated only after the
+// switchover in moved, which may be nil. With cross-zone-failover manual, the replicas in the new
+// master's zone are not promotable until then.
+func dependsOnSwitchover(m *raftfsm.Master, in raftfsm.Instance, moved *sentinelv1.DrainHostResponse) bool {
+	return moved != nil && moved.GetRefusal() == "" && in.Maintenance == nil &&
+		m.Options.CrossZoneFailover == raftfsm.CrossZoneManual
 }
 
 // switchOver moves the master out of the scope and waits for the switchover. It returns the result for
@@ -206,11 +215,15 @@ func (d *Drain) beginBestSwitchover(
 // takeOutOfService puts an instance into maintenance mode, unless it is the last promotable replica,
 // strict mode needs it, or it is quarantined with data that may be unsaved. It records the outcome in
 // result and returns the replicas that remain promotable. A refusal is an outcome, not an error.
+//
+// If assume is true, the maintenance is not requested, and counts as accepted. A dry run needs this
+// if the cluster would accept it only after the switchover.
 func (d *Drain) takeOutOfService(
 	ctx context.Context,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	promotable []raftfsm.Addr,
+	assume bool,
 	result *sentinelv1.DrainHostResponse,
 ) ([]raftfsm.Addr, error) {
 	result.Refusal = cmp.Or(d.quarantineRefusal(m, a), d.strictRefusal(m, a, promotable),
@@ -219,8 +232,7 @@ func (d *Drain) takeOutOfService(
 		return promotable, nil
 	}
 	left := slices.DeleteFunc(slices.Clone(promotable), func(x raftfsm.Addr) bool { return x == a })
-	if d.Request.GetValidateOnly() && a == m.Address {
-		// In a dry run the instance is still the master, so maintenance cannot be validated.
+	if assume {
 		result.Changed, result.InMaintenance = true, true
 		return left, nil
 	}

@@ -103,6 +103,20 @@ func TestZoneDrain(t *testing.T) {
 	s.start("zone", "drain", "c", "--dry-run").expectExit(4, "not a Raft majority")
 }
 
+// TestZoneDrainDryRun checks that a dry run predicts the drain of the master's zone, although
+// the replicas in the other zone are not promotable before the switchover.
+func TestZoneDrainDryRun(t *testing.T) {
+	for _, mode := range []string{"off", "on"} {
+		t.Run("sync-replication "+mode, func(t *testing.T) {
+			s := newGuideLab(t, []string{"east", "west", "north"}, []string{"east", "east", "west", "west"})
+			s.start("set", s.Name, "cross-zone-failover=manual", "sync-replication="+mode).expectExit(0)
+			s.start("status", "--wait", "healthy").expectExit(0)
+			s.start("zone", "drain", "east", "--dry-run").expectExit(0)
+			s.start("zone", "drain", "east").expectExit(0)
+		})
+	}
+}
+
 // waitForOutput waits for the command to exit, and reports whether it printed the text on stderr.
 func (r *runningCommand) waitForOutput(text string) bool {
 	_ = r.Wait() // Only the output matters.
