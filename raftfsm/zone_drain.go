@@ -98,11 +98,28 @@ func (s *State) IsBridgeTo(raftID string, m *Master, a Addr) bool {
 		return false
 	}
 	votes := m.VotesAgainst(a)
-	voted := func(id string) bool { return slices.ContainsFunc(votes, func(v Vote) bool { return v.Node == id }) }
-	return !voted(raftID) && slices.ContainsFunc(votes, func(v Vote) bool {
+	return !hasVoteOf(votes, raftID) && slices.ContainsFunc(votes, func(v Vote) bool {
 		other := s.NodeZone(v.Node)
 		return other != "" && !slices.ContainsFunc(s.servers, func(peer Server) bool {
-			return peer.Voter && s.NodeZone(peer.ID) == other && !voted(peer.ID)
+			return peer.Voter && s.NodeZone(peer.ID) == other && !hasVoteOf(votes, peer.ID)
 		})
 	})
+}
+
+// ReachesAsMuchAs reports whether a node has voted only against instances that another node has voted
+// against too. Both arguments are Raft server IDs. A node that cannot reach the leader cannot vote, so
+// the result means nothing for such a node.
+func (s *State) ReachesAsMuchAs(raftID, other string) bool {
+	for m := range s.MastersWithVotes() {
+		for _, in := range m.Instances {
+			if votes := m.VotesAgainst(in.Addr); hasVoteOf(votes, raftID) && !hasVoteOf(votes, other) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func hasVoteOf(votes []Vote, raftID string) bool {
+	return slices.ContainsFunc(votes, func(v Vote) bool { return v.Node == raftID })
 }

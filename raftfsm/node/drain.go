@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
@@ -17,6 +18,9 @@ const (
 	// that sent the command through another node get its response first. A leader change would
 	// leave the outcome unknown.
 	drainDelay = 50 * time.Millisecond
+	// bridgeVoteWait is how long a witness leads before it relies on the absence of a node's votes. A
+	// node that could not reach the former leader has had no way to commit its votes.
+	bridgeVoteWait = 3 * time.Second
 )
 
 // stepDownWhenDrained runs until ctx is done, and transfers leadership whenever this node is a
@@ -59,8 +63,32 @@ func (ho *handover) transferIfDrained(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	if s, self := ho.server.state(), string(ho.server.self); !s.Drained(self) || s.BridgesZones(self) {
+	s, self := ho.server.state(), string(ho.server.self)
+	if !s.Drained(self) {
 		return nil
 	}
-	return ho.transferLeadership(ctx, "")
+	if !s.BridgesZones(self) {
+		return ho.transferLeadership(ctx, "")
+	}
+	if successor, ok := ho.successorOfBridge(s); ok {
+		return ho.transferLeadership(ctx, successor)
+	}
+	return nil
+}
+
+// successorOfBridge returns the Raft ID of a voter that can take over and reaches every instance that this
+// node reaches. If there is such a voter, this node is not needed as a bridge between two zones.
+func (ho *handover) successorOfBridge(s *raftfsm.State) (raftID string, ok bool) {
+	if l := ho.leader.slot.get(); l == nil || time.Since(l.since) < bridgeVoteWait {
+		return "", false
+	}
+	for _, v := range s.Servers() {
+		if s.Drained(v.ID) || !s.ReachesAsMuchAs(v.ID, string(ho.server.self)) {
+			continue
+		}
+		if _, err := ho.chooseTarget(ho.server.raft.Load(), v.ID); err == nil {
+			return v.ID, true
+		}
+	}
+	return "", false
 }

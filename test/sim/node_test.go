@@ -21,6 +21,7 @@ type simNode struct {
 	number int
 	host   string
 	dir    string
+	zone   string
 	// expect is the node's bootstrap-expect setting.
 	expect int
 	disk   disk
@@ -66,6 +67,9 @@ func (n *simNode) config() *conf.Config {
 	}
 	if n.w.useProxies {
 		lines = append(lines, fmt.Sprint("proxy m ", proxyPort))
+	}
+	if n.zone != "" {
+		lines = append(lines, "zone "+n.zone)
 	}
 	config, _, err := conf.Parse(conf.Input{
 		Args: []string{"sim.conf"}, HostName: "sim", WorkDir: n.dir,
