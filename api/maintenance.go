@@ -121,7 +121,13 @@ func keepExisting(existing, _ maintenanceTerms) maintenanceTerms { return existi
 
 // extendExisting keeps the existing reason and uses the later expiry time. The reason identifies
 // the owner of a maintenance: roll and "host undrain --reason" end only their own.
+//
+// A request without a time limit takes over the maintenance of a zone drain, so that it outlasts
+// that drain. One with a time limit does not, because it could expire while the zone is drained.
 func extendExisting(existing, requested maintenanceTerms) maintenanceTerms {
+	if existing.zone != "" && requested.untilMs == 0 {
+		return requested
+	}
 	if existing.untilMs != 0 && (requested.untilMs == 0 || requested.untilMs > existing.untilMs) {
 		existing.untilMs = requested.untilMs
 	}
