@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/drain"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/operation"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -108,6 +111,7 @@ command ends only maintenance that was started with exactly the same reason.`,
 			}
 			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.JoinFirstFew(names, ", "),
 				"no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
+			warnAboutDrainedZones(cmd.Context(), a, resp.GetInstances())
 			if err != nil || !wait {
 				return err
 			}
@@ -119,4 +123,33 @@ command ends only maintenance that was started with exactly the same reason.`,
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until each instance replicates from its master")
 	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Minute, "time limit for --wait")
 	return cmd
+}
+
+// warnAboutDrainedZones prints a warning if any of the instances, which have returned to service, is in a
+// drained zone. It ignores errors, because the change has been made and older nodes have no zones.
+func warnAboutDrainedZones(ctx context.Context, a *app, instances []*sentinelv1.Address) {
+	if len(instances) == 0 {
+		return
+	}
+	r := a.session.Reader()
+	zones, _ := r.Zones(ctx)
+	drained := slices.DeleteFunc(zones.GetZones(), func(z *sentinelv1.Zone) bool { return z.GetDrain() == nil })
+	if len(drained) == 0 {
+		return
+	}
+	all, _ := r.Masters(ctx)
+	for _, zone := range drained {
+		var names []string
+		for _, m := range all.GetMasters() {
+			for _, at := range instances {
+				if render.InstanceAt(m, at).GetZone() == zone.GetName() {
+					names = append(names, client.HostPort(at))
+				}
+			}
+		}
+		if len(names) > 0 {
+			a.console.Noticef("warning: zone %s is still drained, but a failover can now promote %s. "+
+				"To prevent that, run: sentinelctl zone drain %[1]s", zone.GetName(), text.JoinFirstFew(names, ", "))
+		}
+	}
 }
