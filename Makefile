@@ -175,7 +175,7 @@ soak: redis runner ## checks for leaks while masters, clients and nodes are adde
 SCHEDULES ?= 200
 SEED      ?= 1
 simulate: ## whole clusters under random faults and commands, in virtual time; SCHEDULES=200 and SEED=1 by default
-	$(GO) test -C test/sim -timeout 0 -run '^Test(Schedules|Histories)$$' -seed $(SEED) -schedules $(SCHEDULES) -histories $$(( ($(SCHEDULES) + 9) / 10 ))
+	$(GO) test -C test/sim -timeout 0 -run '^Test(Schedules|Histories|LossyLeader)$$' -seed $(SEED) -schedules $(SCHEDULES) -histories $$(( ($(SCHEDULES) + 9) / 10 ))
 
 .PHONY: chaos
 CHAOS ?= 0s

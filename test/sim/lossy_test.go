@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
 	"testing"
 	"time"
@@ -11,30 +12,43 @@ const lossyOutageLimit = 8 * time.Second
 
 // A master crashes at the moment at which the leader's links begin to lose 40% of their packets.
 // Another node takes over and remains the leader.
+// It runs one seed, unless -schedules is given.
 func TestLossyLeader(t *testing.T) {
-	for _, size := range []int{3, 5} {
-		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
-			simulate(t, size, func(t *testing.T, w *harness) {
-				w.start()
-				w.addRedis(2)
-				w.monitorDefaultGroup(size/2 + 1)
-				lossy := w.leader()
-				w.breakLinks(&linkFault{
-					directions: directionsBetween([]string{lossy.host}, w.allHosts()),
-					loss:       0.4, rng: newRNG(uint64(*firstSeed)),
-				})
-				w.instances[0].Crash()
-				w.awaitNewMaster(w.groups[0], w.instances[0], 1, lossyOutageLimit)
-				w.leader(w.others(lossy)...)
-				for range 20 {
-					w.advanceCoarsely(time.Second)
-					if w.leader() == lossy {
-						t.Fatalf("%v is the leader again despite its lossy links", lossy)
-					}
-				}
-			})
+	seeds := 1
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "schedules" {
+			seeds = *schedules
+		}
+	})
+	runSeeds(t, "TestLossyLeader", *firstSeed, seeds, new(stats), func(t *testing.T, seed int, brief bool, _ *stats) {
+		t.Helper()
+		for _, size := range []int{3, 5} {
+			t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) { runLossyLeader(t, size, seed, brief) })
+		}
+	})
+}
+
+func runLossyLeader(t *testing.T, size, seed int, brief bool) {
+	t.Helper()
+	simulate(t, size, func(t *testing.T, w *harness) {
+		w.brief = brief
+		w.start()
+		w.addRedis(2)
+		w.monitorDefaultGroup(size/2 + 1)
+		lossy := w.leader()
+		w.breakLinks(&linkFault{
+			directions: directionsBetween([]string{lossy.host}, w.allHosts()), loss: 0.4, rng: newRNG(uint64(seed)),
 		})
-	}
+		w.instances[0].Crash()
+		w.awaitNewMaster(w.groups[0], w.instances[0], 1, lossyOutageLimit)
+		w.leader(w.others(lossy)...)
+		for range 20 {
+			w.advanceCoarsely(time.Second)
+			if w.leader() == lossy {
+				t.Fatalf("%v is the leader again despite its lossy links", lossy)
+			}
+		}
+	})
 }
 
 // If all links between the nodes lose packets, every leader soon loses its lease. The cluster must

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Int("seed", 1, "the first seed of TestSchedules and TestHistories")
+	firstSeed = flag.Int("seed", 1, "the first seed of TestSchedules, TestHistories and TestLossyLeader")
 	schedules = flag.Int("schedules", 3, "how many schedules of TestSchedules must count")
 	histories = flag.Int("histories", 1, "how many histories TestHistories checks")
 	replays   = flag.Int("replays", 20, "how often a seed that has failed is played again")
