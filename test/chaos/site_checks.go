@@ -119,8 +119,18 @@ func (o siteOutcome) checkOutage() []violation {
 
 // checkPrediction compares the predicted master with the server that acknowledged writes.
 func (o siteOutcome) checkPrediction() []violation {
+	if o.predictionResult() == wrongPrediction {
+		predicted, actual := o.predictedAndActual()
+		detail := fmt.Sprintf("predicted %s, got %s (%v)%s", predicted, actual, o.site.predicted[o.name], o.history)
+		return []violation{{mispredicted, detail}}
+	}
+	return nil
+}
+
+// predictedAndActual returns the predicted master and the server that acknowledged writes without the site.
+func (o siteOutcome) predictedAndActual() (predicted, actual string) {
 	const noMaster = "no master"
-	predicted, actual := noMaster, noMaster
+	predicted, actual = noMaster, noMaster
 	p := o.site.predicted[o.name]
 	switch {
 	case p == nil:
@@ -133,10 +143,7 @@ func (o siteOutcome) checkPrediction() []violation {
 	if first, served := o.firstWriteWithoutSite(); served {
 		actual = first.Server
 	}
-	if predicted != actual && !o.hadMoreData(actual, predicted) {
-		return []violation{{mispredicted, fmt.Sprintf("predicted %s, got %s (%v)%s", predicted, actual, p, o.history)}}
-	}
-	return nil
+	return predicted, actual
 }
 
 // hadMoreData reports whether the failover found the predicted replica eligible, but behind the promoted

@@ -9,7 +9,45 @@ import (
 )
 
 // siteResult is one group's cell in the table of a run with -sites.
-type siteResult struct{ fault, text string }
+type siteResult struct {
+	fault, text string
+	prediction  predictionResult
+}
+
+// predictionResult is how the prediction of explain --without-zone compares with the outcome.
+type predictionResult int
+
+const (
+	noPrediction predictionResult = iota
+	exactPrediction
+	otherReplicaHadMoreData
+	wrongPrediction
+)
+
+func (o siteOutcome) predictionResult() predictionResult {
+	if o.site == nil {
+		return noPrediction
+	}
+	switch predicted, actual := o.predictedAndActual(); {
+	case predicted == actual:
+		return exactPrediction
+	case o.hadMoreData(actual, predicted):
+		return otherReplicaHadMoreData
+	}
+	return wrongPrediction
+}
+
+// writePredictions writes how many predictions had each result, over all groups.
+func (w *world) writePredictions(out io.Writer) {
+	count := map[predictionResult]int{}
+	for _, g := range w.groups {
+		for _, r := range g.siteResults {
+			count[r.prediction]++
+		}
+	}
+	fmt.Fprintf(out, "\nexplain --without-zone: %d exact, %d with another replica that had a higher offset, %d wrong\n",
+		count[exactPrediction], count[otherReplicaHadMoreData], count[wrongPrediction])
+}
 
 // summary returns the time without writes, the number of failovers and failbacks, and the number of
 // lost writes. since is when the fault began.
@@ -44,5 +82,6 @@ func (w *world) writeSiteTables(out io.Writer, o options, took time.Duration) {
 		}
 		writeTableRow(out, cells...)
 	}
+	w.writePredictions(out)
 	w.tally.writeViolations(out, sitePromises)
 }

@@ -292,7 +292,8 @@ func (s *step) check(ctx context.Context, g *group) error {
 		}
 		s.reportViolations(g, o.violations()...)
 		if !o.planned {
-			g.siteResults = append(g.siteResults, siteResult{s.fault.name, o.summary(s.injectedAt)})
+			g.siteResults = append(g.siteResults,
+				siteResult{s.fault.name, o.summary(s.injectedAt), o.predictionResult()})
 		}
 	}
 	s.lost.Add(int64(len(lost)))
