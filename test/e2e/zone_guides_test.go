@@ -186,18 +186,42 @@ func TestWitnessGuide(t *testing.T) {
 
 // TestSiteRecoveryGuide loses the main one of two data centres, recovers in the other, and returns.
 func TestSiteRecoveryGuide(t *testing.T) {
+	t.Run("same data", func(t *testing.T) { recoverSiteAndReturn(t, false) })
+	t.Run("diverged data", func(t *testing.T) { recoverSiteAndReturn(t, true) })
+}
+
+// writeUnreplicated disconnects the replicas until the master restarts, and writes enough keys for a
+// quarantine.
+func (s guideLab) writeUnreplicated(master *server) {
+	s.t.Helper()
+	ctx := s.t.Context()
+	s.must(master.Client.Do(ctx, "ACL", "SETUSER", "default", "-psync", "-sync").Err())
+	s.must(master.Client.ClientKillByFilter(ctx, "TYPE", "replica").Err())
+	var pairs []any
+	for i := range quarantinedKeys - 1 { // newGuideLab has written one
+		pairs = append(pairs, fmt.Sprint("east:", i), i)
+	}
+	s.must(master.Client.MSet(ctx, pairs...).Err())
+}
+
+func recoverSiteAndReturn(t *testing.T, diverged bool) {
+	t.Helper()
 	zones := []string{"east", "east", "west", "west"}
 	s := newGuideLab(t, zones[:3], zones)
 	eastNodes, westNode := s.Nodes[:2], s.Nodes[2]
 	s.run(docs.CodeBlocks(t, dataCentresGuide, "Two data centres without a witness", 1)[0])
 	s.start("explain", "--without-zone", "west").expectExit(0)
 	s.start("explain", "--without-zone", "east").expectExit(5, "no Raft majority")
+	former := s.Servers[0]
+	if diverged {
+		s.writeUnreplicated(former)
+	}
 	s.loseEast()
 
 	recovery := docs.CodeBlocks(t, dataCentresGuide, "Recover from the loss of the main site", 2)
 	s.runOn(westNode, recovery[0])
 	s.run(recovery[1])
-	interim := s.waitMasterIn("west", s.Servers[0])
+	interim := s.waitMasterIn("west", former)
 	s.writeEverywhere(interim, "written in west")
 
 	back := docs.CodeBlocks(t, dataCentresGuide, "Return to the main site", 4)
@@ -210,6 +234,12 @@ func TestSiteRecoveryGuide(t *testing.T) {
 	}
 	s.waitFormed()
 	s.run(back[2])
+	if diverged {
+		s.waitQuarantined(former)
+		s.start("lost-writes", "copy", s.Name, former.At, "--yes").expectExit(0)
+		s.waitSettled(interim)
+		s.waitKey("east:0")
+	}
 	s.run(back[3])
 	s.waitMasterIn("east", interim)
 	s.waitKey("first")
