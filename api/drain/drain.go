@@ -156,6 +156,10 @@ func (d *Drain) switchOver(
 	promotable = append(slices.DeleteFunc(slices.Clone(promotable), func(a raftfsm.Addr) bool { return a == to }),
 		m.Address)
 	result.Changed, result.Switchover = first.GetChanged(), first.GetFailover()
+	if m.Sync != nil && m.Options.CrossZoneFailover == raftfsm.CrossZoneManual {
+		// Only the replicas in the new master's zone can join its in-sync set.
+		promotable = slices.DeleteFunc(promotable, func(a raftfsm.Addr) bool { return m.ZoneOf(a) != m.ZoneOf(to) })
+	}
 	if d.Request.GetValidateOnly() || first.GetFailover() == nil {
 		return result, promotable, nil
 	}

@@ -106,10 +106,14 @@ func TestZoneDrain(t *testing.T) {
 // TestZoneDrainDryRun checks that a dry run predicts the drain of the master's zone, although
 // the replicas in the other zone are not promotable before the switchover.
 func TestZoneDrainDryRun(t *testing.T) {
-	for _, mode := range []string{"off", "on"} {
-		t.Run("sync-replication "+mode, func(t *testing.T) {
-			s := newGuideLab(t, []string{"east", "west", "north"}, []string{"east", "east", "west", "west"})
-			s.start("set", s.Name, "cross-zone-failover=manual", "sync-replication="+mode).expectExit(0)
+	zones := []string{"east", "east", "west", "west"}
+	for _, c := range []struct {
+		mode      string
+		instances int
+	}{{"off", 4}, {"on", 4}, {"on", 3}} {
+		t.Run(fmt.Sprintf("sync-replication %s, %d instances", c.mode, c.instances), func(t *testing.T) {
+			s := newGuideLab(t, []string{"east", "west", "north"}, zones[:c.instances])
+			s.start("set", s.Name, "cross-zone-failover=manual", "sync-replication="+c.mode).expectExit(0)
 			s.start("status", "--wait", "healthy").expectExit(0)
 			s.start("zone", "drain", "east", "--dry-run").expectExit(0)
 			s.start("zone", "drain", "east").expectExit(0)
