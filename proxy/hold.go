@@ -39,10 +39,8 @@ func (q *holdQueue) hold(l *link, limit time.Duration) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	round := q.begun + 1
-	if q.wanted < round {
-		q.wanted = round
-		q.wakeBarrier()
-	}
+	q.wanted = round
+	q.wakeBarrier()
 	q.held++
 	defer func() { q.held-- }()
 	for q.passed < round && !q.released {
