@@ -45,14 +45,16 @@ type barrier struct {
 	cluster string
 	queue   *holdQueue
 
-	// connMu guards conn, set and lastOffset. The goroutine of run holds it from the barrier's
-	// creation, and unlocks it only while it waits for work. A relay may then take it for tryRound.
+	// connMu guards the fields up to mu. The goroutine of run holds it from the barrier's creation,
+	// and unlocks it only while it waits for work. A relay may then take it for tryRound.
 	connMu sync.Mutex
 	conn   BarrierConn
 	// set is the adopted set, under which the rounds run.
 	set *SyncSet
 	// lastOffset is the master's offset at the last round or idle check.
 	lastOffset int64
+	// slow is set if the last ordinary round suggests that tryRound would fail, as over a long link.
+	slow bool
 
 	mu sync.Mutex
 	// latest is the newest known set, and revision is the revision of its group.
@@ -222,7 +224,7 @@ func (b *barrier) tryRound() bool {
 		return false
 	}
 	defer b.connMu.Unlock()
-	if b.set != b.latestSet() || b.set.Blocked || len(b.set.Replicas) == 0 {
+	if b.slow || b.set != b.latestSet() || b.set.Blocked || len(b.set.Replicas) == 0 {
 		return false
 	}
 	offset, acks, ok := b.conn.TryBegin(len(b.set.Replicas), waitTimeout)
@@ -272,8 +274,9 @@ func (b *barrier) runRound() error {
 		// Let the other relays run first, so that the round covers more replies.
 		runtime.Gosched()
 	}
-	round := b.queue.begin()
+	round, began := b.queue.begin(), time.Now()
 	offset, acks, err := b.begin()
+	b.slow = time.Since(began) > waitTimeout/2 || len(b.set.lagging(acks, offset)) > 0
 	for err == nil {
 		lagging := b.set.lagging(acks, offset)
 		if len(lagging) == 0 {

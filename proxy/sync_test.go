@@ -201,6 +201,55 @@ func TestSyncBlockedSetClosesClientsAfterWait(t *testing.T) {
 	}
 }
 
+// A blocked set may list a replica that is still joining. Its acknowledgements release nothing.
+func TestSyncBlockedSetWithJoiningReplicaHoldsReplies(t *testing.T) {
+	s := newSyncSite(t, "")
+	s.serve(s.replicas...)
+	c := s.client()
+	blocked := s.syncGroup(2, s.replicas...)
+	blocked.Sync.Blocked = true
+	s.commit(blocked)
+	s.untilError("no replica is in sync")
+	c.send("SET k v").expectHeld()
+	s.commit(s.syncGroup(3, s.replicas...))
+	c.expect("+OK")
+}
+
+// farConn is a barrier connection whose rounds take longer than one WAIT. It counts the calls of TryBegin.
+type farConn struct {
+	BarrierConn
+	tries *atomic.Int64
+}
+
+func (c farConn) Begin(n int, timeout time.Duration) (int64, []Ack, error) {
+	time.Sleep(2 * timeout)
+	return c.BarrierConn.Begin(n, timeout)
+}
+
+func (c farConn) TryBegin(n int, timeout time.Duration) (int64, []Ack, bool) {
+	c.tries.Add(1)
+	return c.BarrierConn.TryBegin(n, timeout)
+}
+
+// Over a long link, a relay's own round would always be overdue, and double the latency.
+func TestSyncRelayRunsNoRoundOverLongLink(t *testing.T) {
+	s := newSyncSite(t, "")
+	var tries atomic.Int64
+	dialBarrier := s.options.DialBarrier
+	s.options.DialBarrier = func(ctx context.Context, name string, at Backend, version uint64) (BarrierConn, error) {
+		conn, err := dialBarrier(ctx, name, at, version)
+		return farConn{conn, &tries}, err
+	}
+	s.serve(s.replicas...)
+	c := s.client()
+	for range 5 {
+		c.send("SET k v").expect("+OK")
+	}
+	if n := tries.Load(); n > 0 {
+		t.Errorf("the relay began %d rounds; want none", n)
+	}
+}
+
 // elsewhere is a connection that reports another remote IP address.
 type elsewhere struct{ net.Conn }
 

@@ -162,6 +162,10 @@ var mutants = []mutant{
 		"len(b.set.lagging(acks, offset)) > 0 {", "countAcknowledged(acks, offset) < len(b.set.Replicas) {",
 	},
 	{
+		"a relay runs its own round although strict mode has no member", "proxy/barrier.go",
+		"b.set != b.latestSet() || b.set.Blocked ||", "b.set != b.latestSet() ||",
+	},
+	{
 		"a broken barrier connection is redialed for the same clients", "proxy/supervise.go",
 		"g.dropLinks(everyLink)", "",
 	},
