@@ -39,7 +39,7 @@ func failBack(v observed.View) steps.Step {
 		home, inSync := v.Memory.Failback[a]
 		return !inSync || v.Now.Sub(home.Since) < m.Options.FailbackAfter
 	})
-	if len(due) < replicasNeededAtHome(m.Options) {
+	if len(due) < candidates.ReplicasNeededInZone(m.Options) {
 		return nil
 	}
 	sel := candidates.SelectWith(v, raftfsm.Addr{},
@@ -58,18 +58,6 @@ func failBack(v observed.View) steps.Step {
 	b := NewBegin(v, sel, raftfsm.KindPlanned, "failback to home zone "+m.Options.HomeZone)
 	b.Failback, b.MaxWait = true, failbackMaxWait
 	return b
-}
-
-// replicasNeededAtHome returns how many in-sync replicas the home zone needs for a failback. If only
-// replicas in the master's zone can be members of the in-sync set, the new master needs members too.
-func replicasNeededAtHome(o raftfsm.Options) int {
-	switch {
-	case !o.Synchronous() || o.CrossZoneFailover != raftfsm.CrossZoneManual:
-		return 1
-	case o.SyncReplication == raftfsm.SyncStrict:
-		return 3
-	}
-	return 2
 }
 
 // FailbackRetryAt returns the earliest time for the next failback after failbacks that have failed, or
@@ -101,7 +89,7 @@ func FailbackCondition(m *raftfsm.Master) string {
 		return "every node reaches the master again"
 	}
 	replicas := "a healthy replica has"
-	if n := replicasNeededAtHome(m.Options); n > 1 {
+	if n := candidates.ReplicasNeededInZone(m.Options); n > 1 {
 		replicas = fmt.Sprintf("%d healthy replicas have", n)
 	}
 	return fmt.Sprintf("%s been in sync there for %v", replicas, m.Options.FailbackAfter)

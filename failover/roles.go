@@ -77,6 +77,10 @@ func compareRoles(v observed.View) steps.Step {
 		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || nothingToLose {
 			continue
 		}
+		// A hold would suspend the restart guard, and let the other replicas resync from an empty master.
+		if isRemoteRestartedAsMaster(v, a) && topology.EvidenceToQuarantine(v, a, o.Info, master) != nil {
+			continue
+		}
 		// the restart of an unconfirmed instance is never committed
 		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.FirstReading.RunID)) {
 			return steps.Measure{

@@ -52,7 +52,7 @@ type contender struct {
 	upToDate bool
 	// syncMember is set if it is a member of the in-sync set and still has its data.
 	syncMember bool
-	// ranksAsMember is set for a member, and in a switchover if [preferredZoneHasNoMembers] is true.
+	// ranksAsMember is set for a member, and by [rankPreferredZonesAsMembers].
 	ranksAsMember bool
 	// zone ranks after the offset. plannedZone ranks before it, and is only set in a switchover.
 	zone, plannedZone zoneRank
@@ -152,6 +152,9 @@ func selectReplica(v observed.View, to raftfsm.Addr, check Check, planned bool) 
 		c.Detail = detail
 		eligible = append(eligible, newContender(v, in, c, planned))
 	}
+	if planned {
+		rankPreferredZonesAsMembers(v, eligible)
+	}
 	rank(eligible, v.Master.Options)
 	for i, c := range eligible {
 		if i == 0 {
@@ -191,7 +194,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
 	}
-	out.ranksAsMember = out.syncMember || planned && preferredZoneHasNoMembers(v, in)
+	out.ranksAsMember = out.syncMember
 	if planned {
 		out.plannedZone = out.zone
 	}
