@@ -38,8 +38,9 @@ type Cluster interface {
 	// AwaitSwitchover waits for a switchover of the named master and returns its last known record.
 	AwaitSwitchover(ctx context.Context, name string,
 		first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error)
-	// ExtendMaintenance puts an instance into maintenance mode. An existing maintenance keeps its
-	// reason and is never shortened.
+	// ExtendMaintenance puts an instance into maintenance mode. An existing maintenance is never
+	// shortened. It keeps its reason, except that a host drain without a time limit takes over the
+	// maintenance of a zone drain.
 	ExtendMaintenance(ctx context.Context,
 		req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error)
 	// Observe returns this node's latest observation of an instance, or the zero value.
