@@ -148,8 +148,9 @@ func warnAboutDrainedZones(ctx context.Context, a *app, instances []*sentinelv1.
 			}
 		}
 		if len(names) > 0 {
-			a.console.Noticef("warning: zone %s is still drained, but a failover can now promote %s. "+
-				"To prevent that, run: sentinelctl zone drain %[1]s", zone.GetName(), text.JoinFirstFew(names, ", "))
+			a.console.Noticef("warning: zone %s is still drained, but has instances that are in service again: %s. "+
+				"Before you stop the zone, run: sentinelctl zone drain %[1]s",
+				zone.GetName(), text.JoinFirstFew(names, ", "))
 		}
 	}
 }

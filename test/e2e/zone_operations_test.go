@@ -78,7 +78,8 @@ func TestZoneDrain(t *testing.T) {
 	s.start("zone", "drain", "b").expectExit(4, "no voter outside zone b")
 
 	// A replica in a drained zone is not chosen, even if it is the only one in service.
-	s.start("host", "undrain", "127.0.0.1").expectExit(0, "zone a is still drained", "sentinelctl zone drain a")
+	s.start("host", "undrain", "127.0.0.1").
+		expectExit(0, "zone a is still drained", "in service again: "+a.At, "sentinelctl zone drain a")
 	s.waitSettled(c)
 	s.start("maintenance", "start", b.At, "--reason", "disk").expectExit(0)
 	s.start("zone", "drain", "c").expectExit(4, "outside the drained zones", "not a Raft majority")
