@@ -123,8 +123,12 @@ func maintenanceEndCmd(a *app) *cobra.Command {
 				return err
 			}
 			name := client.HostPort(at)
-			return a.console.PrintChange(resp, name+" is no longer in maintenance mode",
+			err = a.console.PrintChange(resp, name+" is no longer in maintenance mode",
 				name+" is not in maintenance mode; nothing was changed")
+			if resp.GetChanged() {
+				warnAboutDrainedZones(cmd.Context(), a, []*sentinelv1.Address{at})
+			}
+			return err
 		},
 	}
 }

@@ -77,6 +77,12 @@ func TestZoneDrain(t *testing.T) {
 	s.start("node", "undrain", first).expectExit(4, "sentinelctl zone undrain a")
 	s.start("zone", "drain", "b").expectExit(4, "no voter outside zone b")
 
+	s.start("maintenance", "end", a.At).expectExit(0, "zone a is still drained", "in service again: "+a.At)
+	if s.start("maintenance", "end", a.At).waitForOutput("still drained") {
+		t.Error("maintenance end printed a warning, although it changed nothing")
+	}
+	s.start("zone", "drain", "a").expectExit(0)
+
 	// A replica in a drained zone is not chosen, even if it is the only one in service.
 	s.start("host", "undrain", "127.0.0.1").
 		expectExit(0, "zone a is still drained", "in service again: "+a.At, "sentinelctl zone drain a")
