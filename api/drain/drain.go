@@ -101,10 +101,13 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 		return err
 	}
 	var moved *sentinelv1.DrainHostResponse
+	after := *m // A shallow copy, whose address is that of the master after the switchover.
 	if master, _ := m.Instance(m.Address); d.Scope.Has(master) {
-		if moved, promotable, err = d.switchOver(ctx, m, promotable); err != nil {
+		if moved, after.Address, promotable, err = d.switchOver(ctx, m, promotable); err != nil {
 			return err
 		}
+		// With cross-zone-failover manual, only the replicas in the master's zone can take over from now on.
+		promotable = slices.DeleteFunc(slices.Clone(promotable), after.NeedsManualFailover)
 	}
 	for _, in := range m.Replicas() {
 		if !d.Scope.Has(in) {
@@ -112,7 +115,7 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 		}
 		result := &sentinelv1.DrainHostResponse{Master: name, Instance: addressMessage(in.Addr)}
 		assume := d.Request.GetValidateOnly() && dependsOnSwitchover(m, in, moved)
-		if promotable, err = d.takeOutOfService(ctx, m, in.Addr, promotable, assume, result); err != nil {
+		if promotable, err = d.takeOutOfService(ctx, &after, in.Addr, promotable, assume, result); err != nil {
 			return err
 		}
 		d.Report(result)
@@ -121,7 +124,8 @@ func (d *Drain) drainGroup(ctx context.Context, name string) error {
 		return nil
 	}
 	if moved.GetRefusal() == "" {
-		if _, err = d.takeOutOfService(ctx, m, m.Address, promotable, d.Request.GetValidateOnly(), moved); err != nil {
+		_, err = d.takeOutOfService(ctx, &after, m.Address, promotable, d.Request.GetValidateOnly(), moved)
+		if err != nil {
 			return err
 		}
 	}
@@ -138,43 +142,40 @@ func dependsOnSwitchover(m *raftfsm.Master, in raftfsm.Instance, moved *sentinel
 }
 
 // switchOver moves the master out of the scope and waits for the switchover. It returns the result for
-// the former master and the replicas that are promotable afterwards, which include the former
-// master unless it has yet to join the in-sync set. A refusal is reported in the result, not as an
-// error.
+// the former master, the master's address afterwards, and the replicas that are then promotable if
+// zones are ignored. These include the former master unless it has yet to join the in-sync set. A
+// refusal is reported in the result, not as an error.
 func (d *Drain) switchOver(
 	ctx context.Context,
 	m *raftfsm.Master,
 	promotable []raftfsm.Addr,
-) (*sentinelv1.DrainHostResponse, []raftfsm.Addr, error) {
+) (*sentinelv1.DrainHostResponse, raftfsm.Addr, []raftfsm.Addr, error) {
 	result := &sentinelv1.DrainHostResponse{Master: m.Name, Instance: addressMessage(m.Address)}
 	first, to, err := d.beginBestSwitchover(ctx, m, promotable)
 	if result.Refusal = refusalMessage(err); result.Refusal != "" {
-		return result, promotable, nil
+		return result, m.Address, promotable, nil
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, raftfsm.Addr{}, nil, err
 	}
 	promotable = append(slices.DeleteFunc(slices.Clone(promotable), func(a raftfsm.Addr) bool { return a == to }),
 		m.Address)
 	result.Changed, result.Switchover = first.GetChanged(), first.GetFailover()
-	if m.Sync != nil && m.Options.CrossZoneFailover == raftfsm.CrossZoneManual {
-		// Only the replicas in the new master's zone can join its in-sync set.
-		promotable = slices.DeleteFunc(promotable, func(a raftfsm.Addr) bool { return m.ZoneOf(a) != m.ZoneOf(to) })
-	}
 	if d.Request.GetValidateOnly() || first.GetFailover() == nil {
-		return result, promotable, nil
+		return result, to, promotable, nil
 	}
 	if result.Switchover, err = d.Cluster.AwaitSwitchover(ctx, m.Name, first); err != nil {
-		return nil, nil, err
+		return nil, raftfsm.Addr{}, nil, err
 	}
 	if !result.GetSwitchover().GetSwitched() {
 		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " +
 			result.GetSwitchover().GetEndReason()
+		to = m.Address
 	}
 	if m.Sync != nil {
 		_, promotable, err = d.awaitMembers(ctx, m.Name)
 	}
-	return result, promotable, err
+	return result, to, promotable, err
 }
 
 // beginBestSwitchover starts a switchover to the best replica outside the scope, and returns that

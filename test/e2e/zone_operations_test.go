@@ -117,13 +117,20 @@ func TestZoneDrainDryRun(t *testing.T) {
 	for _, c := range []struct {
 		mode      string
 		instances int
-	}{{"off", 4}, {"on", 4}, {"on", 3}} {
+	}{{"off", 4}, {"on", 4}, {"off", 3}, {"on", 3}} {
 		t.Run(fmt.Sprintf("sync-replication %s, %d instances", c.mode, c.instances), func(t *testing.T) {
 			s := newGuideLab(t, []string{"east", "west", "north"}, zones[:c.instances])
 			s.start("set", s.Name, "cross-zone-failover=manual", "sync-replication="+c.mode).expectExit(0)
 			s.start("status", "--wait", "healthy").expectExit(0)
 			s.start("zone", "drain", "east", "--dry-run").expectExit(0)
 			s.start("zone", "drain", "east").expectExit(0)
+			if c.instances == 3 { // The new master is alone in its zone.
+				status := s.start("status")
+				_ = status.Wait() // Only the output matters.
+				if !containsAny(status.stdout.String(), "no replica can be promoted") {
+					t.Errorf("status does not report the missing failover candidate:\n%s", &status.stdout)
+				}
+			}
 		})
 	}
 }
