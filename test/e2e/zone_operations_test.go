@@ -135,6 +135,23 @@ func TestZoneDrainDryRun(t *testing.T) {
 	}
 }
 
+// TestZoneDrainStrict checks that a strict master moves to another zone only if a replica can join
+// its in-sync set there.
+func TestZoneDrainStrict(t *testing.T) {
+	s := newGuideLab(t, []string{"east", "west", "north"}, []string{"east", "east", "east", "west"})
+	const advice = "Add replicas in that zone, or set cross-zone-failover=auto"
+	s.start("set", s.Name, "cross-zone-failover=manual", "sync-replication=strict").expectExit(0)
+	s.start("status", "--wait", "healthy").expectExit(0)
+	s.start("zone", "drain", "east", "--dry-run").expectExit(4, advice, "2 of 3 instances")
+	s.start("zone", "drain", "east").expectExit(4, advice, "2 of 3 instances")
+	s.checkSwitchCount(0)
+
+	// If an operator moves the master anyway, the remote replicas get the same advice.
+	s.start("zone", "undrain", "east", "--wait").expectExit(0)
+	s.start("switchover", s.Name, "--to", s.Servers[3].At).expectExit(0)
+	s.start("zone", "drain", "east").expectExit(4, "Only replicas in the master's zone", advice)
+}
+
 // waitForOutput waits for the command to exit, and reports whether it printed the text on stderr.
 func (r *runningCommand) waitForOutput(text string) bool {
 	_ = r.Wait() // Only the output matters.
