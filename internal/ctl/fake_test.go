@@ -300,6 +300,9 @@ func (c *cluster) SwitchoverMaster(
 		answer.Changed, answer.OperationId, answer.Failover = true, q.GetRequestId(), c.open()
 		answer.Warnings = []string{"the master is old"}
 	}
+	if q.GetValidateOnly() {
+		answer.ExpectedPauseMs = new(int64(910))
+	}
 	if err := s.Send(answer); err != nil {
 		return err
 	}
