@@ -216,8 +216,8 @@ test-servers: runner ## the core of e2e with five Redis and Valkey versions, whi
 	done
 
 .PHONY: bench
-bench: redis ## measures many masters against redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment
-	$(GO) run ./test/bench -scale -rounds $(or $(RUNS),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
+bench: redis ## measures many masters against redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment, NODES=1 monitors the 9,000 masters with one node
+	$(GO) run ./test/bench -scale -rounds $(or $(RUNS),3) -nodes $(or $(NODES),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
 
 .PHONY: bench-failover
 bench-failover: redis ## measures failover times, for docs/reference/benchmarks.md; ROUNDS=20 by default

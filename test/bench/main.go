@@ -41,6 +41,7 @@ type options struct {
 	crash      bool
 	proxy      bool
 	scale      bool
+	nodes      int
 	rest       time.Duration
 	profiles   string
 }
@@ -67,6 +68,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		"measure a writer's outage with the shortest times after which a crash may count")
 	f.BoolVar(&o.proxy, "proxy", false, "measure clients that know one address, by way of a proxy and of HAProxy")
 	f.BoolVar(&o.scale, "scale", false, "measure clusters of many masters, beside redis-sentinel; -rounds are its runs")
+	f.IntVar(&o.nodes, "nodes", 3, "number of nodes that monitor the 9,000 masters")
 	f.DurationVar(&o.rest, "rest", 10*time.Minute, "how long 9,000 masters are watched at rest")
 	f.StringVar(&o.profiles, "profiles", "",
 		"directory for profiles of sentineld while many masters are measured; they cost a little")

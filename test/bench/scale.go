@@ -14,8 +14,8 @@ func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Wr
 	so := scale.Options{
 		Node: filepath.Join(dir, "sentineld"), Control: filepath.Join(dir, "sentinelctl"),
 		Farm: filepath.Join(dir, "farm"),
-		Runs: o.rounds, Only: o.only, Sentinel: o.sentinel, Rest: o.rest, Profiles: o.profiles,
-		Progress: stderr,
+		Runs: o.rounds, Only: o.only, Sentinel: o.sentinel, Nodes: o.nodes, Rest: o.rest,
+		Profiles: o.profiles, Progress: stderr,
 	}
 	tags := ""
 	if o.profiles != "" {
@@ -35,8 +35,12 @@ func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Wr
 	for _, target := range t.Missed() {
 		fmt.Fprintln(stderr, "missed target:", target)
 	}
-	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n%s", o.rounds,
-		describeMachine(sync)) + t.String()
+	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n", o.rounds)
+	if o.rounds == 1 {
+		text = "One run of each experiment.\n"
+	}
+	text += fmt.Sprintf("Number of nodes that monitor the 9,000 masters: %d.\n", o.nodes)
+	text += describeMachine(sync) + t.String()
 	fmt.Fprint(stdout, text)
 	if o.write == "" {
 		return nil

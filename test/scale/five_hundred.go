@@ -26,7 +26,7 @@ const (
 // fiveHundred adds 500 masters, measures the idle cluster, and kills 50 masters. With sentineld, it
 // then adds all masters again with a single command.
 func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err error) {
-	w, err := newSetup(ctx, o, theirs, someGroups, someReal)
+	w, err := newSetup(ctx, o, theirs, size{nodes: 3, groups: someGroups, genuine: someReal})
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (w *setup) importAll(ctx context.Context, groups []*group, options ...strin
 		if err != nil {
 			return 0, err
 		}
-		fmt.Fprintf(&b, "sentinel monitor %s %s %s 2\n", s.name, host, port)
+		fmt.Fprintf(&b, "sentinel monitor %s %s %s %d\n", s.name, host, port, len(w.nodes)/2+1)
 		for _, o := range options {
 			name, value, _ := strings.Cut(o, " ")
 			fmt.Fprintf(&b, "sentinel %s %s %s\n", name, s.name, value)

@@ -8,25 +8,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // fromFile measures the first start of a node with 9,000 masters in its configuration file. It uses
 // a single node, as on a dedicated host, because three nodes would compete for the CPUs.
 func fromFile(ctx context.Context, o Options, _ bool) (out sample, err error) {
-	w, err := prepare(ctx, o, false, manyGroups, 0)
+	w, err := prepare(ctx, o, false, size{nodes: 1, groups: manyGroups}, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	one, err := w.lab.NewCluster(1,
-		harness.ClusterOptions{Prefix: "single", Binary: o.Node, Config: []string{"raft-timing wan"}})
-	if err != nil {
-		return nil, err
-	}
-	w.Watcher = &lab.Sentineld{Cluster: one}
-	if err := w.writeMasterConfig(one.Nodes[0]); err != nil {
+	if err := w.writeMasterConfig(w.Watcher.(*lab.Sentineld).Nodes[0]); err != nil {
 		return nil, err
 	}
 	start := time.Now()

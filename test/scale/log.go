@@ -29,7 +29,7 @@ const (
 // longLog fails over every master repeatedly. It measures the disk usage of the nodes, and how
 // quickly a killed node is ready again.
 func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
-	w, err := newSetup(ctx, o, false, logGroups, 0, "sentinel failover-brake 0")
+	w, err := newSetup(ctx, o, false, size{nodes: 3, groups: logGroups}, "sentinel failover-brake 0")
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ const (
 // run with redis-sentinel, which would exceed the file descriptor limit.
 func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	// This timing is recommended for thousands of masters.
-	w, err := newSetup(ctx, o, false, manyGroups, 0, "raft-timing wan")
+	w, err := newSetup(ctx, o, false, size{nodes: o.Nodes, groups: manyGroups}, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}

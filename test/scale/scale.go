@@ -20,6 +20,8 @@ type Options struct {
 	Only string
 	// Sentinel also measures redis-sentinel, in the experiments that support it.
 	Sentinel bool
+	// Nodes is the number of nodes that monitor the 9,000 masters.
+	Nodes int
 	// Rest is how long the idle cluster with 9,000 masters is measured.
 	Rest time.Duration
 	// Profiles is a directory for profiles of sentineld, which must then be built with the tag

@@ -39,10 +39,17 @@ type group struct {
 	server  int
 }
 
-// newSetup starts the nodes and the servers of the given number of groups. The first genuine groups
-// use real Redis servers. No group is monitored yet.
-func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, config ...string) (*setup, error) {
-	w, err := prepare(ctx, o, theirs, groups, genuine, config...)
+// size is the size of a setup.
+type size struct {
+	// nodes is the number of sentineld nodes. redis-sentinel always runs three processes.
+	nodes int
+	// groups is the number of groups. The first genuine of them use real Redis servers.
+	groups, genuine int
+}
+
+// newSetup starts the nodes and the servers. No group is monitored yet.
+func newSetup(ctx context.Context, o Options, theirs bool, n size, config ...string) (*setup, error) {
+	w, err := prepare(ctx, o, theirs, n, config...)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +64,7 @@ func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, 
 }
 
 // prepare is like newSetup, but does not start the nodes.
-func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, config ...string) (_ *setup, err error) {
+func prepare(ctx context.Context, o Options, theirs bool, n size, config ...string) (_ *setup, err error) {
 	s, err := lab.New("")
 	if err != nil {
 		return nil, err
@@ -71,17 +78,19 @@ func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, c
 	if theirs {
 		w.Watcher, err = s.NewRedisSentinel()
 	} else {
-		w.Watcher, err = s.NewSentineld(o.Node, config...)
+		var cluster *lab.Cluster
+		cluster, err = s.NewCluster(n.nodes, harness.ClusterOptions{Binary: o.Node, Config: config})
+		w.Watcher = &lab.Sentineld{Cluster: cluster}
 	}
 	if err != nil {
 		return nil, err
 	}
 	w.enableProfiling()
-	if err := w.startRealGroups(ctx, genuine); err != nil {
+	if err := w.startRealGroups(ctx, n.genuine); err != nil {
 		return nil, err
 	}
-	for k := 0; len(w.groups) < groups; k++ {
-		if err := w.startFarm(ctx, k, min(groupsPerFarm, groups-len(w.groups))); err != nil {
+	for k := 0; len(w.groups) < n.groups; k++ {
+		if err := w.startFarm(ctx, k, min(groupsPerFarm, n.groups-len(w.groups))); err != nil {
 			return nil, err
 		}
 	}

@@ -48,7 +48,7 @@ func watchers(ctx context.Context, o Options, _ bool) (out sample, err error) {
 }
 
 func (o Options) measureWatches(ctx context.Context, out sample, name string, conns int) (err error) {
-	w, err := newSetup(ctx, o, false, watchedSwitches, 0)
+	w, err := newSetup(ctx, o, false, size{nodes: 3, groups: watchedSwitches})
 	if err != nil {
 		return err
 	}
