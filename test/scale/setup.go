@@ -258,7 +258,7 @@ func (w *setup) settled(ctx context.Context) error {
 		}
 		for _, m := range masters {
 			f := fields(m)
-			if f["flags"] != "master" || f["num-slaves"] != "1" || f["num-other-sentinels"] != "2" {
+			if f["flags"] != "master" || f["num-slaves"] != "1" || f["num-other-sentinels"] != strconv.Itoa(len(w.nodes)-1) {
 				return fmt.Errorf("node %d: %s: flags %s, %s replicas, %s other nodes", i+1, f["name"], f["flags"],
 					f["num-slaves"], f["num-other-sentinels"])
 			}
