@@ -41,7 +41,7 @@ var figures = []figure{
 	{id: "many-memory", what: "9,000 masters, idle: resident memory of the largest node", unit: "MiB", target: 512},
 	{id: "many-false", what: "9,000 masters, idle: false down events", unit: "", target: 0.5},
 	{
-		id: "rack-median", what: "900 of 9,000 masters killed together (down-after 30000 ms): median failover time",
+		id: "rack-median", what: "900 of 9,000 masters killed together: median failover time, including detection",
 		unit: "ms",
 	},
 	{id: "rack-max", what: "900 of 9,000 masters killed together: slowest failover", unit: "ms", target: 10000},

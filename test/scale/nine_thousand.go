@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
-	"time"
 )
 
 const (
-	manyGroups       = 9000
-	manyDie          = 900
-	defaultDownAfter = 30 * time.Second
+	manyGroups = 9000
+	manyDie    = 900
 )
 
 // nineThousand measures an idle cluster with 9,000 masters, and then kills 900 of them. It does not
@@ -70,7 +68,7 @@ func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error
 	if err != nil {
 		return nil, err
 	}
-	out["rack-median"], out["rack-max"] = medianAndMax(died, defaultDownAfter)
+	out["rack-median"], out["rack-max"] = medianAndMax(died, 0)
 	return out, nil
 }
 
