@@ -248,6 +248,7 @@ func (w *setup) settle(ctx context.Context) error {
 }
 
 func (w *setup) settled(ctx context.Context) error {
+	otherNodes := strconv.Itoa(len(w.nodes) - 1)
 	for i, n := range w.nodes {
 		masters, err := n.Do(ctx, "SENTINEL", "MASTERS").Slice()
 		if err != nil {
@@ -258,7 +259,7 @@ func (w *setup) settled(ctx context.Context) error {
 		}
 		for _, m := range masters {
 			f := fields(m)
-			if f["flags"] != "master" || f["num-slaves"] != "1" || f["num-other-sentinels"] != strconv.Itoa(len(w.nodes)-1) {
+			if f["flags"] != "master" || f["num-slaves"] != "1" || f["num-other-sentinels"] != otherNodes {
 				return fmt.Errorf("node %d: %s: flags %s, %s replicas, %s other nodes", i+1, f["name"], f["flags"],
 					f["num-slaves"], f["num-other-sentinels"])
 			}
