@@ -172,7 +172,7 @@ var mutants = []mutant{
 
 	{
 		"a zone outranks the offset in a failover", "failover/candidates/select.go",
-		"if planned {", "if true {",
+		"if planned {\n\t\tout.plannedZone", "if true {\n\t\tout.plannedZone",
 	},
 	{
 		"a failback does not wait for the replica at home to stay in sync", "failover/failback.go",
