@@ -222,7 +222,7 @@ type farConn struct {
 }
 
 func (c farConn) Begin(n int, timeout time.Duration) (int64, []Ack, error) {
-	time.Sleep(2 * timeout)
+	time.Sleep(2 * timeout) // This is the delay of the link. The test does not wait for an event here.
 	return c.BarrierConn.Begin(n, timeout)
 }
 
