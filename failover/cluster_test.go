@@ -234,7 +234,7 @@ func (c *cluster) act() {
 		c.observeAll()
 	}
 	if !c.restless { // each new leader makes its first attempt at once, so that elections alone set the pace
-		c.t.Fatalf("the leader does not come to rest: %#v", c.next())
+		c.t.Fatalf("the leader never runs out of steps: %#v", c.next())
 	}
 }
 
@@ -262,7 +262,7 @@ func (c *cluster) step() bool {
 		c.refreshInfo(step.Instances...)
 		return false
 	case steps.Prepare:
-		c.wait, c.cared = "a failover may be near", true
+		c.wait, c.cared = "a failover may be imminent", true
 		c.refreshInfo(step.Instances...)
 		return false
 	case steps.Transfer:

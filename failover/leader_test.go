@@ -66,10 +66,10 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Detach:
 		c.redirect(step.Instance, raftfsm.QuarantineAddr, "detached from the failed master")
 	case steps.Reattach:
-		c.redirect(step.Instance, m.Address, "attached to the master again")
+		c.redirect(step.Instance, m.Address, "reattached to the master")
 	case steps.EndQuarantine:
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
-		c.logf("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)
+		c.logf("%s is released from quarantine: %s", step.Instance, c.lastEvent().Detail)
 	case steps.PauseWrites:
 		c.v.Memory.WritePause = observed.WritePause{RunID: step.RunID, PausedAt: c.now}
 	case steps.UnpauseWrites:
@@ -82,7 +82,7 @@ func (c *cluster) perform(step steps.Step) {
 				},
 			},
 		})
-		c.logf("%s is chosen by a guess: %s", step.Chosen, c.lastEvent().Detail)
+		c.logf("%s is chosen as a best guess: %s", step.Chosen, c.lastEvent().Detail)
 	case steps.Record:
 		for _, a := range step.Following {
 			c.record(raftfsm.StepRepoint, a)
@@ -95,7 +95,7 @@ func (c *cluster) perform(step steps.Step) {
 			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: step.Reason,
 		}}})
 	case steps.Hold:
-		c.logf("held until an operator decides: %s", step.Reason)
+		c.logf("the group is held until an operator decides: %s", step.Reason)
 		c.hold(step)
 	case steps.Reappoint:
 		r, ok := c.reach(m.Address)
@@ -103,28 +103,28 @@ func (c *cluster) perform(step steps.Step) {
 			c.fail()
 			return
 		}
-		c.logf("%s is made the master again: %s", r.addr, step.Reason)
+		c.logf("%s is promoted back to master: %s", r.addr, step.Reason)
 		r.promote()
 		r.rewrite()
 		c.refreshInfo(r.addr)
 	case steps.EndPause:
-		c.logf("the pause is over")
+		c.logf("the pause expires")
 		c.apply(&raftlogv1.Command{
 			Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}},
 		})
 	case steps.BeginMaintenance:
-		c.logf("%s is left alone: %s", step.Instance, step.Reason)
+		c.logf("%s is put into maintenance: %s", step.Instance, step.Reason)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), Reason: step.Reason, ExpectedRevision: step.Revision,
 		}}})
 	case steps.EndMaintenance:
-		c.logf("the maintenance of %s is over", step.Instance)
+		c.logf("%s leaves maintenance", step.Instance)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), End: true, UntilMs: step.UntilMs, ExpectedRevision: step.Revision,
 		}}})
 	case steps.Await:
 		if step.Await != nil {
-			c.logf("%s is waited for: %s", m.Address, step.Reason)
+			c.logf("the failover waits for %s: %s", m.Address, step.Reason)
 		}
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: step.Await.Proto(m)}})
 	case steps.Confirm:
@@ -143,7 +143,7 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Admit:
 		c.admit(step)
 	default:
-		c.t.Fatalf("the cluster of the tests does not know how to do %#v", step)
+		c.t.Fatalf("the simulated cluster does not implement %#v", step)
 	}
 }
 
@@ -173,7 +173,7 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 		c.notePromotionFailure(f.To, why)
 		return
 	case r.unfit:
-		c.notePromotionFailure(f.To, "refuses REPLICAOF NO ONE")
+		c.notePromotionFailure(f.To, "rejects REPLICAOF NO ONE")
 		return
 	case !already && failover.MayHandOver(v, f):
 		if old, ok := c.reach(f.From); ok {
@@ -183,8 +183,8 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && !f.InSync &&
 		r.keys < old.keys-old.written &&
 		old.keysUnknownTo(&r.data, c.now) > old.written && !r.flushed {
-		c.t.Fatalf("%s has %d keys, and is to save the data of %s, which has loaded %d", r.addr, r.keys, old.addr,
-			old.keys-old.written)
+		c.t.Fatalf("%s has only %d keys, but replaces the restarted master %s, which loaded %d", r.addr, r.keys,
+			old.addr, old.keys-old.written)
 	}
 	r.promote()
 	if c.interrupted(promoted) {
@@ -210,7 +210,7 @@ func (c *cluster) interrupted(at string) bool {
 		return false
 	}
 	c.dieAt = ""
-	c.logf("the leader dies")
+	c.logf("the leader crashes")
 	c.dies(c.leader)
 	return true
 }
@@ -221,7 +221,7 @@ func (c *cluster) notePromotionFailure(a raftfsm.Addr, why string) {
 	mem.Attempts.Failed = with(mem.Attempts.Failed, a, mem.Attempts.Failed[a]+1)
 	mem.Attempts.LastFailedAt, mem.Attempts.LastError = c.now, fmt.Sprintf("%s: %s", a, why)
 	mem.Follow.RetryAt = with(mem.Follow.RetryAt, a, c.now.Add(10*time.Millisecond<<min(mem.Attempts.Failed[a]-1, 7)))
-	c.logf("%s is not promoted: it %s", a, why)
+	c.logf("promotion of %s fails: it %s", a, why)
 }
 
 // with returns a copy of m in which a maps to v.
@@ -244,13 +244,13 @@ func (c *cluster) stepDown(v observed.View, f *raftfsm.Failover, old, to *redis)
 	}
 	if stage == candidates.StageBegin {
 		if to.replicate(old, c.now); to.offset < old.offset {
-			return to.addr.String() + " lacks writes that the old master has"
+			return to.addr.String() + " is missing writes that the old master has"
 		}
 		c.lead(old, to)
-		c.logf("%s gives way to %s, which has all of its writes", f.From, f.To)
+		c.logf("%s is demoted to a replica of %s, which has all of its writes", f.From, f.To)
 	}
 	if !candidates.CaughtUp(old.info(c.servers, c.now), to.info(c.servers, c.now)) {
-		return to.addr.String() + " lacks writes that the old master has"
+		return to.addr.String() + " is missing writes that the old master has"
 	}
 	c.given = true
 	return ""
@@ -271,7 +271,7 @@ func (c *cluster) handOver(f *raftfsm.Failover) {
 		why = f.To.String() + " does not respond"
 	case already:
 	case to.unfit && f.Failback:
-		why = f.To.String() + " refuses REPLICAOF NO ONE"
+		why = f.To.String() + " rejects REPLICAOF NO ONE"
 	case !answers:
 		why = f.From.String() + " does not respond"
 	default:
@@ -319,7 +319,7 @@ func (c *cluster) switchTo(f *raftfsm.Failover, r *redis) {
 		},
 	}}})
 	c.refreshInfo(f.From, f.To)
-	c.logf("%s is the master", f.To)
+	c.logf("%s is the new master", f.To)
 }
 
 // end closes the open failover.
@@ -335,7 +335,7 @@ func (c *cluster) end(e steps.End) {
 		lost = "; acknowledged writes may be lost"
 	case raftfsm.DurabilityUnspecified:
 	}
-	c.logf("the failover has %s: %s%s", outcomes[e.Outcome], e.Reason, lost)
+	c.logf("the failover %s: %s%s", outcomes[e.Outcome], e.Reason, lost)
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
 		Master: "m", Epoch: e.Epoch, Outcome: e.Outcome, Reason: e.Reason,
 		Loss: &raftlogv1.Loss{Kind: e.Loss.Kind, Bytes: e.Loss.Bytes},
@@ -397,10 +397,10 @@ func (c *cluster) repoint(a steps.Follow) {
 	case m.Failover == nil:
 		c.try(&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: correct}})
 	}
-	c.logf("%s is told to follow %s: %s%s", a.Addr, m.Address, a.Reason, lost)
+	c.logf("%s is repointed to %s: %s%s", a.Addr, m.Address, a.Reason, lost)
 }
 
-// isolate makes a quarantined instance replicate from nowhere again.
+// isolate makes a quarantined instance replicate from the quarantine address again.
 func (c *cluster) isolate(a raftfsm.Addr) {
 	r, ok := c.reach(a)
 	c.refreshInfo(a)
@@ -435,12 +435,12 @@ func (c *cluster) lastEvent() (last raftfsm.Event) {
 func (c *cluster) lead(r, master *redis) {
 	in, _ := c.master().Instance(r.addr)
 	if in.Waiver == raftfsm.WaiverNone && topology.QuarantineEnabled(c.view()) && c.isLastBetterCopy(r, master) {
-		c.t.Fatalf("%s has the last copy of %d keys that %s never had, and is told to follow it", r.addr,
+		c.t.Fatalf("%s has the last copy of %d keys that %s never had, but is repointed to it", r.addr,
 			r.keysUnknownTo(&master.data, c.now), master.addr)
 	}
 	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
 		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) {
-		c.t.Fatalf("%s has %d keys, and is told to follow %s, which has none", r.addr, r.keys, master.addr)
+		c.t.Fatalf("%s has %d keys, but is repointed to %s, which is empty", r.addr, r.keys, master.addr)
 	}
 	r.follow(master.addr)
 }
@@ -491,19 +491,21 @@ func lastFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 func describeLoss(l raftfsm.Loss) string {
 	switch {
 	case l == raftfsm.Loss{Kind: raftfsm.LossExact}:
-		return "; nothing is lost"
+		return "; no data is lost"
 	case l == raftfsm.Loss{Kind: raftfsm.LossLowerBound}:
-		return "; nothing is known to be lost"
+		return "; no data is known to be lost"
 	case l.Kind == raftfsm.LossExact:
 		return fmt.Sprintf("; %d bytes are lost", l.Bytes)
 	case l.Kind == raftfsm.LossLowerBound:
 		return fmt.Sprintf("; at least %d bytes are lost", l.Bytes)
 	}
-	return "; what is lost is not known"
+	return "; the data loss is unknown"
 }
 
 var outcomes = map[raftfsm.FailoverOutcome]string{
-	raftfsm.OutcomeCompleted: "ended", raftfsm.OutcomeTimedOut: "timed out", raftfsm.OutcomeAborted: "been given up",
+	raftfsm.OutcomeCompleted: "is complete",
+	raftfsm.OutcomeTimedOut:  "has timed out",
+	raftfsm.OutcomeAborted:   "is aborted",
 }
 
 // limit performs the steps that bring the min-replicas settings in line with the option fence.
@@ -552,9 +554,9 @@ func (c *cluster) limit(step steps.Step) {
 			names = append(names, a.String())
 		}
 		if len(names) == 0 {
-			c.logf("%s takes writes alone", m.Address)
+			c.logf("%s accepts writes without any replica", m.Address)
 		} else {
-			c.logf("%s takes writes only while they reach %s", m.Address, strings.Join(names, " and "))
+			c.logf("%s accepts writes only while it replicates to %s", m.Address, strings.Join(names, " and "))
 		}
 		keep(step.Fence)
 	case steps.LiftFence:

@@ -44,10 +44,10 @@ func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
 		why = "the master has no replica"
 	}
 	if why != "" {
-		c.logf("refused: %s", strings.TrimPrefix(why, "; "))
+		c.logf("the command is rejected: %s", strings.TrimPrefix(why, "; "))
 		return
 	}
-	b := failover.NewBegin(v, sel, kind, "ordered by an operator")
+	b := failover.NewBegin(v, sel, kind, "requested by an operator")
 	if kind == raftfsm.KindPlanned {
 		b.MaxWait = 10 * time.Second
 	}
@@ -70,7 +70,7 @@ func (c *cluster) submit(command *raftlogv1.Command) (accepted bool) {
 	}
 	var res raftfsm.Result
 	if c.st, res = raftfsm.Apply(c.st, c.st.Index()+1, command); res.Code != raftfsm.OK {
-		c.logf("refused: %s", res.Detail)
+		c.logf("the command is rejected: %s", res.Detail)
 	}
 	return res.Code == raftfsm.OK
 }

@@ -61,7 +61,7 @@ func (c *cluster) writeThrough(name string) {
 	r := p.master
 	blocked := p.set != nil && c.master().Options.SyncReplication == raftfsm.SyncStrict && len(p.set.Members()) == 0
 	if !p.hasBarrier() || r.hangs || blocked {
-		c.logf("proxy %s gives no reply", name)
+		c.logf("proxy %s does not reply", name)
 		return
 	}
 	r.write(1, time.Time{})
@@ -69,7 +69,7 @@ func (c *cluster) writeThrough(name string) {
 	for _, required := range p.set.Replicas {
 		if replica := c.server(required.Listed); replica.of != r.addr || !replica.link || replica.id != r.id ||
 			replica.offset < r.offset {
-			c.logf("proxy %s gives no reply without %s", name, required.Addr)
+			c.logf("proxy %s does not reply without an acknowledgment from %s", name, required.Addr)
 			return
 		}
 	}

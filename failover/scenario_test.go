@@ -96,19 +96,19 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 			first, rest, _ := strings.Cut(trait, " ")
 			switch {
 			case trait == "master" && n == 0, trait == "replica" && n > 0:
-			case trait == "of another group":
+			case trait == "master of another group":
 				r.config = conf{role: raftfsm.RoleMaster}
 			case trait == "not started yet":
 				r.absent = true
-			case trait == "named by the file":
+			case trait == "listed as known-replica":
 				options = append(options, "known-replica", r.addr.String())
-			case trait == "append-only file":
+			case trait == "AOF":
 				r.aof = true
 			case trait == "save points":
 				r.saves = true
 			case trait == "leftover RDB file":
 				r.leftover = true
-			case trait == "fixed configuration":
+			case trait == "read-only config file":
 				r.fixed = true
 			case first == "at":
 				r.addr, _ = raftfsm.ParseAddr(rest)
@@ -127,7 +127,7 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				keys, _ := strconv.ParseInt(first, 10, 64)
 				r.record(name, []batch{{write: name, keys: keys}})
 			default:
-				t.Fatalf("%s is %q?", name, trait)
+				t.Fatalf("instance %s has the unknown property %q", name, trait)
 			}
 		}
 		servers = append(servers, r)
@@ -146,17 +146,17 @@ var events = []event{
 	{form("T later"), func(c *cluster, w eventArgs) { c.pass(w.duration(0)) }},
 
 	{form("I crashes"), func(_ *cluster, w eventArgs) { w.redis(0).up = false }},
-	{form("I is stopped"), func(_ *cluster, w eventArgs) { w.redis(0).stop() }},
-	{form("the power fails"), func(c *cluster, _ eventArgs) { c.powerFails() }},
+	{form("I shuts down"), func(_ *cluster, w eventArgs) { w.redis(0).stop() }},
+	{form("all instances and nodes lose power"), func(c *cluster, _ eventArgs) { c.powerFails() }},
 	{form("I hangs"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = true }},
-	{form("I goes on"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = false }},
-	{form("I hears nothing of its master"), func(_ *cluster, w eventArgs) { w.redis(0).deaf = true }},
-	{form("I hears its master again"), func(_ *cluster, w eventArgs) { w.redis(0).deaf = false }},
-	{form("I is cut off"), func(_ *cluster, w eventArgs) { w.redis(0).cut = true }},
-	{form("I is reached again"), func(_ *cluster, w eventArgs) { w.redis(0).cut = false }},
-	{form("I is started"), func(c *cluster, w eventArgs) { w.redis(0).start(c.now) }},
+	{form("I stops hanging"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = false }},
+	{form("replication to I stalls"), func(_ *cluster, w eventArgs) { w.redis(0).deaf = true }},
+	{form("replication to I resumes"), func(_ *cluster, w eventArgs) { w.redis(0).deaf = false }},
+	{form("I is partitioned"), func(_ *cluster, w eventArgs) { w.redis(0).cut = true }},
+	{form("I is no longer partitioned"), func(_ *cluster, w eventArgs) { w.redis(0).cut = false }},
+	{form("I starts"), func(c *cluster, w eventArgs) { w.redis(0).start(c.now) }},
 	{form("I restarts"), func(c *cluster, w eventArgs) { w.redis(0).start(c.now) }},
-	{form("I restarts and loads for T"), func(c *cluster, w eventArgs) {
+	{form("I restarts and loads its data for T"), func(c *cluster, w eventArgs) {
 		w.redis(0).start(c.now)
 		w.redis(0).loaded = c.now.Add(w.duration(1))
 	}},
@@ -166,7 +166,7 @@ var events = []event{
 		r.start(c.now)
 	}},
 	{form("I restarts without its data"), func(c *cluster, w eventArgs) { w.redis(0).lose().start(c.now) }},
-	{form("I restarts at the address W"), func(c *cluster, w eventArgs) { c.moves(w.redis(0), w.text[1]) }},
+	{form("I restarts at address W"), func(c *cluster, w eventArgs) { c.moves(w.redis(0), w.text[1]) }},
 	{form("I restarts as a master"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now)
 	}},
@@ -177,78 +177,80 @@ var events = []event{
 		w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now)
 	}},
 
-	{form("I takes N writes"), func(c *cluster, w eventArgs) {
+	{form("I receives N writes"), func(c *cluster, w eventArgs) {
 		if r := w.redis(0); r.refuses(c.servers, c.now) {
-			c.logf("%s refuses the writes: too few replicas have them", r.addr)
+			c.logf("%s rejects the writes: not enough good replicas", r.addr)
 		} else {
 			r.write(w.number(1), time.Time{})
 		}
 	}},
-	{form("I takes N writes with a TTL of T"), func(c *cluster, w eventArgs) {
+	{form("I receives N writes with a TTL of T"), func(c *cluster, w eventArgs) {
 		w.redis(0).write(w.number(1), c.now.Add(w.duration(2)))
 	}},
-	{form("I takes N updates"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
+	{form("I receives N updates to existing keys"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
 	{form("I deletes most keys"), func(_ *cluster, w eventArgs) { w.redis(0).trim() }},
-	{form("I frees its backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
-	{form("I is flushed"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
+	{form("I frees its replication backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
+	{form("I receives FLUSHALL"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
 	{form("I publishes a message"), func(_ *cluster, w eventArgs) { w.redis(0).offset += 37 }},
-	{form("I writes its dump"), func(_ *cluster, w eventArgs) { w.redis(0).save() }},
-	{form("I begins to write its dump"), func(_ *cluster, w eventArgs) { w.redis(0).saving = true }},
-	{form("I begins to rewrite its append-only file"), func(_ *cluster, w eventArgs) { w.redis(0).rewriting = true }},
-	{form("I cannot replicate"), func(_ *cluster, w eventArgs) { w.redis(0).barred = true }},
-	{form("I can replicate again"), func(_ *cluster, w eventArgs) { w.redis(0).barred = false }},
-	{form("full copies take T"), func(c *cluster, w eventArgs) { c.copiesTake(w.duration(0)) }},
-	{form("I copies its master in T"), func(_ *cluster, w eventArgs) { w.redis(0).copying = w.duration(1) }},
-	{form("full copies never end"), func(c *cluster, _ eventArgs) { c.copiesTake(-1) }},
+	{form("I saves an RDB file"), func(_ *cluster, w eventArgs) { w.redis(0).save() }},
+	{form("I starts saving an RDB file"), func(_ *cluster, w eventArgs) { w.redis(0).saving = true }},
+	{form("I starts rewriting its AOF"), func(_ *cluster, w eventArgs) { w.redis(0).rewriting = true }},
+	{form("I cannot connect to its master"), func(_ *cluster, w eventArgs) { w.redis(0).barred = true }},
+	{form("I can connect to its master again"), func(_ *cluster, w eventArgs) { w.redis(0).barred = false }},
+	{form("full resyncs take T"), func(c *cluster, w eventArgs) { c.copiesTake(w.duration(0)) }},
+	{form("a full resync of I takes T"), func(_ *cluster, w eventArgs) { w.redis(0).copying = w.duration(1) }},
+	{form("full resyncs never finish"), func(c *cluster, _ eventArgs) { c.copiesTake(-1) }},
 
-	{form("I is promoted by hand"), func(_ *cluster, w eventArgs) { w.redis(0).promote(); w.redis(0).rewrite() }},
-	{form("I is told by hand to follow I"), func(_ *cluster, w eventArgs) {
+	{form("I is manually promoted"), func(_ *cluster, w eventArgs) { w.redis(0).promote(); w.redis(0).rewrite() }},
+	{form("I is manually repointed to I"), func(_ *cluster, w eventArgs) {
 		w.redis(0).follow(w.redis(1).addr)
 		w.redis(0).rewrite()
 	}},
-	{form("I is told by hand to follow I by the name W"), func(_ *cluster, w eventArgs) {
+	{form("I is manually repointed to I using hostname W"), func(_ *cluster, w eventArgs) {
 		w.redis(0).follow(w.redis(1).addr)
 		w.redis(0).spelt = w.text[2]
 	}},
-	{form("I begins a FAILOVER of its own"), func(_ *cluster, w eventArgs) { w.redis(0).moves = "waiting-for-sync" }},
-	{form("I has priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
+	{form("I receives a FAILOVER command from a client"), func(_ *cluster, w eventArgs) {
+		w.redis(0).moves = "waiting-for-sync"
+	}},
+	{form("I is set to priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
 	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) {
 		w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr)
 	}},
 
-	{form("I refuses to be promoted"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = true }},
-	{form("I can be promoted again"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = false }},
-	{form("I rejects the password of the nodes"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = true }},
-	{form("I accepts the password of the nodes"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = false }},
-	{form("I accepts only the former password"), func(_ *cluster, w eventArgs) { w.redis(0).oldLogin = true }},
-	{form("I does not let the nodes use REPLICAOF"), func(_ *cluster, w eventArgs) {
+	{form("I rejects REPLICAOF NO ONE"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = true }},
+	{form("I accepts REPLICAOF NO ONE again"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = false }},
+	{form("I rejects the nodes' credentials"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = true }},
+	{form("I accepts the nodes' credentials"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = false }},
+	{form("I accepts only the previous credentials"), func(_ *cluster, w eventArgs) { w.redis(0).oldLogin = true }},
+	{form("I denies the nodes the ACL permission for REPLICAOF"), func(_ *cluster, w eventArgs) {
 		w.redis(0).denied = []string{"replicaof"}
 	}},
 
 	{form("a client writes through proxy W"), func(c *cluster, w eventArgs) { c.writeThrough(w.text[0]) }},
-	{form("proxy W loses the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = true }},
-	{form("proxy W reaches the nodes again"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = false }},
+	{form("proxy W is disconnected from the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = true }},
+	{form("proxy W reconnects to the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = false }},
 
-	{form("the leader dies"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
-	{form("the leader is to die once it has promoted a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
-	{form("the leader is to die once the old master has stepped down"), func(c *cluster, _ eventArgs) {
+	{form("the leader crashes"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
+	{form("the leader will crash after promoting a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
+	{form("the leader will crash after demoting the old master"), func(c *cluster, _ eventArgs) {
 		c.dieAt = demoted
 	}},
-	{form("no node leads for T"), func(c *cluster, w eventArgs) {
+	{form("there is no leader for T"), func(c *cluster, w eventArgs) {
 		c.leaderless = true
 		c.pass(w.duration(0))
 		c.leaderless = false
 		c.elect()
 	}},
-	{form("node n dies"), func(c *cluster, w eventArgs) { c.dies(w.node(0)) }},
-	{form("node n leads"), func(c *cluster, w eventArgs) { c.leads(w.node(0)) }},
-	{form("node n is started"), func(c *cluster, w eventArgs) {
+	{form("node n crashes"), func(c *cluster, w eventArgs) { c.dies(w.node(0)) }},
+	{form("node n becomes the leader"), func(c *cluster, w eventArgs) { c.leads(w.node(0)) }},
+	{form("node n starts"), func(c *cluster, w eventArgs) {
 		*w.node(0) = *newNode(w.text[0], c.now)
 		if !c.leader.up || c.leader == w.node(0) {
 			c.leads(w.node(0))
 		}
 	}},
-	{form("node n is started and leads"), func(c *cluster, w eventArgs) {
+	{form("node n starts and becomes the leader"), func(c *cluster, w eventArgs) {
 		*w.node(0) = *newNode(w.text[0], c.now)
 		c.leads(w.node(0))
 	}},
@@ -258,25 +260,25 @@ var events = []event{
 			n.unreached[w.redis(0).addr] = true
 		}
 	}},
-	{form("node n reaches I again"), func(_ *cluster, w eventArgs) { delete(w.node(0).unreached, w.redis(1).addr) }},
-	{form("node n lags"), func(_ *cluster, w eventArgs) { w.node(0).lags = true }},
-	{form("node n has caught up"), func(_ *cluster, w eventArgs) { w.node(0).lags = false }},
-	{form("another node leads after every step"), func(c *cluster, _ eventArgs) { c.restless = true }},
-	{form("the same node leads from now on"), func(c *cluster, _ eventArgs) { c.restless = false }},
-	{form("the leader doubts itself"), func(c *cluster, _ eventArgs) {
+	{form("node n can reach I again"), func(_ *cluster, w eventArgs) { delete(w.node(0).unreached, w.redis(1).addr) }},
+	{form("node n lags behind the Raft log"), func(_ *cluster, w eventArgs) { w.node(0).lags = true }},
+	{form("node n catches up with the Raft log"), func(_ *cluster, w eventArgs) { w.node(0).lags = false }},
+	{form("the leader changes after every step"), func(c *cluster, _ eventArgs) { c.restless = true }},
+	{form("the leader stops changing"), func(c *cluster, _ eventArgs) { c.restless = false }},
+	{form("the leader suspects that it is partitioned"), func(c *cluster, _ eventArgs) {
 		c.v.BrakeReason = "this node cannot reach any instance, so it may be partitioned"
 	}},
 
-	{form("an operator orders a failover"), func(c *cluster, _ eventArgs) {
+	{form("an operator forces a failover"), func(c *cluster, _ eventArgs) {
 		c.order(raftfsm.KindForced, raftfsm.Addr{})
 	}},
-	{form("an operator orders a failover to I"), func(c *cluster, w eventArgs) {
+	{form("an operator forces a failover to I"), func(c *cluster, w eventArgs) {
 		c.order(raftfsm.KindForced, w.redis(0).addr)
 	}},
-	{form("an operator orders a switchover"), func(c *cluster, _ eventArgs) {
+	{form("an operator requests a switchover"), func(c *cluster, _ eventArgs) {
 		c.order(raftfsm.KindPlanned, raftfsm.Addr{})
 	}},
-	{form("an operator orders a switchover to I"), func(c *cluster, w eventArgs) {
+	{form("an operator requests a switchover to I"), func(c *cluster, w eventArgs) {
 		c.order(raftfsm.KindPlanned, w.redis(0).addr)
 	}},
 	{form("an operator pauses the group"), func(c *cluster, _ eventArgs) { c.pause(0) }},
@@ -290,13 +292,15 @@ var events = []event{
 		c.choose(w.redis(0).addr)
 		c.adopt(w.redis(0).addr)
 	}},
-	{form("an operator begins maintenance of I"), func(c *cluster, w eventArgs) {
+	{form("an operator puts I into maintenance"), func(c *cluster, w eventArgs) {
 		c.maintain(w.redis(0).addr, 0, false)
 	}},
-	{form("an operator begins maintenance of I for T"), func(c *cluster, w eventArgs) {
+	{form("an operator puts I into maintenance for T"), func(c *cluster, w eventArgs) {
 		c.maintain(w.redis(0).addr, w.duration(1), false)
 	}},
-	{form("an operator ends maintenance of I"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, 0, true) }},
+	{form("an operator takes I out of maintenance"), func(c *cluster, w eventArgs) {
+		c.maintain(w.redis(0).addr, 0, true)
+	}},
 	{form("an operator discards the data of I"), func(c *cluster, w eventArgs) {
 		c.submit(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded))
 	}},
@@ -308,8 +312,8 @@ var events = []event{
 	{form("an operator drains node n"), func(c *cluster, w eventArgs) {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: w.text[0]}}})
 	}},
-	{form("the nodes are in the zones W W W"), func(c *cluster, w eventArgs) { c.placeNodes(w.text) }},
-	{form("zone W is lost"), func(c *cluster, w eventArgs) { c.loseZone(w.text[0]) }},
+	{form("the nodes are in zones W W W"), func(c *cluster, w eventArgs) { c.placeNodes(w.text) }},
+	{form("zone W fails"), func(c *cluster, w eventArgs) { c.loseZone(w.text[0]) }},
 	{form("an operator removes zone W"), func(c *cluster, w eventArgs) {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: &raftlogv1.SetZone{Name: w.text[0]}}})
 	}},
@@ -318,10 +322,10 @@ var events = []event{
 	{form("an operator resumes the failback"), func(c *cluster, _ eventArgs) {
 		c.suspendFailback(&raftlogv1.SuspendFailback{End: true})
 	}},
-	{form("a roll suspends the failback for T"), func(c *cluster, w eventArgs) {
+	{form("a rolling restart suspends the failback for T"), func(c *cluster, w eventArgs) {
 		c.suspendFailback(&raftlogv1.SuspendFailback{Reason: "roll", UntilMs: c.now.Add(w.duration(0)).UnixMilli()})
 	}},
-	{form("an operator makes a backup"), func(c *cluster, _ eventArgs) { c.backup = c.st }},
+	{form("an operator takes a backup"), func(c *cluster, _ eventArgs) { c.backup = c.st }},
 	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ eventArgs) { c.recover() }},
 }
 
@@ -376,7 +380,7 @@ func (c *cluster) play(line string) {
 			return
 		}
 	}
-	c.t.Fatalf("nobody knows what %q means", line)
+	c.t.Fatalf("unknown event %q", line)
 }
 
 // runNext returns what the cluster did during the events, and in the time that the command
@@ -390,7 +394,7 @@ func (c *cluster) runNext(d *datadriven.TestData) string {
 	c.pass(wait)
 	c.once = false
 	if c.wait != "" {
-		c.logf("waits: %s", c.wait)
+		c.logf("waiting: %s", c.wait)
 	}
 	return c.log.String()
 }
@@ -403,7 +407,7 @@ func (c *cluster) named(text string) string {
 	for _, r := range c.servers {
 		text = strings.ReplaceAll(text, r.addr.String(), r.name)
 	}
-	return strings.ReplaceAll(text, raftfsm.QuarantineAddr.String(), "nowhere")
+	return strings.ReplaceAll(text, raftfsm.QuarantineAddr.String(), "the quarantine address")
 }
 
 // queryView returns the view of the node that a command names, or of the leader.
@@ -438,11 +442,11 @@ func (c *cluster) explain(d *datadriven.TestData) string {
 		if x.Chosen {
 			fmt.Fprintf(&b, "a %s would promote %s\n", what, x.Addr)
 		} else {
-			fmt.Fprintf(&b, "not %s: %s\n", x.Addr, x.Detail)
+			fmt.Fprintf(&b, "%s is not chosen: %s\n", x.Addr, x.Detail)
 		}
 	}
 	for _, x := range blockers {
-		fmt.Fprintf(&b, "in its way (%s): %s\n", x.Code, x.Detail)
+		fmt.Fprintf(&b, "blocker (%s): %s\n", x.Code, x.Detail)
 	}
 	for _, x := range e.Warnings {
 		fmt.Fprintf(&b, "warning (%s): %s\n", x.Code, x.Detail)
@@ -465,22 +469,22 @@ func (c *cluster) checkQuorum(d *datadriven.TestData) string {
 func (c *cluster) instances() string {
 	var b strings.Builder
 	for _, r := range c.servers {
-		fmt.Fprintf(&b, "%s ", r.name)
+		fmt.Fprintf(&b, "%s is ", r.name)
 		switch {
 		case !r.up:
-			b.WriteString("is down\n")
+			b.WriteString("down\n")
 			continue
 		case r.hangs:
-			b.WriteString("hangs, ")
+			b.WriteString("hanging, ")
 		case r.cut:
-			b.WriteString("is cut off, ")
+			b.WriteString("partitioned, ")
 		}
 		if r.role == raftfsm.RoleMaster {
-			b.WriteString("master")
+			b.WriteString("a master")
 		} else {
-			fmt.Fprintf(&b, "replica of %s", r.of)
+			fmt.Fprintf(&b, "a replica of %s", r.of)
 			if !r.link {
-				b.WriteString(" without a link")
+				b.WriteString(", link down")
 			}
 		}
 		fmt.Fprintf(&b, ", %d keys\n", r.keys)

@@ -141,58 +141,58 @@ func isFree(c *cluster, w eventArgs) bool {
 
 var chances = withPatterns([]chance{
 	{60, "T later", always, nil},
-	{8, "I takes N writes", isMaster, nil},
-	{4, "I takes N writes with a TTL of T", isMaster, nil},
-	{2, "I takes N writes with a TTL of 1h", isMaster, nil},
-	{3, "I takes N updates", isMaster, nil},
+	{8, "I receives N writes", isMaster, nil},
+	{4, "I receives N writes with a TTL of T", isMaster, nil},
+	{2, "I receives N writes with a TTL of 1h", isMaster, nil},
+	{3, "I receives N updates to existing keys", isMaster, nil},
 	{2, "I deletes most keys", isMaster, nil},
-	{2, "I frees its backlog", hasNoReplica, nil},
+	{2, "I frees its replication backlog", hasNoReplica, nil},
 	{10, "I crashes", isUp, nil},
-	{3, "I is stopped", isUp, nil},
-	{2, "the power fails", always, nil},
-	{10, "I is started", isDown, nil},
+	{3, "I shuts down", isUp, nil},
+	{2, "all instances and nodes lose power", always, nil},
+	{10, "I starts", isDown, nil},
 	{4, "I restarts", always, nil},
-	{2, "I restarts and loads for T", always, nil},
+	{2, "I restarts and loads its data for T", always, nil},
 	{3, "I restarts without its data", always, nil},
 	{2, "I restarts as a master", always, nil},
 	{2, "I restarts as a replica of I", isAnother, nil},
-	{2, "I restarts at the address W", isFree, nil},
+	{2, "I restarts at address W", isFree, nil},
 	{5, "I hangs", isUp, nil},
-	{5, "I goes on", isUp, nil},
-	{4, "I is cut off", isUp, nil},
-	{4, "I is reached again", isUp, nil},
-	{2, "I writes its dump", isUp, nil},
-	{2, "I cannot replicate", always, nil},
-	{2, "I can replicate again", always, nil},
-	{2, "I hears nothing of its master", always, nil},
-	{2, "I hears its master again", always, nil},
-	{2, "full copies take T", always, nil},
-	{1, "I is flushed", isMaster, nil},
+	{5, "I stops hanging", isUp, nil},
+	{4, "I is partitioned", isUp, nil},
+	{4, "I is no longer partitioned", isUp, nil},
+	{2, "I saves an RDB file", isUp, nil},
+	{2, "I cannot connect to its master", always, nil},
+	{2, "I can connect to its master again", always, nil},
+	{2, "replication to I stalls", always, nil},
+	{2, "replication to I resumes", always, nil},
+	{2, "full resyncs take T", always, nil},
+	{1, "I receives FLUSHALL", isMaster, nil},
 	{1, "I publishes a message", isMaster, nil},
-	{1, "I refuses to be promoted", always, nil},
-	{2, "I is promoted by hand", isUp, nil},
-	{2, "I is told by hand to follow I", isAnother, nil},
-	{3, "the leader is to die once it has promoted a replica", always, nil},
-	{3, "the leader is to die once the old master has stepped down", always, nil},
-	{3, "another node leads after every step", always, nil},
-	{2, "no node leads for T", always, nil},
-	{3, "node n dies", nodeIsUp, nil},
-	{5, "node n is started", func(_ *cluster, w eventArgs) bool { return !w.node(0).up }, nil},
-	{3, "node n leads", nodeIsUp, nil},
+	{1, "I rejects REPLICAOF NO ONE", always, nil},
+	{2, "I is manually promoted", isUp, nil},
+	{2, "I is manually repointed to I", isAnother, nil},
+	{3, "the leader will crash after promoting a replica", always, nil},
+	{3, "the leader will crash after demoting the old master", always, nil},
+	{3, "the leader changes after every step", always, nil},
+	{2, "there is no leader for T", always, nil},
+	{3, "node n crashes", nodeIsUp, nil},
+	{5, "node n starts", func(_ *cluster, w eventArgs) bool { return !w.node(0).up }, nil},
+	{3, "node n becomes the leader", nodeIsUp, nil},
 	{2, "node n cannot reach I", nodeIsUp, nil},
-	{2, "node n reaches I again", nodeIsUp, nil},
-	{3, "an operator orders a failover", always, nil},
-	{3, "an operator orders a failover to I", always, nil},
-	{3, "an operator orders a switchover", always, nil},
-	{3, "an operator orders a switchover to I", always, nil},
+	{2, "node n can reach I again", nodeIsUp, nil},
+	{3, "an operator forces a failover", always, nil},
+	{3, "an operator forces a failover to I", always, nil},
+	{3, "an operator requests a switchover", always, nil},
+	{3, "an operator requests a switchover to I", always, nil},
 	{2, "an operator pauses the group", always, nil},
 	{2, "an operator pauses the group for T", always, nil},
 	{4, "an operator resumes the group", always, nil},
 	{1, "an operator resumes the group with --enforce", always, nil},
 	{1, "an operator resumes the group with --adopt I", isMaster, nil},
-	{2, "an operator begins maintenance of I", always, nil},
-	{2, "an operator begins maintenance of I for T", always, nil},
-	{4, "an operator ends maintenance of I", always, nil},
+	{2, "an operator puts I into maintenance", always, nil},
+	{2, "an operator puts I into maintenance for T", always, nil},
+	{4, "an operator takes I out of maintenance", always, nil},
 	{2, "an operator discards the data of I", isQuarantined, nil},
 	{2, "an operator resets the group", always, nil},
 	{1, "an operator removes the group and monitors I", always, nil},
@@ -216,17 +216,17 @@ func random(seed uint64) schedule {
 			crashAfter) + " failover-timeout=" + pick("10000", "20000"),
 	}
 	names := []string{"A", "B", "C"}[:2+rnd.IntN(2)]
-	kept := pick("", ", append-only file", ", save points")
+	kept := pick("", ", AOF", ", save points")
 	for i, name := range names {
 		line := name + pick(" replica", " replica", " replica, priority 10", " replica, priority 0")
 		if i == 0 {
 			line = name + " master, " + pick("1000", "1000", "1000", "1000", "1000", "0") + " keys"
 		}
 		if rnd.IntN(8) == 0 {
-			kept = pick("", ", append-only file", ", save points")
+			kept = pick("", ", AOF", ", save points")
 		}
 		s.instances = append(s.instances,
-			line+kept+pick("", ", leftover RDB file")+pick("", "", ", fixed configuration", ", Redis 6.0.16"))
+			line+kept+pick("", ", leftover RDB file")+pick("", "", ", read-only config file", ", Redis 6.0.16"))
 	}
 	total := 0
 	for _, x := range chances {
@@ -311,25 +311,25 @@ func (c *cluster) repairAll() {
 	}
 	say(c.master().Options.CrossZoneFailover == raftfsm.CrossZoneManual, "an operator sets cross-zone-failover to auto")
 	say(c.master().Options.FailbackAfter > 0, "an operator sets failback-after-milliseconds to 0")
-	say(c.restless, "the same node leads from now on")
+	say(c.restless, "the leader stops changing")
 	for _, n := range c.nodes {
-		say(!n.up, "node %s is started", n.id)
+		say(!n.up, "node %s starts", n.id)
 		for _, r := range c.servers {
-			say(n.up && n.unreached[r.addr], "node %s reaches %s again", n.id, r.name)
+			say(n.up && n.unreached[r.addr], "node %s can reach %s again", n.id, r.name)
 		}
 	}
 	for _, r := range c.servers {
 		if r.absent {
 			continue
 		}
-		say(!r.up, "%s is started", r.name)
-		say(r.up && r.hangs, "%s goes on", r.name)
-		say(r.cut, "%s is reached again", r.name)
-		say(r.barred, "%s can replicate again", r.name)
-		say(r.deaf, "%s hears its master again", r.name)
-		say(r.unfit, "%s can be promoted again", r.name)
-		say(r.copying > 5*time.Second, "%s copies its master in 5s", r.name)
-		say(c.master().InMaintenance(r.addr), "an operator ends maintenance of %s", r.name)
+		say(!r.up, "%s starts", r.name)
+		say(r.up && r.hangs, "%s stops hanging", r.name)
+		say(r.cut, "%s is no longer partitioned", r.name)
+		say(r.barred, "%s can connect to its master again", r.name)
+		say(r.deaf, "replication to %s resumes", r.name)
+		say(r.unfit, "%s accepts REPLICAOF NO ONE again", r.name)
+		say(r.copying > 5*time.Second, "a full resync of %s takes 5s", r.name)
+		say(c.master().InMaintenance(r.addr), "an operator takes %s out of maintenance", r.name)
 	}
 	say(c.master().Pause != nil && c.master().Hold == nil, "an operator resumes the group")
 	for _, line := range lines {
@@ -349,7 +349,7 @@ func (c *cluster) converge() {
 			return
 		}
 		if c.faultless > 2*timeout+time.Minute {
-			c.t.Fatalf("nothing is wrong any more, and after %v %s", c.faultless, wrong)
+			c.t.Fatalf("%v after the last fault ended, %s", c.faultless, wrong)
 		}
 	}
 }
@@ -366,11 +366,11 @@ func (c *cluster) rescue() {
 		return
 	}
 	r := slices.MaxFunc(all, func(a, b *redis) int { return cmp.Compare(a.keys, b.keys) })
-	c.played = append(c.played, "an operator orders a failover to "+r.name, "5s later")
+	c.played = append(c.played, "an operator forces a failover to "+r.name, "5s later")
 	c.play(c.played[len(c.played)-2])
 	c.pass(5 * time.Second)
 	if c.master().Address != r.addr || r.role != raftfsm.RoleMaster || r.keys == 0 && !r.flushed {
-		c.t.Fatalf("the group has no master, and an order does not make %s one", r.addr)
+		c.t.Fatalf("the group has no master, and a forced failover does not promote %s", r.addr)
 	}
 }
 
@@ -419,7 +419,7 @@ func (c *cluster) predict() {
 	c.play(c.played[len(c.played)-1])
 	c.pass(m.Options.DownAfter + 5*time.Second)
 	if got := c.master().Address; got != e.Choice.Best {
-		c.t.Fatalf("%s is the master where explain has said %s: %v", got, e.Choice.Best, e.Failover)
+		c.t.Fatalf("the master is %s, but explain predicted %s: %v", got, e.Choice.Best, e.Failover)
 	}
 }
 
@@ -453,7 +453,7 @@ func (c *cluster) healthProblem() string {
 			continue
 		}
 		if r.role != raftfsm.RoleReplica || r.of != head.addr || !r.link || r.id != head.id {
-			return "an instance does not follow the master"
+			return "an instance does not replicate from the master"
 		}
 	}
 	return ""
@@ -495,7 +495,7 @@ func (c *cluster) unpromotable() bool {
 // scenario formats the played events as a scenario for testdata.
 func (c *cluster) scenario(s schedule) string {
 	if c.wait != "" {
-		c.logf("waits: %s", c.wait)
+		c.logf("waiting: %s", c.wait)
 	}
 	log := strings.SplitAfter(c.named(c.log.String()), "\n")
 	return fmt.Sprintf("group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s", s.options,

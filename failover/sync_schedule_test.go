@@ -10,13 +10,13 @@ import (
 // syncChances are the events that only schedules in synchronous mode have.
 var syncChances = []string{
 	"a client writes through proxy P", "a client writes through proxy P", "a client writes through proxy Q",
-	"a client writes through proxy Q", "proxy Q loses the nodes", "proxy Q reaches the nodes again",
+	"a client writes through proxy Q", "proxy Q is disconnected from the nodes", "proxy Q reconnects to the nodes",
 	"no node can reach A", "no node can reach B",
 }
 
 // outsidePromise lists the parts of events with which an operator chooses a master or discards data,
 // and so overrules synchronous mode.
-var outsidePromise = []string{"by hand", "--adopt", "--enforce", "removes the group"}
+var outsidePromise = []string{"manually", "--adopt", "--enforce", "removes the group"}
 
 // TestSyncSchedules is [TestSchedules] in synchronous mode, with clients that write through current
 // and stale proxies. [cluster.checkPromise] checks that no acknowledged write is lost.

@@ -18,7 +18,7 @@ func (c *cluster) find() {
 		case !ok:
 			why += " does not respond"
 		case r.role == raftfsm.RoleMaster:
-			c.logf("the master is %s", at)
+			c.logf("the master is found at %s", at)
 			settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}
 			if at != m.Address {
 				settle.Found = at.Proto()
@@ -34,7 +34,7 @@ func (c *cluster) find() {
 	}
 	for _, in := range m.Replicas() {
 		if r, ok := c.reach(in.Addr); ok && lineage.WasLinkedToMaster(m, r.info(c.servers, c.now)) {
-			c.logf("the master was %s, which %s follows", m.Address, in.Addr)
+			c.logf("%s is confirmed as the master: %s was replicating from it", m.Address, in.Addr)
 			c.apply(&raftlogv1.Command{
 				Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}},
 			})

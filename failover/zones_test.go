@@ -93,10 +93,10 @@ func (c *cluster) withoutZone(zone string) string {
 		fmt.Fprintf(&b, "%s would be promoted\n", loss.Promoted)
 	}
 	if loss.MayRejectWrites {
-		b.WriteString("may have too few replicas to accept writes\n")
+		b.WriteString("the master may have too few replicas to accept writes\n")
 	}
 	for _, x := range loss.Blockers {
-		fmt.Fprintf(&b, "does not survive (%s): %s\n", x.Code, x.Detail)
+		fmt.Fprintf(&b, "blocker (%s): %s\n", x.Code, x.Detail)
 	}
 	return b.String()
 }
@@ -109,15 +109,15 @@ func TestReadyNamesTheRejectionOfAFailback(t *testing.T) {
 		c.measure()
 		return c.named(failover.Ready(c.view()).FailbackRejection)
 	}
-	c.play("B has priority 0")
+	c.play("B is set to priority 0")
 	if got := rejection(); got != "" {
 		t.Errorf("C is eligible, but got %q", got)
 	}
-	c.play("C has priority 0")
+	c.play("C is set to priority 0")
 	if got, want := rejection(), "B cannot be promoted: replica-priority is 0"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	c.play("B has priority 100")
+	c.play("B is set to priority 100")
 	distant := c.view()
 	distant.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
 		o, ok := c.leader.obs[a]
