@@ -3,6 +3,7 @@ package docs
 import (
 	"go/scanner"
 	"go/token"
+	"io/fs"
 	"path"
 	"regexp"
 	"strings"
@@ -56,6 +57,19 @@ func TestWordingOfPages(t *testing.T) {
 			name == "CHANGELOG.md" {
 			checkWording(t, name, read(t, name))
 		}
+	}
+}
+
+// TestWordingOfScenarios checks the comments, events and output of the failover scenarios, which
+// serve as documentation.
+func TestWordingOfScenarios(t *testing.T) {
+	names, err := fs.Glob(repository, "failover/testdata/*.txt")
+	if err != nil || len(names) == 0 {
+		t.Fatalf("found %d scenario files: %v", len(names), err)
+	}
+	for _, name := range names {
+		// a phrase may continue on the next line of a comment
+		checkWording(t, name, strings.ReplaceAll(read(t, name), "\n#", "\n"))
 	}
 }
 
