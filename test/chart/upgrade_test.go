@@ -6,24 +6,36 @@ import (
 	"testing"
 )
 
-// releasedCommit is v0.13.0.
-const releasedCommit = "9269490557029bf44b303e62321efac4fdb64e12"
-
-func releasedChart(t *testing.T) string {
+// forEachRelease runs a subtest with the chart of each release since v0.13.0. Older charts stay
+// in the list because their values.yaml lacks more of the current values.
+func forEachRelease(t *testing.T, test func(t *testing.T, released string)) {
 	t.Helper()
-	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", releasedCommit).Run() != nil {
-		t.Skip("this clone does not have the commit of v0.13.0")
+	for _, release := range []struct{ version, commit string }{
+		{"v0.13.0", "9269490557029bf44b303e62321efac4fdb64e12"},
+		{"v0.14.0", "195265618d999ab0cd0906db22ed73237375f4d0"},
+	} {
+		t.Run(release.version, func(t *testing.T) { test(t, releasedChart(t, release.commit)) })
+	}
+}
+
+func releasedChart(t *testing.T, commit string) string {
+	t.Helper()
+	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
+		t.Skipf("this clone does not have the release's commit %s", commit)
 	}
 	dir := t.TempDir()
 	archive := dir + "/deploy.tar"
 	must(t, exec.CommandContext(t.Context(),
-		"git", "-C", "../..", "archive", "-o", archive, releasedCommit, "deploy").Run())
+		"git", "-C", "../..", "archive", "-o", archive, commit, "deploy").Run())
 	must(t, exec.CommandContext(t.Context(), "tar", "-C", dir, "-xf", archive).Run())
 	return dir + "/deploy/chart"
 }
 
 func TestUpgradeKeepsImmutableFields(t *testing.T) {
-	released := releasedChart(t)
+	forEachRelease(t, testImmutableFields)
+}
+
+func testImmutableFields(t *testing.T, released string) {
 	for _, values := range []string{
 		"", allObjects, "redis.enabled=false", "redis.persistence.enabled=false,nodes.persistence.storageClass=fast",
 		"nodes.enabled=false,existingSecret=own,redis.endpoints={nodes:26479}",
@@ -57,9 +69,13 @@ func checkImmutable(t *testing.T, before, after manifests) {
 // TestReuseValues renders the templates with the released values.yaml, as
 // "helm upgrade --reuse-values" does. Absent values must behave like their defaults.
 func TestReuseValues(t *testing.T) {
+	forEachRelease(t, testReuseValues)
+}
+
+func testReuseValues(t *testing.T, released string) {
 	reused := t.TempDir()
 	copyChart(t, chartDir, reused)
-	must(t, os.Rename(releasedChart(t)+"/values.yaml", reused+"/values.yaml"))
+	must(t, os.Rename(released+"/values.yaml", reused+"/values.yaml"))
 	for _, values := range []string{
 		"", allObjects, withExporter, "metrics.enabled=true", "auth.enabled=false", "service.type=NodePort",
 		"existingSecret=own,auth.existingSecretPasswordKey=p", "synchronous=true",
