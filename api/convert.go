@@ -158,6 +158,7 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
 		Unconfirmed: in.Unconfirmed, Maintenance: pauseMessage(in.Maintenance), ResolvedIp: in.IP,
 		Quarantine: quarantineMessage(in.Quarantine), Zone: in.Zone, ZoneSource: sentinelv1.ZoneSource(in.ZoneSource),
+		Detached: in.Detached,
 	}
 	if in.Addr == m.Address {
 		out.Role = sentinelv1.Role_ROLE_MASTER

@@ -33,7 +33,7 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		a := AddrOf(p)
 		in, known := e.Instance(a)
 		candidate := e.Failover != nil && e.Failover.To == a
-		needed := a == e.Address || candidate || e.Restored || in.Quarantine != nil
+		needed := a == e.Address || candidate || e.Restored || in.Isolated()
 		if known && in.Unconfirmed && !needed {
 			d.dropInstance(e, a, "")
 		}
@@ -108,12 +108,12 @@ func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
 }
 
 // longestDownReplica returns the replica with the oldest down vote, among those that a quorum
-// considers down. It skips quarantined replicas and both ends of an open failover.
+// considers down. It skips isolated replicas and both ends of an open failover.
 func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	var since int64
 	for _, in := range m.Replicas() {
 		inFailover := m.Failover != nil && (m.Failover.From == in.Addr || m.Failover.To == in.Addr)
-		if inFailover || in.Quarantine != nil || s.DownVotes(m, in.Addr) < m.Options.Quorum {
+		if inFailover || in.Isolated() || s.DownVotes(m, in.Addr) < m.Options.Quorum {
 			continue
 		}
 		votes := m.VotesAgainst(in.Addr)

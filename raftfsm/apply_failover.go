@@ -68,6 +68,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 	master, _ := m.Instance(m.Address)
 	_, member := m.Instance(to)
 	lost := automatic && c.GetLostRunId() != ""
+	provenMember := automatic && c.GetInSync() && d.s.MayPromoteQuarantined(m, to)
 	cooldownApplies := automatic && c.GetReplaces() == 0 && !lost && d.s.level >= cooldownLevel
 	switch {
 	case m.Generation != c.GetGeneration() || AddrOf(c.GetFrom()) != m.Address:
@@ -87,7 +88,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(BadCandidate, "%s is not a replica of %s", to, m.Name)
 	case m.InMaintenance(to):
 		return refuse(BadCandidate, "%s is in maintenance", to)
-	case m.Quarantined(to) && c.GetKind() != KindForced:
+	case m.Quarantined(to) && c.GetKind() != KindForced && !provenMember:
 		return refuse(BadCandidate, "%s is quarantined", to)
 	case automatic && !lost && m.Fence != nil && !m.Fence.Includes(to):
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)

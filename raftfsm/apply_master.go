@@ -266,7 +266,7 @@ func (d *draft) newGeneration(m *Master) {
 
 // reset handles SENTINEL RESET for each master that matches the glob pattern. It begins a new
 // generation, which discards the votes and ODOWN, and clears the conflicts. Unlike Redis Sentinel,
-// it keeps the replicas, and only marks those that are not quarantined as unconfirmed. The detail
+// it keeps the replicas, and only marks those that are not isolated as unconfirmed. The detail
 // of the result is the number of matches.
 func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 	n := 0
@@ -279,7 +279,7 @@ func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 		d.newGeneration(e)
 		e.Instances = slices.Clone(e.Instances)
 		for i := range e.Instances {
-			e.Instances[i].Unconfirmed = e.Instances[i].Addr != e.Address && e.Instances[i].Quarantine == nil
+			e.Instances[i].Unconfirmed = e.Instances[i].Addr != e.Address && !e.Instances[i].Isolated()
 		}
 		e.Conflicts = nil
 		d.emitOn(e, EventReset, e.Address, Event{})
@@ -491,7 +491,7 @@ func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 }
 
 // installMaster makes the instance at to the committed master, and ends its maintenance or
-// quarantine. It resets the state that applied to the previous master, and begins a new generation;
+// isolation. It resets the state that applied to the previous master, and begins a new generation;
 // the caller sets the epoch. It emits events in the order that clients expect: the switch, and then
 // each replica.
 func (d *draft) installMaster(m *Master, from, to Addr) {
@@ -510,7 +510,12 @@ func (d *draft) installMaster(m *Master, from, to Addr) {
 	}
 	if in, _ := m.Instance(to); in.Quarantine != nil {
 		d.clearQuarantine(m, in, WaiverNone, "it was promoted")
-		d.waiveOthers(m, m)
+		if m.Failover == nil || m.Failover.Kind != KindAutomatic { // only an operator can accept a loss
+			d.waiveOthers(m, m)
+		}
+	}
+	if in, _ := m.Instance(to); in.Detached {
+		d.clearDetached(m, in)
 	}
 	d.newGeneration(m)
 	d.emitOn(m, EventSwitch, to, Event{Epoch: m.Epoch, From: from, To: to})

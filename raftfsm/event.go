@@ -56,6 +56,8 @@ const (
 	EventAwait            = "+await-master"
 	EventQuarantine       = "+quarantine"
 	EventQuarantineEnd    = "-quarantine"
+	EventDetach           = "+detach"
+	EventDetachEnd        = "-detach"
 	EventGuess            = "+guess-master"
 )
 

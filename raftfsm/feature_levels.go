@@ -1,7 +1,7 @@
 package raftfsm
 
 // Level is the feature level of this build: the highest command level that it can apply.
-const Level = 12
+const Level = 13
 
 // Each constant below is the first feature level that has the behavior it is named after. Nodes of
 // different releases must apply an entry identically, so a released value must never change.
@@ -171,4 +171,13 @@ const (
 	announceProxyLevel = 12
 	// ZonesLevel adds zones, their options and drains, and failback.
 	ZonesLevel = 12
+)
+
+// Level 13 added the record of detached replicas.
+const (
+	// DetachLevel adds the Detach command.
+	DetachLevel = 13
+	// quarantinedMemberLevel lets an automatic failover promote a quarantined member of the in-sync
+	// set.
+	quarantinedMemberLevel = 13
 )

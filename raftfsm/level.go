@@ -112,6 +112,8 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		}
 	case *raftlogv1.Command_Quarantine, *raftlogv1.Command_EndQuarantine, *raftlogv1.Command_Guess:
 		return QuarantineLevel, "quarantine"
+	case *raftlogv1.Command_Detach:
+		return DetachLevel, "recording a detached replica"
 	case *raftlogv1.Command_StateFacts:
 		if op.StateFacts.GetBranch() != nil {
 			return QuarantineLevel, "recording the replication history of a master"

@@ -130,6 +130,10 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 			return l.branch(name, fmt.Sprint("h", x/60))
 		case 3:
 			return l.guess(name, port)
+		case 4:
+			if l.state.FeatureLevel() >= raftfsm.DetachLevel {
+				return l.detach(name, port, x >= 180)
+			}
 		}
 		return l.quarantine(name, port, raftfsm.QuarantineCause(x/40))
 	case 0:
@@ -285,6 +289,9 @@ func (l *log) check(before *raftfsm.State) {
 			if in.Quarantine != nil &&
 				(in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < raftfsm.QuarantineLevel) {
 				l.t.Fatalf("%s must not be quarantined: %+v", in.Addr, m)
+			}
+			if in.Detached && (in.Addr == m.Address || in.Quarantine != nil || !in.Member) {
+				l.t.Fatalf("%s must not be detached: %+v", in.Addr, m)
 			}
 			if o, ok := l.state.Owner(in.Addr); !ok || o.Name != m.Name {
 				l.t.Fatalf("%s of %s is owned by %v", in.Addr, m.Name, o)

@@ -8,8 +8,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// QuarantineAddr is the address that a quarantined instance replicates from. Nothing listens there,
-// so the instance is read-only and keeps its data.
+// QuarantineAddr is the address that a quarantined or detached instance replicates from. Nothing
+// listens there, so the instance is read-only and keeps its data.
 var QuarantineAddr = Addr{Host: "127.0.0.1", Port: 1}
 
 // Quarantine is the evidence that an instance has significant data that the master never had.
@@ -115,6 +115,7 @@ func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	q.SinceMs = d.header.GetProposedAtMs()
 	// The master no longer lists the instance, so its membership must not depend on being listed.
 	in.Quarantine, in.Waiver, in.Member, in.Unconfirmed = q, WaiverNone, true, false
+	in.Detached = false
 	d.putInstance(e, in)
 	e.Guessed = false
 	d.emitOn(e, EventQuarantine, a, Event{Detail: q.Reason()})

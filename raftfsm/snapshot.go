@@ -304,7 +304,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			Facts: in.facts(), Unconfirmed: in.Unconfirmed, Since: in.Since, Ip: in.IP,
 			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(),
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
-			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
+			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
 		})
 	}
 	if m.Failover != nil {
@@ -342,7 +342,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		copy(i.TakenAtMs[:], in.GetTakenAtMs())
 		i.Unconfirmed, i.Since, i.IP = in.GetUnconfirmed(), in.GetSince(), in.GetIp()
 		i.Maintenance = pauseOf(in.GetMaintenance())
-		i.Quarantine, i.Waiver = quarantineOf(in.GetQuarantine()), in.GetWaiver()
+		i.Quarantine, i.Waiver, i.Detached = quarantineOf(in.GetQuarantine()), in.GetWaiver(), in.GetDetached()
 		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
 		i.internReplIDs(m.Instances)
 		m.Instances = append(m.Instances, i)

@@ -180,4 +180,7 @@ func scenario(l *log) {
 	epoch := l.ok(l.begin("sync", 241, inSync, func(b *raftlogv1.BeginFailover) { b.LostRunId = "run" })).Epoch
 	l.ok(switchTo("sync", epoch, 240, 241))
 	l.ok(l.syncSet("sync", []int{242}, []int{240}))
+
+	l.ok(raise(13))
+	l.ok(l.detach("z", 232, false))
 }

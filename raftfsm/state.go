@@ -200,6 +200,9 @@ type Instance struct {
 	// Quarantine is set while the instance keeps data that the master never had. The instance is
 	// not resynced, gets no clients, and is promoted only manually.
 	Quarantine *Quarantine
+	// Detached is set while the replica is kept from resyncing from a failed master. Unlike a
+	// quarantined instance, it stays a candidate and returns automatically. An instance is never both.
+	Detached bool
 	// Waiver allows the instance's next resync without a quarantine.
 	Waiver Waiver
 	// Zone is the instance's zone, or empty if it is unknown. ReportedZone is the availability_zone

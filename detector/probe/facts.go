@@ -230,7 +230,7 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 	out := &raftlogv1.StateFacts{Master: name, Generation: m.Generation}
 	for _, in := range m.Instances {
 		reported, ok := t.f.reportedFacts(m, in)
-		isMember := listed[in.Addr] || !in.Unconfirmed || in.Quarantine != nil || in.Addr == m.Address
+		isMember := listed[in.Addr] || !in.Unconfirmed || in.Isolated() || in.Addr == m.Address
 		seen := isMember || m.Unverified && listed == nil && t.f.replicatesFromMaster(m, in.Addr)
 		switch {
 		case !seen && listIsTrusted && !t.mayStillConnect(m, in):

@@ -704,6 +704,7 @@ type Command struct {
 	//	*Command_SetZone
 	//	*Command_DrainZone
 	//	*Command_SuspendFailback
+	//	*Command_Detach
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1120,6 +1121,15 @@ func (x *Command) GetSuspendFailback() *SuspendFailback {
 	return nil
 }
 
+func (x *Command) GetDetach() *Detach {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Detach); ok {
+			return x.Detach
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1284,6 +1294,10 @@ type Command_SuspendFailback struct {
 	SuspendFailback *SuspendFailback `protobuf:"bytes,57,opt,name=suspend_failback,json=suspendFailback,proto3,oneof"`
 }
 
+type Command_Detach struct {
+	Detach *Detach `protobuf:"bytes,58,opt,name=detach,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -1363,6 +1377,8 @@ func (*Command_SetZone) isCommand_Op() {}
 func (*Command_DrainZone) isCommand_Op() {}
 
 func (*Command_SuspendFailback) isCommand_Op() {}
+
+func (*Command_Detach) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -5258,6 +5274,77 @@ func (x *EndQuarantine) GetReason() QuarantineEnd {
 	return QuarantineEnd_QUARANTINE_END_UNSPECIFIED
 }
 
+// Detach records that a replica is disconnected from its failed master, so that it does not resync if that master
+// restarts without its data. Level 13.
+type Detach struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Master     string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Instance   *Address               `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
+	// Set if the replica is no longer detached.
+	End           bool `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Detach) Reset() {
+	*x = Detach{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Detach) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Detach) ProtoMessage() {}
+
+func (x *Detach) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Detach.ProtoReflect.Descriptor instead.
+func (*Detach) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *Detach) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *Detach) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Detach) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *Detach) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
 // Guess records that the next master is chosen by key count, because no offsets are left to compare. Level 12.
 type Guess struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5271,7 +5358,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5370,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5383,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Guess) GetMaster() string {
@@ -5347,7 +5434,7 @@ type SyncSet struct {
 
 func (x *SyncSet) Reset() {
 	*x = SyncSet{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5359,7 +5446,7 @@ func (x *SyncSet) String() string {
 func (*SyncSet) ProtoMessage() {}
 
 func (x *SyncSet) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5372,7 +5459,7 @@ func (x *SyncSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
 func (*SyncSet) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SyncSet) GetMaster() string {
@@ -5440,7 +5527,7 @@ type SyncReplica struct {
 
 func (x *SyncReplica) Reset() {
 	*x = SyncReplica{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5452,7 +5539,7 @@ func (x *SyncReplica) String() string {
 func (*SyncReplica) ProtoMessage() {}
 
 func (x *SyncReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5465,7 +5552,7 @@ func (x *SyncReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
 func (*SyncReplica) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SyncReplica) GetAddress() *Address {
@@ -5514,7 +5601,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5526,7 +5613,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5539,7 +5626,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -5596,7 +5683,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5695,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5708,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5774,7 +5861,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5786,7 +5873,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5799,7 +5886,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -5849,7 +5936,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5861,7 +5948,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5874,7 +5961,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RaftServer) GetId() string {
@@ -5915,7 +6002,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5927,7 +6014,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5940,7 +6027,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6042,7 +6129,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6054,7 +6141,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6067,7 +6154,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -6099,7 +6186,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6111,7 +6198,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6124,7 +6211,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -6166,7 +6253,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6178,7 +6265,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6191,7 +6278,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -6244,7 +6331,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6343,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6356,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -6441,7 +6528,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6453,7 +6540,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6466,7 +6553,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -6533,15 +6620,17 @@ type InstanceRecord struct {
 	// Level 12.
 	Waiver Waiver `protobuf:"varint,11,opt,name=waiver,proto3,enum=raftlog.v1.Waiver" json:"waiver,omitempty"`
 	// Level 12.
-	Zone          string     `protobuf:"bytes,12,opt,name=zone,proto3" json:"zone,omitempty"`
-	ZoneSource    ZoneSource `protobuf:"varint,13,opt,name=zone_source,json=zoneSource,proto3,enum=raftlog.v1.ZoneSource" json:"zone_source,omitempty"`
+	Zone       string     `protobuf:"bytes,12,opt,name=zone,proto3" json:"zone,omitempty"`
+	ZoneSource ZoneSource `protobuf:"varint,13,opt,name=zone_source,json=zoneSource,proto3,enum=raftlog.v1.ZoneSource" json:"zone_source,omitempty"`
+	// Level 13.
+	Detached      bool `protobuf:"varint,14,opt,name=detached,proto3" json:"detached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6553,7 +6642,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6566,7 +6655,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -6660,6 +6749,13 @@ func (x *InstanceRecord) GetZoneSource() ZoneSource {
 	return ZoneSource_ZONE_SOURCE_UNSPECIFIED
 }
 
+func (x *InstanceRecord) GetDetached() bool {
+	if x != nil {
+		return x.Detached
+	}
+	return false
+}
+
 // FailoverRecord is an open or past failover.
 type FailoverRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -6707,7 +6803,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6719,7 +6815,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6732,7 +6828,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -7017,7 +7113,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7029,7 +7125,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7042,7 +7138,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -7100,7 +7196,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7112,7 +7208,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7125,7 +7221,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -7196,7 +7292,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7208,7 +7304,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7221,7 +7317,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -7418,7 +7514,7 @@ var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xd1\x11\n" +
+	"raftlog.v1\"\xff\x11\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
 	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
@@ -7469,7 +7565,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bset_zone\x187 \x01(\v2\x13.raftlog.v1.SetZoneH\x00R\asetZone\x126\n" +
 	"\n" +
 	"drain_zone\x188 \x01(\v2\x15.raftlog.v1.DrainZoneH\x00R\tdrainZone\x12H\n" +
-	"\x10suspend_failback\x189 \x01(\v2\x1b.raftlog.v1.SuspendFailbackH\x00R\x0fsuspendFailbackB\x04\n" +
+	"\x10suspend_failback\x189 \x01(\v2\x1b.raftlog.v1.SuspendFailbackH\x00R\x0fsuspendFailback\x12,\n" +
+	"\x06detach\x18: \x01(\v2\x12.raftlog.v1.DetachH\x00R\x06detachB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -7814,7 +7911,14 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12/\n" +
 	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x121\n" +
-	"\x06reason\x18\x04 \x01(\x0e2\x19.raftlog.v1.QuarantineEndR\x06reason\"\x80\x01\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x19.raftlog.v1.QuarantineEndR\x06reason\"\x83\x01\n" +
+	"\x06Detach\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12/\n" +
+	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\bR\x03end\"\x80\x01\n" +
 	"\x05Guess\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -7928,7 +8032,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\x8a\x04\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xa6\x04\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -7947,7 +8051,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\x12\x12\n" +
 	"\x04zone\x18\f \x01(\tR\x04zone\x127\n" +
 	"\vzone_source\x18\r \x01(\x0e2\x16.raftlog.v1.ZoneSourceR\n" +
-	"zoneSource\"\xca\n" +
+	"zoneSource\x12\x1a\n" +
+	"\bdetached\x18\x0e \x01(\bR\bdetached\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -8124,7 +8229,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),               // 0: raftlog.v1.Cause
 	(ZoneSource)(0),          // 1: raftlog.v1.ZoneSource
@@ -8189,24 +8294,25 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*QuarantineRecord)(nil), // 60: raftlog.v1.QuarantineRecord
 	(*Quarantine)(nil),       // 61: raftlog.v1.Quarantine
 	(*EndQuarantine)(nil),    // 62: raftlog.v1.EndQuarantine
-	(*Guess)(nil),            // 63: raftlog.v1.Guess
-	(*SyncSet)(nil),          // 64: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),      // 65: raftlog.v1.SyncReplica
-	(*Delivered)(nil),        // 66: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),   // 67: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),           // 68: raftlog.v1.Backup
-	(*RaftServer)(nil),       // 69: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),   // 70: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),  // 71: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),       // 72: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),  // 73: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),      // 74: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),       // 75: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),   // 76: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),   // 77: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),      // 78: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),   // 79: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),     // 80: raftlog.v1.MasterRecord
+	(*Detach)(nil),           // 63: raftlog.v1.Detach
+	(*Guess)(nil),            // 64: raftlog.v1.Guess
+	(*SyncSet)(nil),          // 65: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),      // 66: raftlog.v1.SyncReplica
+	(*Delivered)(nil),        // 67: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),   // 68: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),           // 69: raftlog.v1.Backup
+	(*RaftServer)(nil),       // 70: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),   // 71: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),  // 72: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),       // 73: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),  // 74: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),      // 75: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),       // 76: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),   // 77: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),   // 78: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),      // 79: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),   // 80: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),     // 81: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	12,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -8243,138 +8349,140 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	56,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
 	58,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
 	50,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	66,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	67,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
 	61,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
 	62,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	63,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	64,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	64,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	65,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
 	32,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
 	33,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
 	34,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
-	14,  // 42: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	14,  // 43: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	14,  // 44: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	14,  // 45: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	15,  // 46: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	32,  // 47: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
-	14,  // 48: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	15,  // 49: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	14,  // 50: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	15,  // 51: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	14,  // 52: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	14,  // 53: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	14,  // 54: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	14,  // 55: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	15,  // 56: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	14,  // 57: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 58: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	38,  // 59: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	38,  // 60: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	14,  // 61: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	2,   // 62: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	41,  // 63: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	14,  // 64: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	59,  // 65: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	14,  // 66: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	43,  // 67: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	14,  // 68: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	14,  // 69: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	3,   // 70: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	14,  // 71: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	14,  // 72: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	45,  // 73: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	14,  // 74: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	14,  // 75: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	46,  // 76: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	41,  // 77: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	59,  // 78: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	46,  // 79: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	5,   // 80: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	4,   // 81: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	51,  // 82: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	14,  // 83: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	14,  // 84: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 85: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	51,  // 86: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	55,  // 87: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	14,  // 88: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	57,  // 89: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	14,  // 90: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	14,  // 91: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	14,  // 92: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	14,  // 93: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	7,   // 94: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	14,  // 95: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	60,  // 96: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	14,  // 97: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 98: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	14,  // 99: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	65,  // 100: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	14,  // 101: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	14,  // 102: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	69,  // 103: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	74,  // 104: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	15,  // 105: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	66,  // 106: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	68,  // 107: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	36,  // 108: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	37,  // 109: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	32,  // 110: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	78,  // 111: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	72,  // 112: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	80,  // 113: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	73,  // 114: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	74,  // 115: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	71,  // 116: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	18,  // 117: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	78,  // 118: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 119: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	14,  // 120: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	14,  // 121: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	14,  // 122: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	14,  // 123: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 124: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 125: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	14,  // 126: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 127: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	41,  // 128: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	78,  // 129: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 130: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	60,  // 131: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	10,  // 132: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 133: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	3,   // 134: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	14,  // 135: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	14,  // 136: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	75,  // 137: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	45,  // 138: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	46,  // 139: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 140: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	51,  // 141: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	55,  // 142: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	9,   // 143: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	14,  // 144: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	14,  // 145: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	15,  // 146: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	14,  // 147: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	76,  // 148: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	75,  // 149: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	77,  // 150: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	77,  // 151: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	78,  // 152: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	78,  // 153: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	79,  // 154: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	56,  // 155: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	57,  // 156: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	58,  // 157: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	59,  // 158: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	64,  // 159: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	78,  // 160: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	161, // [161:161] is the sub-list for method output_type
-	161, // [161:161] is the sub-list for method input_type
-	161, // [161:161] is the sub-list for extension type_name
-	161, // [161:161] is the sub-list for extension extendee
-	0,   // [0:161] is the sub-list for field type_name
+	63,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
+	14,  // 43: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	14,  // 44: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	14,  // 45: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	14,  // 46: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	15,  // 47: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	32,  // 48: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
+	14,  // 49: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	15,  // 50: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	14,  // 51: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	15,  // 52: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	14,  // 53: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	14,  // 54: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	14,  // 55: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	14,  // 56: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	15,  // 57: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	14,  // 58: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 59: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	38,  // 60: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	38,  // 61: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	14,  // 62: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	2,   // 63: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	41,  // 64: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	14,  // 65: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	59,  // 66: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	14,  // 67: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	43,  // 68: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	14,  // 69: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	14,  // 70: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 71: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	14,  // 72: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	14,  // 73: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	45,  // 74: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	14,  // 75: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	14,  // 76: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	46,  // 77: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	41,  // 78: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	59,  // 79: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	46,  // 80: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 81: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 82: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	51,  // 83: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	14,  // 84: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	14,  // 85: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 86: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	51,  // 87: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	55,  // 88: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	14,  // 89: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	57,  // 90: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	14,  // 91: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	14,  // 92: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	14,  // 93: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	14,  // 94: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	7,   // 95: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	14,  // 96: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	60,  // 97: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	14,  // 98: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 99: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	14,  // 100: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	14,  // 101: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	66,  // 102: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	14,  // 103: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	14,  // 104: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	70,  // 105: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	75,  // 106: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	15,  // 107: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	67,  // 108: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	69,  // 109: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	36,  // 110: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	37,  // 111: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	32,  // 112: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	79,  // 113: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	73,  // 114: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	81,  // 115: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	74,  // 116: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	75,  // 117: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	72,  // 118: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	18,  // 119: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	79,  // 120: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 121: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	14,  // 122: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	14,  // 123: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	14,  // 124: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	14,  // 125: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 126: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 127: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	14,  // 128: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 129: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	41,  // 130: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	79,  // 131: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 132: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	60,  // 133: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	10,  // 134: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 135: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	3,   // 136: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	14,  // 137: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	14,  // 138: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	76,  // 139: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	45,  // 140: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	46,  // 141: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 142: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	51,  // 143: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	55,  // 144: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	9,   // 145: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	14,  // 146: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	14,  // 147: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	15,  // 148: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	14,  // 149: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	77,  // 150: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	76,  // 151: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	78,  // 152: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	78,  // 153: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	79,  // 154: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	79,  // 155: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	80,  // 156: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	56,  // 157: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	57,  // 158: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	58,  // 159: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	59,  // 160: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	65,  // 161: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	79,  // 162: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	163, // [163:163] is the sub-list for method output_type
+	163, // [163:163] is the sub-list for method input_type
+	163, // [163:163] is the sub-list for extension type_name
+	163, // [163:163] is the sub-list for extension extendee
+	0,   // [0:163] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -8423,27 +8531,28 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_SetZone)(nil),
 		(*Command_DrainZone)(nil),
 		(*Command_SuspendFailback)(nil),
+		(*Command_Detach)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[34].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[36].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[48].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[59].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[60].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[66].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[67].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

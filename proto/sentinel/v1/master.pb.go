@@ -978,8 +978,11 @@ type Instance struct {
 	// Unset if the instance is not quarantined. Clients must not read from a quarantined instance.
 	Quarantine *Quarantine `protobuf:"bytes,15,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
 	// Empty if the zone is unknown.
-	Zone          string     `protobuf:"bytes,16,opt,name=zone,proto3" json:"zone,omitempty"`
-	ZoneSource    ZoneSource `protobuf:"varint,17,opt,name=zone_source,json=zoneSource,proto3,enum=sentinel.v1.ZoneSource" json:"zone_source,omitempty"`
+	Zone       string     `protobuf:"bytes,16,opt,name=zone,proto3" json:"zone,omitempty"`
+	ZoneSource ZoneSource `protobuf:"varint,17,opt,name=zone_source,json=zoneSource,proto3,enum=sentinel.v1.ZoneSource" json:"zone_source,omitempty"`
+	// Set while the cluster keeps the replica disconnected from a failed master (cross-zone-failover manual). It is
+	// never set below feature level 13.
+	Detached      bool `protobuf:"varint,18,opt,name=detached,proto3" json:"detached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1131,6 +1134,13 @@ func (x *Instance) GetZoneSource() ZoneSource {
 		return x.ZoneSource
 	}
 	return ZoneSource_ZONE_SOURCE_UNSPECIFIED
+}
+
+func (x *Instance) GetDetached() bool {
+	if x != nil {
+		return x.Detached
+	}
+	return false
 }
 
 // Quarantine is the evidence that an instance has significant data that the master never had. The instance is not resynced, gets no
@@ -1767,7 +1777,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\ajoining\x18\x04 \x01(\bR\ajoining\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xc8\x05\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xe4\x05\n" +
 	"\bInstance\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12%\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x11.sentinel.v1.RoleR\x04role\x126\n" +
@@ -1790,7 +1800,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"quarantine\x12\x12\n" +
 	"\x04zone\x18\x10 \x01(\tR\x04zone\x128\n" +
 	"\vzone_source\x18\x11 \x01(\x0e2\x17.sentinel.v1.ZoneSourceR\n" +
-	"zoneSource\"\xc6\x01\n" +
+	"zoneSource\x12\x1a\n" +
+	"\bdetached\x18\x12 \x01(\bR\bdetached\"\xc6\x01\n" +
 	"\n" +
 	"Quarantine\x122\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1c.sentinel.v1.QuarantineCauseR\x05cause\x12\x12\n" +
