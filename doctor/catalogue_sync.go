@@ -29,7 +29,8 @@ var syncEntries = map[string]Entry{
 		Severity: Problem,
 		Effect:   effectNoReplies,
 		Condition: "A master in synchronous mode has restarted, and has been neither replaced nor accepted yet. This " +
-			"state lasts if the members of the in-sync set are unreachable, or if the master is paused.",
+			"state lasts if the members of the in-sync set are unreachable or need a manual failover, or if the " +
+			"master is paused.",
 		Why: "the restarted master may be missing acknowledged writes, so the proxies release none of its replies",
 		Advice: "wait for the cluster to promote a member or to accept the restarted master. If that does not " +
 			"happen, check what is blocking the failover",

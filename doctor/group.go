@@ -185,7 +185,7 @@ func (g Group) instancesToConfigure() []Instance {
 }
 
 // linkBroken reports whether a replica has no link to its master, although it should have one.
-func (g Group) linkBroken(in Instance) bool { return in.LinkDown && !g.Master.Quarantined(in.Addr) }
+func (g Group) linkBroken(in Instance) bool { return in.LinkDown && !g.Master.Isolated(in.Addr) }
 
 // checkForeignReplica reports a listed replica that is not part of the group, or that the cluster
 // itself has put into maintenance because another system keeps reconfiguring it.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -132,7 +133,12 @@ func reportSyncRestart(rep *reporter, w MasterView, causes []failover.Blocker) {
 	f := rep.addVerbatim(m.Address, "sync_master_restarted", "failover_blocked",
 		"master %s at %s has restarted and may be missing acknowledged writes, so its proxies release no replies",
 		m.Name, m.Address)
-	switch {
+	switch member := w.bestManualMember(); {
+	case !member.IsZero():
+		f.setAdvice(fmt.Sprintf("promote %s, a member of the in-sync set that has every acknowledged write. "+
+			"Its zone or its priority rules out an automatic failover. The promotion replaces the data of the "+
+			"restarted master", member),
+			"sentinelctl failover "+text.Args(m.Name, "--force", "--to", member.String()))
 	case len(causes) > 0 && len(m.Sync.Members()) > 0:
 		why := "; " + causes[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
@@ -144,6 +150,23 @@ func reportSyncRestart(rep *reporter, w MasterView, causes []failover.Blocker) {
 	default:
 		f.Settling = m.Hold == nil && w.Seen(m.Address).Info.Uptime < usualFailoverTime
 	}
+}
+
+// bestManualMember returns the member of the in-sync set with the most data, if only an operator may promote
+// the members that respond and have kept their data. Otherwise it returns the zero address.
+func (w MasterView) bestManualMember() (best raftfsm.Addr) {
+	most := int64(-1)
+	for _, r := range w.Master.Sync.Members() {
+		o := w.Seen(r.Addr)
+		switch i := o.Info; {
+		case i == nil || o.Down || i.RunID != r.RunID || i.ReplID != r.ReplID:
+		case i.Priority > 0 && !w.Master.NeedsManualFailover(r.Addr):
+			return raftfsm.Addr{}
+		case i.Offset > most:
+			best, most = r.Addr, i.Offset
+		}
+	}
+	return best
 }
 
 // adviseOnSyncDown sets the advice of a master_down finding if no member of the in-sync set can be

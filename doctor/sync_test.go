@@ -96,6 +96,15 @@ func syncSetCases() []findingCase {
 			restart, "did not load from disk: sentinelctl forget r2:6379",
 		},
 		{
+			"restarted with a member in another zone",
+			syncFindings(restarted, unpromotable, func(s *scene) {
+				s.Options.CrossZoneFailover = raftfsm.CrossZoneManual
+				s.Sync.Replicas[0].RunID, s.Sync.Replicas[0].ReplID = "member", "history"
+				s.replica.Info.RunID, s.replica.Info.ReplID = "member", "history"
+			}),
+			restart, "sentinelctl failover m --force --to r2:6379",
+		},
+		{
 			"restarted while paused", syncFindings(restarted, func(s *scene) { s.Pause = &raftfsm.Pause{} }),
 			restart + " paused/", "sentinelctl resume m",
 		},

@@ -91,7 +91,7 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 			}
 		}
 		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && lineage.SyncAllowsAdoption(v, only) &&
-			!v.Master.NeedsManualFailover(only) && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
+			!adoptionNeedsOperator(v, only) && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
 			return steps.Adopt{
 				Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
 			}

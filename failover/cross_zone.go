@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -16,57 +15,25 @@ import (
 // With cross-zone-failover manual, a failed master may wait a long time for an operator, while the
 // only copies of its data are in other zones. If it restarted empty meanwhile, those replicas could
 // resync before any node noticed. The leader therefore detaches them, even in maintenance mode. They
-// keep their offsets, and are repointed or quarantined like any other instance once there is a master.
-
-// deadLinkSilence is how long a replica must have received nothing before its link counts as broken,
-// although it reports the link as up. An idle master sends a PING every 10 s.
-const deadLinkSilence = 12 * time.Second
+// keep their offsets, and [topology.MaintainIsolation] takes over from there.
 
 // detachRemoteReplica returns the step that detaches a replica in another zone from a master that is
-// down, or nil if none needs that. Call it only if no replica can be promoted automatically.
+// down, or nil if none needs that. Call it only if no replica can be promoted automatically. A replica
+// that was detached below [raftfsm.DetachLevel] gets its record here too.
 func detachRemoteReplica(v observed.View) steps.Step {
+	m, recordable := v.Master, v.State.FeatureLevel() >= raftfsm.DetachLevel
 	for _, in := range v.Replicas() {
-		if MustDetach(v, in.Addr) && !v.Memory.Follow.InBackoff(in.Addr, v.Now) {
-			return steps.Detach{Instance: in.Addr}
+		if !m.NeedsManualFailover(in.Addr) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
+			continue
+		}
+		record := recordable && !in.Detached
+		i, fresh := v.Info(in.Addr)
+		isolated := fresh && topology.IsIsolated(i) && i.Keys > 0 && m.IsMember(in.Addr)
+		if isolated && record || topology.AwaitsFailedMaster(v, in.Addr) {
+			return steps.Isolate{Instance: in.Addr, Detach: record}
 		}
 	}
 	return nil
-}
-
-// MustDetach reports whether the instance at a is a replica in another zone that would resync from the
-// failed master as soon as that master restarted. A replica that still receives writes stays attached.
-func MustDetach(v observed.View, a raftfsm.Addr) bool {
-	m := v.Master
-	i, fresh := v.Info(a)
-	if !m.IsODown() || !m.NeedsManualFailover(a) || m.PausedOrHeld() || !fresh {
-		return false
-	}
-	disconnected := !i.MasterLinkUp || i.MasterLastIO > deadLinkSilence
-	return disconnected && i.Role == raftfsm.RoleReplica && i.Keys > 0 && !i.Loading && !i.SyncInProgress &&
-		m.IsMember(a) && lineage.NamesMaster(v, i)
-}
-
-// reattachRemoteReplica is the rule that undoes [detachRemoteReplica] if the same master serves again. Unlike
-// reconciliation, it does not wait for a minority's down votes, a pause or a maintenance to end.
-func reattachRemoteReplica(v observed.View) steps.Step {
-	for _, in := range v.Master.Instances {
-		if MustReattach(v, in.Addr) && !v.Memory.Follow.InBackoff(in.Addr, v.Now) {
-			return steps.Reattach{Instance: in.Addr}
-		}
-	}
-	return nil
-}
-
-// MustReattach reports whether the instance at a is a detached replica whose master has all of its data.
-func MustReattach(v observed.View, a raftfsm.Addr) bool {
-	m := v.Master
-	if !m.NeedsManualFailover(a) || a == m.Address || m.IsODown() || m.Hold != nil || m.Restored || m.Quarantined(a) {
-		return false
-	}
-	i, _ := v.Info(a)
-	master, fresh := v.Info(m.Address)
-	return i != nil && topology.IsIsolated(i) && fresh && master.Role == raftfsm.RoleMaster &&
-		i.History().SameHistory(master.History())
 }
 
 // crossZoneBlocker describes a group in which only cross-zone-failover manual prevents a failover, and returns
@@ -124,11 +91,16 @@ func describeLoss(v observed.View, replica raftfsm.Addr) string {
 	}
 }
 
+// adoptionNeedsOperator reports whether cross-zone-failover forbids adopting the instance at a unless an
+// operator has promoted it.
+func adoptionNeedsOperator(v observed.View, a raftfsm.Addr) bool {
+	return v.Master.NeedsManualFailover(a)
+}
+
 // isRemoteRestartedAsMaster reports whether an instance that only an operator may promote has the
 // master role because of a restart.
 func isRemoteRestartedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	in, _ := v.Master.Instance(a)
 	i, _ := v.Info(a)
-	return v.Master.NeedsManualFailover(a) &&
-		(in.RoleBefore == raftfsm.RoleReplica || i != nil && i.Restarted(in.RunID))
+	return adoptionNeedsOperator(v, a) && (in.RoleBefore == raftfsm.RoleReplica || i != nil && i.Restarted(in.RunID))
 }

@@ -62,11 +62,9 @@ func (c *cluster) perform(step steps.Step) {
 			c.repoint(a)
 		}
 	case steps.Isolate:
-		c.isolate(step.Instance)
-	case steps.Detach:
-		c.redirect(step.Instance, raftfsm.QuarantineAddr, "detached from the failed master")
-	case steps.Reattach:
-		c.redirect(step.Instance, m.Address, "reattached to the master")
+		c.isolate(step)
+	case steps.EndDetachment:
+		c.commitDetached(step.Instance, false)
 	case steps.EndQuarantine:
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
 		c.logf("%s is released from quarantine: %s", step.Instance, c.lastEvent().Detail)
@@ -401,15 +399,24 @@ func (c *cluster) repoint(a steps.Follow) {
 }
 
 // isolate makes a quarantined instance replicate from the quarantine address again.
-func (c *cluster) isolate(a raftfsm.Addr) {
+func (c *cluster) isolate(step steps.Isolate) {
+	a := step.Instance
+	if step.Detach {
+		c.commitDetached(a, true)
+	}
 	r, ok := c.reach(a)
 	c.refreshInfo(a)
 	if !ok {
 		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a, c.now.Add(100*time.Millisecond))
 		return
 	}
-	if r.role == raftfsm.RoleMaster || r.of != raftfsm.QuarantineAddr {
+	switch isolated := r.role == raftfsm.RoleReplica && r.of == raftfsm.QuarantineAddr; {
+	case isolated, !c.master().Quarantined(a) && r.role == raftfsm.RoleMaster:
+		return
+	case c.master().Quarantined(a):
 		c.logf("%s is isolated again", a)
+	default:
+		c.logf("%s is detached from the failed master", a)
 	}
 	r.follow(raftfsm.QuarantineAddr)
 	r.rewrite()

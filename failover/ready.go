@@ -350,7 +350,7 @@ func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Bloc
 	switch cut := disconnectedFor(v, a, o); {
 	case o.Down:
 		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.DownReason())}, true
-	case cut > linkTimeout:
+	case cut > linkTimeout && !v.Master.Isolated(a):
 		return Blocker{
 			BlockReplication,
 			fmt.Sprintf("replica %s is not replicating: its link to %s:%d has been down for %s; "+

@@ -366,7 +366,7 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 		}
 	case lineage.EmptyWhileOthersHaveKeys(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
-	case v.Master.NeedsManualFailover(at):
+	case adoptionNeedsOperator(v, at):
 		return nil
 	case master.InSync() && master.History().SameHistory(i.History()):
 		return steps.Adopt{

@@ -19,7 +19,8 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 	awaitsConfirmation := m.Enforce || (m.Restored || m.Unverified) && !m.PausedOrHeld()
 	pauseExpires := m.Pause != nil && m.Pause.UntilMs != 0
 	requiresReplicas := m.Options.Fence || m.Sync != nil
-	if requiresReplicas || failureSuspected || failoverPending || awaitsConfirmation || pauseExpires {
+	hasDetached := slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool { return in.Detached })
+	if requiresReplicas || failureSuspected || failoverPending || awaitsConfirmation || pauseExpires || hasDetached {
 		return true
 	}
 	if m.PausedOrHeld() {
@@ -60,8 +61,8 @@ var rules = []func(observed.View) steps.Step{
 	endPause,
 	// Until the switch, only the open failover reconfigures instances.
 	continueFailover,
-	// A quarantined instance keeps its data whatever happens to the master.
-	topology.MaintainQuarantine,
+	// A quarantined or detached instance keeps its data whatever happens to the master.
+	topology.MaintainIsolation,
 	// No instance is reconfigured before the group's master is found.
 	findMaster,
 	// An instance that is back from maintenance counts in all later rules.
@@ -75,8 +76,6 @@ var rules = []func(observed.View) steps.Step{
 	beginIfDue,
 	// A master that the restart guard has not replaced may accept writes.
 	pauseUntilChecked,
-	// The cluster itself has detached the replica, so this applies even during a pause.
-	reattachRemoteReplica,
 	// The wait must end before the master can fail again.
 	endAwait,
 	// The state is checked against the instances before any of them is demoted.

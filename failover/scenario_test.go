@@ -231,6 +231,7 @@ var events = []event{
 	{form("proxy W is disconnected from the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = true }},
 	{form("proxy W reconnects to the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = false }},
 
+	{form("the last node is upgraded"), func(c *cluster, _ eventArgs) { c.upgrade() }},
 	{form("the leader crashes"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
 	{form("the leader will crash after promoting a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
 	{form("the leader will crash after demoting the old master"), func(c *cluster, _ eventArgs) {

@@ -70,17 +70,17 @@ func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SuspendFailback{SuspendFailback: command}})
 }
 
-// redirect detaches or reattaches a replica.
-func (c *cluster) redirect(a, to raftfsm.Addr, what string) {
-	c.refreshInfo(a)
-	r, ok := c.reach(a)
-	if !ok || r.role != raftfsm.RoleReplica {
-		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a, c.now.Add(100*time.Millisecond))
-		return
-	}
-	c.logf("%s is %s", a, what)
-	r.follow(to)
-	r.rewrite()
+func (c *cluster) commitDetached(a raftfsm.Addr, detached bool) {
+	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Detach{Detach: &raftlogv1.Detach{
+		Master: "m", Generation: c.master().Generation, Instance: a.Proto(), End: !detached,
+	}}})
+}
+
+// upgrade raises the feature level to that of this build.
+func (c *cluster) upgrade() {
+	c.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+	})
 }
 
 // withoutZone describes what the loss of a zone would do.

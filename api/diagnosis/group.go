@@ -37,7 +37,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	for _, in := range m.Instances {
 		refused[in.Addr] = t.last.refusedCommands(m, in.Addr)
 		o := s.observation(in.Addr)
-		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && in.Quarantine == nil
+		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && !in.Isolated()
 		full = full || unlinked || o.Symptoms.Unsettled()
 	}
 	check := func(scope Scope) doctor.Group {

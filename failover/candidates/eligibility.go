@@ -13,7 +13,9 @@ import (
 // checkReplica returns the rejection code and the explanation if a replica cannot be promoted. The
 // code is "" if it can. Automatic failovers and switchovers add further checks to these.
 func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
-	if in.Quarantine != nil {
+	provenMember := v.State.MayPromoteQuarantined(v.Master, in.Addr) &&
+		lineage.HasAcknowledgedWrites(v, in.Addr, o.Info)
+	if in.Quarantine != nil && !provenMember {
 		return RejectQuarantined, "it is quarantined: " + in.Quarantine.Reason()
 	}
 	if code, detail = checkReachable(v, in, o); code != "" {
@@ -87,7 +89,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectSyncing, "it is waiting for a full resync"
 	case !i.Promotable(in.SyncedReplID, lineage.MasterOffset(v, i)):
 		return RejectNeverSynced, "it has never completed a full resync from the master"
-	case err != nil || replicatesFromOutsider(v, follows, i):
+	case err != nil || replicatesFromOutsider(v, in.Addr, follows, i):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)
 	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) &&
 		i.History().PromotedFrom(v.MasterRecord().ReplID):
@@ -100,11 +102,14 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// replicatesFromOutsider reports whether a replica that replicates from the address follows has left the
-// group. An address that belongs to no group may be another name of a member, and counts as outside
-// only if the replica does not have the master's replication ID. A detached replica has not left.
-func replicatesFromOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
-	if follows == v.Master.Address || follows == raftfsm.QuarantineAddr && mayHaveDetachedReplicas(v.Master) {
+// replicatesFromOutsider reports whether the replica at a, which replicates from the address follows, has
+// left the group. An address that belongs to no group may be another name of a member, and counts as outside
+// only if the replica does not have the master's replication ID. A detached replica has not left, and neither
+// has an isolated member of the in-sync set.
+func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detector.Info) bool {
+	isolated := follows == raftfsm.QuarantineAddr &&
+		(v.State.MayBeDetached(v.Master, a) || lineage.HasAcknowledgedWrites(v, a, i))
+	if follows == v.Master.Address || isolated {
 		return false
 	}
 	if owner, owned := v.State.Owner(follows); owned {

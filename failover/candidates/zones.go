@@ -95,11 +95,6 @@ func predictedToLoseNothing(v observed.View, a raftfsm.Addr) bool {
 // usesZones reports whether a replica of m can be preferred for its zone.
 func usesZones(m *raftfsm.Master) bool { return m.Zone() != "" || m.Options.HomeZone != "" }
 
-// mayHaveDetachedReplicas reports whether cross-zone-failover is manual, or may have been until now.
-func mayHaveDetachedReplicas(m *raftfsm.Master) bool {
-	return usesZones(m) || m.Options.CrossZoneFailover == raftfsm.CrossZoneManual
-}
-
 // checkZone returns the rejection code and the explanation if cross-zone-failover manual forbids an
 // automatic failover to a replica. The code is "" if it does not.
 func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {

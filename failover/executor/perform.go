@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -46,11 +45,9 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.Repoint:
 		return d.repoint(ctx, s, m, step.Actions)
 	case steps.Isolate:
-		return d.isolate(ctx, s, m, step.Instance)
-	case steps.Detach:
-		d.redirect(ctx, s, m, step.Instance, raftfsm.QuarantineAddr, failover.MustDetach)
-	case steps.Reattach:
-		d.redirect(ctx, s, m, step.Instance, d.replicaOfAddr(ctx, m, m.Address), failover.MustReattach)
+		return d.isolate(ctx, s, m, step)
+	case steps.EndDetachment:
+		return d.commitDetached(ctx, m, step.Instance, false)
 	case steps.EndQuarantine:
 		return d.endQuarantine(ctx, m, step.Instance, step.Reason)
 	case steps.PauseWrites:

@@ -2,10 +2,8 @@ package executor
 
 import (
 	"context"
-	"errors"
 
 	"github.com/raftsentinel/raftsentinel/failover/steps"
-	"github.com/raftsentinel/raftsentinel/failover/topology"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -38,55 +36,6 @@ func (d *duties) endQuarantine(
 	if err == nil {
 		d.e.o.Log.Info("instance may be resynced without quarantine", "master", m.Name, "instance", a.String(),
 			"reason", reason.String())
-	}
-	return err
-}
-
-// isolate stops a quarantined instance from replicating or accepting writes, through
-// [duties.tryIsolate]. A failure of the instance is logged and causes no error. The instance is
-// then skipped for a while, so that it does not delay the rest of its group.
-func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
-	switch err := d.tryIsolate(ctx, s, m, a); {
-	case errors.Is(err, errChanged) || ctx.Err() != nil:
-		return err
-	case err != nil:
-		s.noteRepointFailure(a)
-		d.e.o.Log.Warn("cannot isolate the quarantined instance", "master", m.Name, "instance",
-			a.String(), "error", err)
-	default:
-		delete(s.repointFailures, a)
-	}
-	return nil
-}
-
-// tryIsolate points a quarantined instance at [raftfsm.QuarantineAddr] and disconnects its clients,
-// if the INFO from the control connection shows that this is still needed. It returns errChanged if
-// the quarantine has ended or the group is suspended.
-func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
-	c, info, err := d.openControl(ctx, s, m, a)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	st := d.e.o.Cluster.State()
-	now, ok := st.Master(s.name)
-	if !ok || !now.Quarantined(a) || topology.IsSuspended(now) {
-		return errChanged
-	}
-	if step, _ := topology.MaintainQuarantine(d.viewOf(s, st, now)).(steps.Isolate); step.Instance != a {
-		return nil // the new reading calls for something else
-	}
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
-	defer cancel()
-	_, rewriteErr, err := c.Follow(ctx, raftfsm.QuarantineAddr, true)
-	if err != nil {
-		return err
-	}
-	d.e.o.Log.Warn("quarantined instance isolated again", "master", m.Name, "instance", a.String(), "role",
-		raftfsm.RoleName(info.Role),
-		"detail", rewriteFailure(rewriteErr))
-	if info, err = c.Info(ctx); err == nil {
-		s.recordInfo(a, info)
 	}
 	return err
 }

@@ -188,7 +188,7 @@ func (d *duties) repointOnConn(
 
 // recheckAction decides again how to reconfigure an instance, from its current INFO and the
 // master's. If the instance is a master, it first reads the committed master on a control
-// connection. It returns errChanged if the group has changed or is suspended.
+// connection. It returns errChanged if the group has changed, or if its suspension forbids the command.
 func (d *duties) recheckAction(
 	ctx context.Context,
 	s *group,
@@ -201,10 +201,13 @@ func (d *duties) recheckAction(
 	}
 	st := d.e.o.Cluster.State()
 	now, ok := st.Master(s.name)
-	if !ok || now.Generation != m.Generation || topology.IsSuspended(now) {
+	if !ok || now.Generation != m.Generation {
 		return v, nil, order, errChanged
 	}
 	v = d.viewOf(s, st, now)
+	if topology.IsSuspended(now) && topology.ReattachReason(v, a, info, master) == "" {
+		return v, nil, order, errChanged
+	}
 	return v, master, topology.ActionFor(v, a, info, master), nil
 }
 

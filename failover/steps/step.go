@@ -136,21 +136,19 @@ type Follow struct {
 	Reason string
 }
 
-// Isolate makes a quarantined instance replicate from [raftfsm.QuarantineAddr] again.
-type Isolate struct{ Instance raftfsm.Addr }
+// Isolate makes a quarantined or detached instance replicate from [raftfsm.QuarantineAddr].
+type Isolate struct {
+	Instance raftfsm.Addr
+	// Detach is set if the instance must first be recorded as detached.
+	Detach bool
+}
 
 func (Isolate) step() {}
 
-// Detach makes a replica of a failed master replicate from [raftfsm.QuarantineAddr], so that it does
-// not resync if that master restarts.
-type Detach struct{ Instance raftfsm.Addr }
+// EndDetachment records that a replica is no longer detached.
+type EndDetachment struct{ Instance raftfsm.Addr }
 
-func (Detach) step() {}
-
-// Reattach makes a replica replicate from the master that it was detached from.
-type Reattach struct{ Instance raftfsm.Addr }
-
-func (Reattach) step() {}
+func (EndDetachment) step() {}
 
 // EndQuarantine ends a quarantine that no longer protects anything.
 type EndQuarantine struct {

@@ -319,6 +319,9 @@ type Action struct {
 // INFO and the master's. The result is zero if no command may be sent. The executor calls it
 // immediately before it sends the command.
 func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action {
+	if reason := ReattachReason(v, a, i, master); reason != "" {
+		return Action{Reason: reason}
+	}
 	if q := EvidenceToQuarantine(v, a, i, master); q != nil && !master.Restarted(v.Memory.Master.Absence.RunID) {
 		return Action{Reason: q.Reason(), Quarantine: q}
 	}

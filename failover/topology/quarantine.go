@@ -34,8 +34,7 @@ func QuarantineEnabled(v observed.View) bool {
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
-	serving := !m.IsODown() && master != nil && master.Role == raftfsm.RoleMaster && !master.Loading
-	if !QuarantineEnabled(v) || IsSuspended(m) || !serving {
+	if !QuarantineEnabled(v) || IsSuspended(m) || !isServing(m, master) {
 		return nil
 	}
 	disputed := len(m.VotesAgainst(m.Address)) > 0
@@ -199,34 +198,6 @@ func (c dataCopy) contains(d dataCopy) bool {
 		(c.LaterWrites || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
 }
 
-// MaintainQuarantine returns the step that a quarantined instance needs: the end of its quarantine
-// if there is nothing left to protect, or another REPLICAOF if a restart or an operator has
-// reconfigured it. It returns nil if no quarantined instance needs anything.
-func MaintainQuarantine(v observed.View) steps.Step {
-	if IsSuspended(v.Master) {
-		return nil
-	}
-	for _, in := range v.Master.Instances {
-		i, fresh := v.Info(in.Addr)
-		if in.Quarantine == nil || i == nil || i.Loading || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
-			continue
-		}
-		if reason, ends := quarantineEndReason(v, in, i); ends && fresh {
-			return steps.EndQuarantine{Instance: in.Addr, Reason: reason}
-		}
-		if !IsIsolated(i) {
-			return steps.Isolate{Instance: in.Addr}
-		}
-	}
-	return nil
-}
-
-// IsIsolated reports whether an instance replicates from [raftfsm.QuarantineAddr].
-func IsIsolated(i *detector.Info) bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host &&
-		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
-}
-
 // quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only
 // proof ends it: the instance is empty or has resynced, or offsets show that the master has all of
 // its writes.
@@ -240,6 +211,5 @@ func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info)
 	case Follows(v, in.Addr, i, master):
 		return raftfsm.EndDataGone, true
 	}
-	return raftfsm.EndMasterHasData, i.Offset > 1 && master.History().PromotedFrom(i.ReplID) &&
-		master.History().HasAllOf(i.History())
+	return raftfsm.EndMasterHasData, continuesAfter(master, i)
 }

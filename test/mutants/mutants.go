@@ -180,6 +180,6 @@ var mutants = []mutant{
 	},
 	{
 		"replicas in other zones stay attached to a master that waits for an operator", "failover/cross_zone.go",
-		"return steps.Detach{Instance: in.Addr}", "return nil",
+		"return steps.Isolate{Instance: in.Addr, Detach: record}", "return nil",
 	},
 }

@@ -199,7 +199,7 @@ func InstanceStatus(in *sentinelv1.Instance) string {
 		return "loading"
 	case in.GetUnconfirmed():
 		return "unconfirmed"
-	case client.HostPort(o.GetFollows()) == raftfsm.QuarantineAddr.String():
+	case in.GetDetached():
 		return "detached"
 	}
 	return "ok"

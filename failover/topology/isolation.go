@@ -1,0 +1,120 @@
+package topology
+
+import (
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// An isolated instance replicates from [raftfsm.QuarantineAddr], so that no resync replaces its data.
+// It is either quarantined, until an operator decides, or detached, until the group has a master again.
+// Both are committed before the REPLICAOF.
+
+// deadLinkSilence is how long a replica must have received nothing before its link counts as broken,
+// although it reports the link as up. An idle master sends a PING every 10 s.
+const deadLinkSilence = 12 * time.Second
+
+// MaintainIsolation returns the step that an isolated instance needs: another REPLICAOF if a restart
+// or an operator has reconfigured it, or the end of its isolation if there is nothing left to protect.
+// It returns nil if no isolated instance needs anything.
+func MaintainIsolation(v observed.View) steps.Step {
+	m := v.Master
+	master, masterFresh := v.Info(m.Address)
+	masterServes := masterFresh && isServing(m, master)
+	var reattach []steps.Follow
+	for _, in := range m.Instances {
+		i, fresh := v.Info(in.Addr)
+		if i == nil || i.Loading || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
+			continue
+		}
+		if in.Quarantine != nil && fresh && !IsSuspended(m) {
+			if reason, ends := quarantineEndReason(v, in, i); ends {
+				return steps.EndQuarantine{Instance: in.Addr, Reason: reason}
+			}
+		}
+		switch {
+		case in.Isolated() && NeedsIsolation(v, in.Addr):
+			return steps.Isolate{Instance: in.Addr}
+		case !masterServes:
+		case in.Detached && fresh && !IsIsolated(i):
+			return steps.EndDetachment{Instance: in.Addr}
+		default:
+			if reason := ReattachReason(v, in.Addr, i, master); reason != "" {
+				reattach = append(reattach, steps.Follow{Addr: in.Addr, Reason: reason})
+			}
+		}
+	}
+	if len(reattach) == 0 {
+		return nil
+	}
+	return steps.Repoint{Actions: reattach}
+}
+
+// NeedsIsolation reports whether the instance at a is quarantined or detached, and must be sent the
+// REPLICAOF now. The executor calls it immediately before it sends the command.
+func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
+	if !v.Master.Quarantined(a) {
+		return v.State.MayBeDetached(v.Master, a) && AwaitsFailedMaster(v, a)
+	}
+	i, _ := v.Info(a)
+	return i != nil && !i.Loading && !IsIsolated(i) && !IsSuspended(v.Master)
+}
+
+// AwaitsFailedMaster reports whether the replica at a has data, and would resync from the failed master
+// as soon as that master restarted. It is false for a replica that still receives writes, and while the
+// group is paused or held.
+func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
+	m := v.Master
+	i, fresh := v.Info(a)
+	if !m.IsODown() || m.PausedOrHeld() || !fresh {
+		return false
+	}
+	disconnected := !i.MasterLinkUp || i.MasterLastIO > deadLinkSilence
+	return disconnected && i.Role == raftfsm.RoleReplica && i.Keys > 0 && !i.Loading && !i.SyncInProgress &&
+		m.IsMember(a) && lineage.NamesMaster(v, i)
+}
+
+// ReattachReason returns why the isolated instance at a may replicate from the master again without
+// waiting for [Reconcile], or "" if it may not. During a failover, the result is always "".
+//
+// A detached replica returns once the master has all of its data. The cluster itself detached it, so a
+// pause, maintenance mode or a minority's down votes do not delay that. The same applies to a member of
+// a restarted master's in-sync set that is not quarantined, because reconciliation waits for that member.
+func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) string {
+	m := v.Master
+	if !IsIsolated(i) || i.Loading || !isServing(m, master) ||
+		m.Hold != nil || m.Restored || m.Unverified || m.Failover != nil {
+		return ""
+	}
+	in, _ := m.Instance(a)
+	awaited := in.Quarantine == nil && lineage.SyncMasterRestarted(v) && lineage.HasAcknowledgedWrites(v, a, i)
+	switch {
+	case !awaited && !v.State.MayBeDetached(m, a), !mayRepoint(v, in, i):
+	case i.History().SameHistory(master.History()) || continuesAfter(master, i):
+		return "it was detached, and the master has all of its data"
+	case awaited && in.Waiver == raftfsm.WaiverDiscarded && !IsSuspended(m):
+		return "an operator has discarded its data"
+	}
+	return ""
+}
+
+// IsIsolated reports whether an instance replicates from [raftfsm.QuarantineAddr].
+func IsIsolated(i *detector.Info) bool {
+	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host &&
+		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
+}
+
+// isServing reports whether the committed master, whose INFO may be nil, is up and has the master role.
+func isServing(m *raftfsm.Master, master *detector.Info) bool {
+	return !m.IsODown() && master != nil && master.Role == raftfsm.RoleMaster && !master.Loading
+}
+
+// continuesAfter reports whether offsets prove that the master began its replication history, in a
+// promotion or from an RDB file, with all of the data of the instance with the INFO i.
+func continuesAfter(master, i *detector.Info) bool {
+	return i.Offset > 1 && master.History().PromotedFrom(i.ReplID) && master.History().HasAllOf(i.History())
+}
