@@ -102,7 +102,7 @@ func syncSetCases() []findingCase {
 				s.Sync.Replicas[0].RunID, s.Sync.Replicas[0].ReplID = "member", "history"
 				s.replica.Info.RunID, s.replica.Info.ReplID = "member", "history"
 			}),
-			restart, "sentinelctl failover m --force --to r2:6379",
+			restart + " zone_unknown/", "sentinelctl failover m --force --to r2:6379",
 		},
 		{
 			"restarted while paused", syncFindings(restarted, func(s *scene) { s.Pause = &raftfsm.Pause{} }),

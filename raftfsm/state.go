@@ -198,7 +198,8 @@ type Instance struct {
 	// repointed or reported as down.
 	Maintenance *Pause
 	// Quarantine is set while the instance keeps data that the master never had. The instance is
-	// not resynced, gets no clients, and is promoted only manually.
+	// not resynced, gets no clients, and is promoted only manually. [State.MayPromoteQuarantined] has
+	// the exception.
 	Quarantine *Quarantine
 	// Detached is set while the replica is kept from resyncing from a failed master. Unlike a
 	// quarantined instance, it stays a candidate and returns automatically. An instance is never both.

@@ -31,8 +31,9 @@ writes.
 The master must be objectively down (ODOWN), unless you use --force. The command prints each step,
 and exits when every running replica replicates from the new master.
 
-A quarantined instance is promoted only if you select it with --to. The current master and the
-replicas then resync from that instance, which replaces their data.
+A quarantined instance is promoted only if you select it with --to, or if it is a member of the
+in-sync set. The current master and the replicas then resync from that instance, which replaces
+their data.
 
 In synchronous mode, a member of the in-sync set has every write that was acknowledged through a
 proxy. If the replica is not a member, the command prints a warning before it starts the failover.`,

@@ -3,8 +3,10 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -35,20 +37,7 @@ func TestManualFailoverAcrossZones(t *testing.T) {
 	s.start("explain", "--without-zone", "a").expectExit(5, "cross-zone-failover is manual")
 	s.must(a.Kill())
 	f := s.waitFinding("master_down", "promoting "+c.At+" would lose")
-	s.eventually("the replicas are detached", waitLimit, func(ctx context.Context) error {
-		for _, v := range s.Servers[1:] {
-			if role, err := v.Role(ctx); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") {
-				return fmt.Errorf("%s reports %q, %w", v.Name(), role, err)
-			}
-		}
-		return nil
-	})
-	s.eventually("the replicas are shown as detached", waitLimit, func(context.Context) error {
-		if out := s.start("replicas", "m").expectExit(0).stdout.String(); !strings.Contains(out, "detached") {
-			return fmt.Errorf("got:\n%s", out)
-		}
-		return nil
-	})
+	s.waitDetached(s.Servers[1:]...)
 	s.must(a.Restart(ctx))
 	for _, v := range s.Servers[1:] {
 		s.waitQuarantined(v)
@@ -60,6 +49,49 @@ func TestManualFailoverAcrossZones(t *testing.T) {
 	if keys, err := a.Client.DBSize(ctx).Result(); keys != quarantinedKeys {
 		t.Errorf("the former master has %d keys, %v; want %d", keys, err, quarantinedKeys)
 	}
+}
+
+// TestDetachedMembersAfterAOFRestart restarts a strict master from its AOF while the members of its in-sync
+// set are detached. An AOF proves nothing, so replies wait until the printed command promotes a member.
+func TestDetachedMembersAfterAOFRestart(t *testing.T) {
+	tier.Extended(t)
+	s := newLab(t).newSyncGroup("strict", groupOptions{
+		downAfter: time.Second, replicaHost: "127.0.0.2", config: []string{"appendonly yes"},
+	})
+	master := s.Servers[0]
+	s.start("zone", "set", "east", "127.0.0.1").expectExit(0)
+	s.start("zone", "set", "west", "127.0.0.2").expectExit(0)
+	s.start("set", "m", "cross-zone-failover=manual").expectExit(0)
+	w := s.writeThrough(s.proxies[0])
+	s.must(master.Kill())
+	s.waitDetached(s.Servers[1:]...)
+	s.start("reset", "m", "--yes").expectExit(0)
+	s.must(master.Start(t.Context()))
+
+	f := s.waitFinding("sync_master_restarted", "rules out an automatic failover")
+	s.checkNoFailover()
+	command := f.GetCommands()[0]
+	promoted := s.Servers[slices.IndexFunc(s.Servers, func(v *server) bool { return strings.HasSuffix(command, v.At) })]
+	s.runAndConfirm(command, "")
+	s.finish(w, promoted)
+	s.checkGuaranteed()
+}
+
+// waitDetached waits until the replicas are detached, and sentinelctl shows that.
+func (s *group) waitDetached(replicas ...*server) {
+	s.t.Helper()
+	s.eventually("the replicas are detached", waitLimit, func(ctx context.Context) error {
+		for _, v := range replicas {
+			if role, err := v.Role(ctx); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") {
+				return fmt.Errorf("%s reports %q, %w", v.Name(), role, err)
+			}
+		}
+		out := s.start("replicas", s.Name).expectExit(0).stdout.String()
+		if strings.Count(out, "detached") != len(replicas) {
+			return fmt.Errorf("got:\n%s", out)
+		}
+		return nil
+	})
 }
 
 // TestZoneDrainWithManualFailover drains the master's zone, although no replica elsewhere is a member of the

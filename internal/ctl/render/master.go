@@ -11,7 +11,6 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // describedBlockers lists the blocker codes that [MasterNote] skips, because it describes those
