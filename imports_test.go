@@ -70,7 +70,7 @@ var allowed = map[string][]string{
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates",
 		"failover/topology", "failover/fence",
 	},
-	"doctor":             {"raftfsm", "detector", "failover", "internal/text"},
+	"doctor":             {"raftfsm", "detector", "failover", "failover/candidates", "internal/text"},
 	"internal/redisconn": {"raftfsm", "detector", "internal/socket", "internal/text"},
 	"detector/probe":     {"raftfsm", "detector", "internal/redisconn", "internal/watchdog", "proto/raftlog/v1"},
 	"failover/executor": {
@@ -88,8 +88,10 @@ var allowed = map[string][]string{
 	},
 	"api/apierror":  {"proto/sentinel/v1"},
 	"api/preflight": {"api/apierror", "raftfsm", "detector", "proto/sentinel/v1", "proto/raftlog/v1"},
-	"api/drain":     {"api/apierror", "api/policy", "raftfsm", "detector", "doctor", "proto/sentinel/v1"},
-	"api/policy":    {"api/apierror", "raftfsm", "proto/sentinel/v1"},
+	"api/drain": {
+		"api/apierror", "api/policy", "raftfsm", "detector", "doctor", "failover/candidates", "proto/sentinel/v1",
+	},
+	"api/policy": {"api/apierror", "raftfsm", "proto/sentinel/v1"},
 	"api/diagnosis": {
 		"api", "doctor", "raftfsm", "detector", "internal/redisconn", "proto/sentinel/v1", "proto/raftlog/v1",
 		"internal/text",

@@ -213,9 +213,10 @@ func (mm *maintenanceManager) promotableReplicas(ctx context.Context, name strin
 }
 
 // eligibleAddrs returns the addresses of the candidates that could be promoted, in the same order.
-func eligibleAddrs(ranked []*sentinelv1.Candidate) (out []raftfsm.Addr) {
+// It includes the candidates with an ignored rejection.
+func eligibleAddrs(ranked []*sentinelv1.Candidate, ignored ...string) (out []raftfsm.Addr) {
 	for _, c := range ranked {
-		if c.GetRejection() == "" || c.GetRejection() == candidates.RejectOutranked {
+		if r := c.GetRejection(); r == "" || r == candidates.RejectOutranked || slices.Contains(ignored, r) {
 			out = append(out, raftfsm.Addr{Host: c.GetAddress().GetHost(), Port: uint16(c.GetAddress().GetPort())})
 		}
 	}

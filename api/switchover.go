@@ -82,6 +82,7 @@ func (fs *failoverStarter) Switchover(
 	if order.MaxWait, err = parseMaxWait(req.GetMaxWaitMs()); err != nil {
 		return nil, err
 	}
+	order.Force = req.GetForce()
 	var warnings []string
 	begun, err := fs.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
@@ -100,10 +101,24 @@ func (fs *failoverStarter) Switchover(
 		ClusterId: begun.GetClusterId(), Revision: begun.GetRevision(), Changed: begun.GetChanged(),
 		OperationId: begun.GetOperationId(), Epoch: begun.GetEpoch(), Failover: begun.GetFailover(), Warnings: warnings,
 	}
+	if order.Force {
+		resp.Warnings = append(resp.Warnings, overriddenObjections(resp.GetFailover())...)
+	}
 	if req.GetValidateOnly() && resp.GetChanged() {
 		resp.ExpectedPauseMs = fs.expectedPauseMs(resp.GetFailover())
 	}
 	return resp, nil
+}
+
+// overriddenObjections returns a warning if the switchover f was accepted only because it was forced.
+func overriddenObjections(f *sentinelv1.Failover) []string {
+	for _, c := range f.GetCandidates() {
+		if to, err := parseAddress("to", c.GetAddress()); err == nil && c.GetChosen() && c.GetDetail() != "" {
+			return []string{fmt.Sprintf("with %s as the master, %s. Clients get no replies once the current "+
+				"members have left the set. %s", to, c.GetDetail(), candidates.CrossZoneAdvice)}
+		}
+	}
+	return nil
 }
 
 // expectedPauseMs returns how long the switchover f would pause writes, according to this node's

@@ -14,7 +14,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/api/preflight"
-	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -113,15 +113,12 @@ func (s *adminService) checkStandaloneProxies(
 
 // countPromotable returns how many replicas of m are in service, and are not known to be down or to
 // have priority 0. It omits those that cross-zone-failover would exclude under the wanted options.
-func (s *adminService) countPromotable(m *raftfsm.Master, wanted raftfsm.Options) (n int) {
+func (s *adminService) countPromotable(m *raftfsm.Master, wanted raftfsm.Options) int {
 	after := *m
 	after.Options = wanted
-	for _, in := range m.Replicas() {
-		if doctor.MayJoinSyncSet(in, s.reader.observe(in.Addr)) && !after.NeedsManualFailover(in.Addr) {
-			n++
-		}
-	}
-	return n
+	return candidates.PossibleMembers(&after, m.Address, func(in raftfsm.Instance) bool {
+		return candidates.MayJoinSyncSet(in, s.reader.observe(in.Addr))
+	})
 }
 
 // awaitPromise waits until synchronous mode is in effect for the named master. If that takes too

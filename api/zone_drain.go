@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/api/drain"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -119,6 +120,8 @@ type zoneDrainSteps struct {
 }
 
 // Group also returns the replicas that only an operator may promote, if the master must leave the zone.
+// Those that could keep no member of the in-sync set come last, so that a drain without a better
+// replica reports why their switchover is refused.
 func (d zoneDrainSteps) Group(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error) {
 	m, promotable, err := d.drainSteps.Group(ctx, name)
 	if err != nil || m == nil || m.Zone() != d.zone || m.Options.CrossZoneFailover != raftfsm.CrossZoneManual {
@@ -126,7 +129,7 @@ func (d zoneDrainSteps) Group(ctx context.Context, name string) (*raftfsm.Master
 	}
 	err = d.retry(ctx, func(ctx context.Context) error {
 		x, err := d.maintenance.adminClient.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
-		promotable = eligibleAddrs(x.GetPlannedCandidates())
+		promotable = eligibleAddrs(x.GetPlannedCandidates(), candidates.RejectNoMember)
 		return err
 	})
 	return m, promotable, err

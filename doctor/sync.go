@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -116,14 +116,7 @@ func joinMembers(m *raftfsm.Master) string {
 }
 
 func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
-	return MayJoinSyncSet(in, w.Seen(in.Addr)) && !w.Master.NeedsManualFailover(in.Addr)
-}
-
-// MayJoinSyncSet reports whether a replica with the observation o can join the in-sync set without an
-// operator's help.
-func MayJoinSyncSet(in raftfsm.Instance, o detector.Observation) bool {
-	zeroPriority := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && o.Info.Priority == 0
-	return !o.Down && !zeroPriority && in.Maintenance == nil && in.Quarantine == nil
+	return candidates.MayJoinSyncSet(in, w.Seen(in.Addr)) && !w.Master.NeedsManualFailover(in.Addr)
 }
 
 // reportSyncRestart reports a master whose replies are held because it has restarted. causes are the

@@ -39,12 +39,13 @@ func failBack(v observed.View) steps.Step {
 		home, inSync := v.Memory.Failback[a]
 		return !inSync || v.Now.Sub(home.Since) < m.Options.FailbackAfter
 	})
-	if len(due) < candidates.ReplicasNeededInZone(m.Options) {
+	isDue := func(in raftfsm.Instance) bool { return slices.Contains(due, in.Addr) }
+	if len(due) == 0 || candidates.PossibleMembers(m, due[0], isDue) < candidates.MembersWantedInZone(m.Options) {
 		return nil
 	}
 	sel := candidates.SelectWith(v, raftfsm.Addr{},
 		func(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
-			if !slices.Contains(due, in.Addr) {
+			if !isDue(in) {
 				return candidates.RejectZone, "it has not been in sync in the home zone for failback-after-milliseconds"
 			}
 			return candidates.CheckPlanned(v, in, o)
@@ -89,7 +90,7 @@ func FailbackCondition(m *raftfsm.Master) string {
 		return "every node reaches the master again"
 	}
 	replicas := "a healthy replica has"
-	if n := candidates.ReplicasNeededInZone(m.Options); n > 1 {
+	if n := 1 + candidates.MembersWantedInZone(m.Options); n > 1 {
 		replicas = fmt.Sprintf("%d healthy replicas have", n)
 	}
 	return fmt.Sprintf("%s been in sync there for %v", replicas, m.Options.FailbackAfter)

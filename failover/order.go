@@ -14,6 +14,9 @@ type Order struct {
 	// Kind is forced or planned. A forced failover may lose writes, and does not check whether the
 	// master is down. A planned failover, or switchover, loses no writes.
 	Kind raftfsm.FailoverKind
+	// Force allows a switchover to a replica that could keep no member of its in-sync set in strict
+	// mode. The switchover still loses no writes.
+	Force bool
 	// MaxWait limits the time until a switchover has promoted its candidate. After that it is
 	// rolled back.
 	MaxWait time.Duration

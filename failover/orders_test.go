@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -22,13 +23,27 @@ func (c *cluster) measure() {
 
 // order begins a manual failover, as the executor does.
 func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
+	c.orderWith(failover.Preflight, kind, to)
+}
+
+// forceSwitchover begins a switchover with --force.
+func (c *cluster) forceSwitchover(to raftfsm.Addr) {
+	c.orderWith(failover.PreflightForced, raftfsm.KindPlanned, to)
+}
+
+// orderWith is [cluster.order] with the given checks for a switchover.
+func (c *cluster) orderWith(
+	preflight func(observed.View, raftfsm.Addr) (candidates.Selection, []failover.Blocker),
+	kind raftfsm.FailoverKind,
+	to raftfsm.Addr,
+) {
 	c.measure()
 	v := c.view()
 	sel, why := candidates.SelectManual(v, to), ""
 	switch {
 	case kind == raftfsm.KindPlanned:
 		var blockers []failover.Blocker
-		sel, blockers = failover.Preflight(v, to)
+		sel, blockers = preflight(v, to)
 		for _, b := range blockers {
 			why += "; " + b.Detail
 		}

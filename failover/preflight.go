@@ -63,6 +63,17 @@ const noFailover = "no-failover"
 // the blockers, which are empty if it can. If to is not zero, only that replica may be chosen.
 func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
 	sel := candidates.SelectPlanned(v, to)
+	return sel, switchoverBlockers(v, sel, to)
+}
+
+// PreflightForced is [Preflight] for a switchover with [Order.Force].
+func PreflightForced(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
+	sel := candidates.SelectPlannedForced(v, to)
+	return sel, switchoverBlockers(v, sel, to)
+}
+
+// switchoverBlockers returns the blockers of a switchover with the given selection.
+func switchoverBlockers(v observed.View, sel candidates.Selection, to raftfsm.Addr) []Blocker {
 	blockers := commonBlockers(v)
 	if v.State.FeatureLevel() < raftfsm.SwitchoverLevel {
 		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(
@@ -72,7 +83,7 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 	if b, blocked := masterBlocker(v); blocked {
 		blockers = append(blockers, b)
 	}
-	return sel, append(blockers, noCandidateBlockers(v, sel, to)...)
+	return append(blockers, noCandidateBlockers(v, sel, to)...)
 }
 
 // commonBlockers returns the blockers that apply to both failovers and switchovers: a hold, and an
@@ -165,5 +176,18 @@ func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.A
 			why = append(why, c.Addr.String()+": "+c.Detail)
 		}
 	}
-	return []Blocker{{code, "no replica can be promoted: " + text.JoinFirstFew(why, "; ")}}
+	return []Blocker{{code, "no replica can be promoted: " + text.JoinFirstFew(why, "; ") + noMemberAdvice(v, sel)}}
+}
+
+// noMemberAdvice returns the sentences that end a refusal if a replica was rejected because it could
+// keep no member of its in-sync set. Otherwise it returns "".
+func noMemberAdvice(v observed.View, sel candidates.Selection) string {
+	for _, c := range sel.Candidates {
+		if c.Rejection == candidates.RejectNoMember {
+			return ". Without a member, clients get no replies. " + candidates.CrossZoneAdvice +
+				". To accept that replies can stop, run: sentinelctl switchover " +
+				text.Args(v.Master.Name, "--to", c.Addr.String(), "--force")
+		}
+	}
+	return ""
 }

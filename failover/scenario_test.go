@@ -282,6 +282,10 @@ var events = []event{
 	{form("an operator requests a switchover to I"), func(c *cluster, w eventArgs) {
 		c.order(raftfsm.KindPlanned, w.redis(0).addr)
 	}},
+	{form("an operator forces a switchover"), func(c *cluster, _ eventArgs) { c.forceSwitchover(raftfsm.Addr{}) }},
+	{form("an operator forces a switchover to I"), func(c *cluster, w eventArgs) {
+		c.forceSwitchover(w.redis(0).addr)
+	}},
 	{form("an operator pauses the group"), func(c *cluster, _ eventArgs) { c.pause(0) }},
 	{form("an operator pauses the group for T"), func(c *cluster, w eventArgs) { c.pause(w.duration(0)) }},
 	{form("an operator resumes the group"), func(c *cluster, _ eventArgs) { c.resume(false) }},

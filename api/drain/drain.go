@@ -198,10 +198,6 @@ func (d *Drain) beginBestSwitchover(
 			location = d.Scope.elsewhere() + " and outside the drained zones"
 			continue
 		}
-		if err := d.checkStrictTarget(m, to); err != nil {
-			best = cmp.Or(best, err)
-			continue
-		}
 		q := &sentinelv1.SwitchoverMasterRequest{
 			Name: m.Name, To: addressMessage(to), RequestId: OperationID(d.ID, m.Name),
 			MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),

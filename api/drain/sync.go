@@ -6,12 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
-	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/internal/text"
-	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -49,7 +46,7 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 	for _, in := range m.Replicas() {
 		switch {
 		case !slices.Contains(promotable, in.Addr):
-			joining = joining || doctor.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr)) &&
+			joining = joining || candidates.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr)) &&
 				!m.NeedsManualFailover(in.Addr)
 		case !d.Scope.Has(in):
 			remaining++
@@ -58,39 +55,19 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 	return remaining < 1 && joining
 }
 
-// crossZoneAdvice is the fix for a strict group without a possible member in the master's zone.
-const crossZoneAdvice = "Add replicas in that zone, or set " + raftfsm.CrossZoneOption + "=" + raftfsm.CrossZoneAuto
-
-// checkStrictTarget refuses a switchover across zones in strict mode if cross-zone-failover manual
-// would leave no replica that can join the new master's in-sync set.
-func (d *Drain) checkStrictTarget(m *raftfsm.Master, to raftfsm.Addr) error {
-	if m.Options.SyncReplication != raftfsm.SyncStrict || !m.NeedsManualFailover(to) {
-		return nil
-	}
-	for _, in := range m.Replicas() {
-		if in.Addr != to && raftfsm.SameZone(in.Zone, m.ZoneOf(to)) &&
-			doctor.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr)) {
-			return nil
-		}
-	}
-	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-		"no other replica in the zone of %s could join its in-sync set, so with %s strict the clients of %s "+
-			"would get no replies after a switchover. %s", to, raftfsm.SyncOption, m.Name, crossZoneAdvice)
-}
-
 // strictRefusal returns why an instance must stay in service if the group is in strict mode, has no
 // member, and that instance could become one, if necessary with cross-zone-failover auto. Otherwise
 // it returns "".
 func (d *Drain) strictRefusal(m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm.Addr) string {
 	in, _ := m.Instance(a)
 	if m.Options.SyncReplication != raftfsm.SyncStrict || len(promotable) > 0 ||
-		!doctor.MayJoinSyncSet(in, d.Cluster.Observe(a)) {
+		!candidates.MayJoinSyncSet(in, d.Cluster.Observe(a)) {
 		return ""
 	}
 	if m.NeedsManualFailover(a) {
 		return fmt.Sprintf("no replica of %s is in sync, so with %s strict its clients get no replies. "+
 			"Only replicas in the master's zone can join the in-sync set. %s",
-			m.Name, raftfsm.SyncOption, crossZoneAdvice)
+			m.Name, raftfsm.SyncOption, candidates.CrossZoneAdvice)
 	}
 	return fmt.Sprintf("no replica of %s is in sync, so with %s strict its clients get no replies until %s or "+
 		"another replica has caught up; see sentinelctl replicas %s", m.Name, raftfsm.SyncOption, a, text.Args(m.Name))

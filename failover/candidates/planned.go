@@ -16,10 +16,28 @@ const maxSwitchoverLag = 64 << 20
 
 // CheckPlanned returns the rejection code and the explanation if a replica cannot be promoted in a
 // switchover. The code is "" if it can. In addition to the checks of every failover, the replica
-// must be connected to the master, have little lag, be close enough for [MaxPause], and not be
-// saving its data. Saving is checked last, because it is the only obstacle that goes away without
-// intervention.
+// must be connected to the master, have little lag, be close enough for [MaxPause], be able to keep a
+// member of its in-sync set in strict mode, and not be saving its data. Saving is checked last, because
+// it is the only obstacle that goes away without intervention.
 func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	code, detail = checkHandover(v, in, o)
+	if why := noMemberReason(v, in.Addr); why != "" && (code == "" || code == RejectSaving) {
+		return RejectNoMember, why
+	}
+	return code, detail
+}
+
+// checkPlannedForced is [CheckPlanned] for a forced switchover. If the replica could keep no member of
+// its in-sync set, that is only a warning: a detail without a code.
+func checkPlannedForced(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	if code, detail = checkHandover(v, in, o); code != "" {
+		return code, detail
+	}
+	return "", noMemberReason(v, in.Addr)
+}
+
+// checkHandover is the part of [CheckPlanned] that an operator cannot override.
+func checkHandover(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if code, detail = checkReplica(v, in, o); code != "" {
 		return code, detail
 	}

@@ -31,6 +31,7 @@ const (
 	RejectOffline      = "not-online"    // switchover only: the master does not stream to it
 	RejectLag          = "lag"           // switchover only: its replication lag is too high
 	RejectTooFar       = "too-far"       // switchover only: the write pause would be too long
+	RejectNoMember     = "no-member"     // switchover only: its strict in-sync set could keep no member
 	RejectSaving       = "saving"        // switchover only: it is writing its data to disk
 )
 

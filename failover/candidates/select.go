@@ -130,6 +130,15 @@ func SelectPlanned(v observed.View, to raftfsm.Addr) Selection {
 	return selectReplica(v, to, CheckPlanned, true)
 }
 
+// SelectPlannedForced is [SelectPlanned] for a forced switchover. If no other replica is eligible, it
+// may choose one that [RejectNoMember] excludes. That objection is then the candidate's Detail.
+func SelectPlannedForced(v observed.View, to raftfsm.Addr) Selection {
+	if sel := SelectPlanned(v, to); sel.OK {
+		return sel
+	}
+	return selectReplica(v, to, checkPlannedForced, true)
+}
+
 func selectReplica(v observed.View, to raftfsm.Addr, check Check, planned bool) Selection {
 	var sel Selection
 	var eligible []contender

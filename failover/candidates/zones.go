@@ -2,6 +2,7 @@ package candidates
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -43,19 +44,6 @@ func zoneReason(best, c contender) string {
 	return fmt.Sprintf("it is not in the master's zone, but %s is", best.Addr)
 }
 
-// ReplicasNeededInZone returns how many in-sync replicas another zone needs before the master moves there
-// voluntarily. If only replicas in the master's zone can be members of the in-sync set, the new master
-// needs members too.
-func ReplicasNeededInZone(o raftfsm.Options) int {
-	switch {
-	case !o.Synchronous() || o.CrossZoneFailover != raftfsm.CrossZoneManual:
-		return 1
-	case o.SyncReplication == raftfsm.SyncStrict:
-		return 3
-	}
-	return 2
-}
-
 // rankPreferredZonesAsMembers lets a switchover move the master to a preferred zone, although
 // cross-zone-failover manual keeps the replicas there out of the in-sync set. Unless the master's zone
 // is drained, the preferred zone must have enough eligible replicas to form a new set.
@@ -64,13 +52,12 @@ func rankPreferredZonesAsMembers(v observed.View, eligible []contender) {
 	if m.Sync == nil {
 		return
 	}
-	replicasIn := map[string]int{}
-	for _, c := range eligible {
-		replicasIn[m.ZoneOf(c.Addr)]++
+	isEligible := func(in raftfsm.Instance) bool {
+		return slices.ContainsFunc(eligible, func(c contender) bool { return c.Addr == in.Addr })
 	}
 	current := zoneRankOf(v, m.Zone())
 	for i, c := range eligible {
-		canFormSet := replicasIn[m.ZoneOf(c.Addr)] >= ReplicasNeededInZone(m.Options)
+		canFormSet := PossibleMembers(m, c.Addr, isEligible) >= MembersWantedInZone(m.Options)
 		if m.NeedsManualFailover(c.Addr) && c.zone < current && (canFormSet || current == drainedZone) {
 			eligible[i].ranksAsMember = true
 		}

@@ -111,7 +111,11 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 	var refusal error
 	if o.Kind == raftfsm.KindPlanned {
 		var blockers []failover.Blocker
-		sel, blockers = failover.Preflight(v, o.To)
+		if o.Force {
+			sel, blockers = failover.PreflightForced(v, o.To)
+		} else {
+			sel, blockers = failover.Preflight(v, o.To)
+		}
 		refusal = switchoverRefusal(o.Master, blockers)
 	} else if !sel.OK {
 		refusal = raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: noGoodReplicaReason(o.Master, sel)}

@@ -19,7 +19,7 @@ import (
 // the result. If the command is interrupted, the switchover continues in the cluster.
 func switchoverCmd(a *app) *cobra.Command {
 	var to string
-	var dry, verbose bool
+	var dry, force, verbose bool
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "switchover NAME",
@@ -28,6 +28,10 @@ func switchoverCmd(a *app) *cobra.Command {
 up: for a few milliseconds in a LAN, and longer over a slow link. If the expected pause exceeds 5
 seconds, the switchover is refused. If it cannot be completed within --max-wait, it is rolled
 back. The command exits when every running replica replicates from the new master.
+
+With sync-replication strict, the command refuses a replica if no other instance could join its
+in-sync set, because replies would stop. That happens with cross-zone-failover manual, if the
+replica is alone in its zone. --force overrides only this check, and loses no writes.
 
 Exit codes:
   0    the switchover succeeded, or the requested instance is already the master
@@ -46,6 +50,7 @@ Exit codes:
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := &sentinelv1.SwitchoverMasterRequest{
 				Name: args[0], RequestId: operation.NewID(), MaxWaitMs: wait.Milliseconds(), ValidateOnly: dry,
+				Force: force,
 			}
 			if q.GetMaxWaitMs() <= 0 {
 				return exit.Usagef("--max-wait %v: must be between 100ms and 1m", wait)
@@ -63,6 +68,8 @@ Exit codes:
 	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second,
 		"roll back if the switchover takes longer than `DURATION` (100ms to 1m)")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned switchover without changing anything")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"proceed even if the new master could keep no member of its in-sync set")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it happens, and the full record at the end")
 	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.replica)
 	return cmd

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -148,7 +149,12 @@ func TestZoneDrainStrict(t *testing.T) {
 
 	// If an operator moves the master anyway, the remote replicas get the same advice.
 	s.start("zone", "undrain", "east", "--wait").expectExit(0)
-	s.start("switchover", s.Name, "--to", s.Servers[3].At).expectExit(0)
+	move := []string{"switchover", s.Name, "--to", s.Servers[3].At}
+	s.start(append(move, "--dry-run")...).expectExit(4, advice, "sentinelctl "+strings.Join(move, " ")+" --force")
+	s.start(move...).expectExit(4, advice)
+	s.start(append(move, "--force", "--dry-run")...).expectExit(0, "warning: ", advice)
+	s.checkSwitchCount(0)
+	s.start(append(move, "--force")...).expectExit(0, "warning: ", advice)
 	s.start("zone", "drain", "east").expectExit(4, "Only replicas in the master's zone", advice)
 }
 

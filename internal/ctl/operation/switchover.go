@@ -40,7 +40,7 @@ func (t *Tracker) AwaitInSync(
 			if !wanted(at) || in.GetMaintenance() != nil || in.GetQuarantine() != nil {
 				continue
 			}
-			if !slices.Contains([]string{"", "outranked", "priority", "too-far"}, c.GetRejection()) {
+			if !slices.Contains([]string{"", "outranked", "priority", "too-far", "no-member"}, c.GetRejection()) {
 				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name,
 					render.RejectionReason(c), text.Args(name))
 			}

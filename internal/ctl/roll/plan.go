@@ -111,10 +111,7 @@ func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
 	}
 	for _, g := range p.groups {
 		if g.returnTo != nil && g.master != g.returnTo {
-			p.addStep(Step{
-				Switchovers: []Switchover{p.planSwitchover(g, g.returnTo)}, Members: []Member{},
-				Unprotected: []string{},
-			}, g)
+			p.planReturn(g)
 		}
 	}
 	return p.Plan, nil
@@ -229,7 +226,7 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 			}
 			s.Switchovers = append(s.Switchovers, p.planSwitchover(g, to))
 		}
-		if len(eligible) < 2 {
+		if len(eligible) < 2 || g.localMembers(g.master, eligible) == 0 {
 			s.Unprotected = append(s.Unprotected, g.GetName())
 		}
 	}
@@ -237,18 +234,30 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 	return nil
 }
 
+// planReturn adds the step that switches the master of g back.
+func (p *planner) planReturn(g *group) {
+	s := Step{Switchovers: []Switchover{p.planSwitchover(g, g.returnTo)}, Members: []Member{}, Unprotected: []string{}}
+	eligible := slices.DeleteFunc(slices.Clone(g.instances), func(in *instance) bool { return !p.mayBeMaster(in) })
+	if g.localMembers(g.master, eligible) == 0 {
+		s.Unprotected = append(s.Unprotected, g.GetName())
+	}
+	p.addStep(s, g)
+}
+
 // chooseSuccessor picks the replica that takes over while the master's unit restarts. It prefers an
 // instance that restarts late or never, because the command may install a newer version, and a
-// master must not be upgraded before its replicas.
+// master must not be upgraded before its replicas. Only the members that strict mode needs are more
+// important.
 //
 // It fails if eligible is empty, or if every choice is too new for a replica that has not restarted
-// yet. It may overwrite the elements of eligible.
+// yet.
 func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*instance, error) {
 	if len(eligible) == 0 {
 		return nil,
 			fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
 				g.GetName(), g.master.Member.Address, text.Args(g.GetName()))
 	}
+	inService := eligible
 	var unchanged []*sentinelv1.Instance
 	for _, in := range g.instances {
 		if in.unitIndex > index {
@@ -256,7 +265,7 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 		}
 	}
 	var refusal error
-	eligible = slices.DeleteFunc(eligible, func(in *instance) bool {
+	eligible = slices.DeleteFunc(slices.Clone(eligible), func(in *instance) bool {
 		if in.unitIndex < index {
 			return false // Its version after the restart is not known yet.
 		}
@@ -273,11 +282,29 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 			away = 0
 		}
 		return []int{
-			-max(in.unitIndex, index), away, int(in.GetObservation().GetPriority()), g.zoneRank(in),
-			p.mastersOn[Host(in.Instance)],
+			-g.localMembers(in, inService), -max(in.unitIndex, index), away,
+			int(in.GetObservation().GetPriority()), g.zoneRank(in), p.mastersOn[Host(in.Instance)],
 		}
 	}
 	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
+}
+
+// enoughMembers is the number of members that lets a strict master keep one while another restarts.
+const enoughMembers = 2
+
+// localMembers returns how many of the instances in service could join the in-sync set of master, up to
+// enoughMembers. It predicts the cluster's check of a switchover for a later step of the plan. Only
+// sync-replication strict with cross-zone-failover manual limits the result.
+func (g *group) localMembers(master *instance, inService []*instance) (n int) {
+	if o := g.GetOptions(); o.GetSyncReplication() != "strict" || o.GetCrossZoneFailover() != "manual" {
+		return enoughMembers
+	}
+	for _, in := range inService {
+		if in != master && in.GetZone() != "" && in.GetZone() == master.GetZone() {
+			n++
+		}
+	}
+	return min(n, enoughMembers)
 }
 
 // zoneRank returns 0 for an instance in the home zone, 1 for one in the master's zone, and otherwise 2.

@@ -47,6 +47,10 @@ func master(line string) *sentinelv1.Master {
 				in.Maintenance = &sentinelv1.Pause{Reason: value}
 			case "quarantined":
 				in.Quarantine = &sentinelv1.Quarantine{}
+			case "zone":
+				in.Zone = value
+			case "strict":
+				m.Options = &sentinelv1.MasterOptions{SyncReplication: new("strict"), CrossZoneFailover: new("manual")}
 			case "ip":
 				in.ResolvedIp = value
 			case "priority":
@@ -96,6 +100,24 @@ func TestNew(t *testing.T) {
 			[]string{"m a1 b1,priority=0 c1"},
 			Options{},
 			"1 b1; 2 c1 !m; 3 a1>c1 a1 !m", "",
+		},
+		{
+			"a strict master stays in the zone that has members",
+			[]string{"m a1,strict,zone=e b1,zone=w,priority=1 c1,zone=e d1,zone=e"},
+			Options{},
+			"1 b1; 2 c1; 3 d1; 4 a1>c1 a1", "",
+		},
+		{
+			"remote replicas do not protect a strict master",
+			[]string{"m a1,strict,zone=e b1,zone=e c1,zone=w"},
+			Options{},
+			"1 b1 !m; 2 c1; 3 a1>b1 a1 !m", "",
+		},
+		{
+			"a strict master would return to a zone without members",
+			[]string{"m a1,strict,zone=w b1,zone=e c1,zone=e"},
+			Options{Host: []string{"a"}, Return: true},
+			"1 a1>b1 a1; 2 b1>a1 !m", "",
 		},
 		{"a pair", []string{"m a1 b1"}, Options{}, "1 b1 !m; 2 a1>b1 a1 !m", ""},
 		{"and back", []string{"m a1 b1 c1"}, Options{Return: true}, "1 b1; 2 c1; 3 a1>b1 a1; 4 b1>a1", ""},

@@ -162,8 +162,9 @@ func checkStrictMasters(plan roll.Plan, masters []*sentinelv1.Master) error {
 			if strict[name] {
 				return exit.With(exit.Refused, fmt.Errorf(
 					"nothing was changed: during step %d, no replica of %s would be in sync, so with "+
-						"sync-replication strict its clients would get no replies. Add a replica on another host, "+
-						"or first run: sentinelctl set %s", s.Number, name, text.Args(name, "sync-replication=on")))
+						"sync-replication strict its clients would get no replies. Add a replica on another host "+
+						"(with cross-zone-failover manual, in the master's zone), or first run: sentinelctl set %s",
+					s.Number, name, text.Args(name, "sync-replication=on")))
 			}
 		}
 	}

@@ -1001,8 +1001,11 @@ type SwitchoverMasterRequest struct {
 	MaxWaitMs        int64  `protobuf:"varint,4,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With sync-replication strict, allow a replica that could keep no member of its in-sync set. No write is lost, but
+	// clients get no replies once the current members have left the set. All other checks still apply.
+	Force         bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SwitchoverMasterRequest) Reset() {
@@ -1073,6 +1076,13 @@ func (x *SwitchoverMasterRequest) GetExpectedRevision() uint64 {
 func (x *SwitchoverMasterRequest) GetValidateOnly() bool {
 	if x != nil {
 		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *SwitchoverMasterRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -4670,7 +4680,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12!\n" +
 	"\foperation_id\x18\x04 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x121\n" +
-	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\xe4\x01\n" +
+	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\xfa\x01\n" +
 	"\x17SwitchoverMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x02to\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x02to\x12\x1d\n" +
@@ -4678,7 +4688,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x04 \x01(\x03R\tmaxWaitMs\x12+\n" +
 	"\x11expected_revision\x18\x05 \x01(\x04R\x10expectedRevision\x12#\n" +
-	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\"\xbe\x02\n" +
+	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12\x14\n" +
+	"\x05force\x18\a \x01(\bR\x05force\"\xbe\x02\n" +
 	"\x18SwitchoverMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
