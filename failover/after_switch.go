@@ -15,17 +15,30 @@ import (
 // leader does this once per failover. It applies to every switchover, because after a change of
 // leader the record may not show that the old master stepped down. If some nodes did not know of
 // the switch yet and may have sent clients back, the step is repeated once all nodes know.
+//
+// A failed attempt is repeated by [finishFailover], so that it does not delay the replicas.
 func moveClients(v observed.View) steps.Step {
-	f, moved := v.Master.Failover, v.Memory.Move
-	if f == nil {
-		return nil
-	}
-	steppedDown := f.HandedOver() || f.Kind == raftfsm.KindPlanned
-	secondPassDue := moved.Early && len(v.UnawareOfSwitch) == 0
-	if steppedDown && v.Responds(f.From) && (moved.Epoch != f.Epoch || secondPassDue) {
+	if f := v.Master.Failover; f != nil && clientsMustMove(v, f) && v.Memory.Move.Failures == 0 {
 		return steps.Move{Failover: f}
 	}
 	return nil
+}
+
+// clientsMustMove reports whether a pass of [moveClients] is due, and the old master responds.
+func clientsMustMove(v observed.View, f *raftfsm.Failover) bool {
+	moved := v.Memory.Move
+	steppedDown := f.HandedOver() || f.Kind == raftfsm.KindPlanned
+	secondPassDue := moved.Early && len(v.UnawareOfSwitch) == 0
+	return steppedDown && v.Responds(f.From) && (moved.Epoch != f.Epoch || secondPassDue)
+}
+
+// rememberMove returns the leader's memory of [moveClients], without the failures of another failover.
+func rememberMove(v observed.View) observed.Move {
+	mem := v.Memory.Move
+	if f := v.Master.Failover; f == nil || f.Epoch != v.Memory.Open.Epoch {
+		mem.Failures, mem.RetryAt = 0, time.Time{}
+	}
+	return mem
 }
 
 // switchPropagationLimit is how long the end of a failover waits for all nodes to learn of the
@@ -54,7 +67,8 @@ func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 
 // finishFailover returns the step that records progress in a switched failover, or ends the
 // failover because all replicas are done or failover-timeout has expired. It returns nil while the
-// failover waits for replicas, and a Rest while some nodes have not learned of the switch.
+// failover waits for replicas, and a Rest while some nodes have not learned of the switch. It also
+// repeats a failed attempt to move the clients, before the failover ends.
 func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
@@ -67,6 +81,15 @@ func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	}
 	if unrecorded := unrecordedReplicas(f, r.Following); len(unrecorded) > 0 {
 		return steps.Record{Following: unrecorded}
+	}
+	if v.Memory.Move.Failures > 0 && clientsMustMove(v, f) {
+		wait := v.Memory.Move.RetryAt.Sub(v.Now)
+		if wait <= 0 {
+			return steps.Move{Failover: f}
+		}
+		if r.Done {
+			return steps.Rest{Reason: "disconnecting the clients of the old master failed", For: wait}
+		}
 	}
 	if r.Done && clientsMayBeMisdirected(v, f) {
 		return steps.Rest{Reason: "some nodes have not learned of the new master yet", For: 100 * time.Millisecond}

@@ -20,7 +20,7 @@ func Remember(v observed.View) observed.Memory {
 		Roles:        rememberRoles(v, master.Absence),
 		Fence:        fence.Remember(v),
 		Sync:         fence.RememberAcks(v),
-		Move:         v.Memory.Move,
+		Move:         rememberMove(v),
 		WritePause:   v.Memory.WritePause,
 		Follow:       rememberFollow(v),
 		LastFailover: rememberLastFailover(v),

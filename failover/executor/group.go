@@ -33,11 +33,12 @@ type group struct {
 	refreshedAt     map[raftfsm.Addr]time.Time
 	repointFailures map[raftfsm.Addr]int       // consecutive failures of each instance
 	redialAt        map[raftfsm.Addr]time.Time // when a failed predial may be retried
-	// corrected maps each instance with a recorded correction to the master that it was repointed
-	// to. The entry is removed once the instance is seen to replicate from the master.
+	// corrected maps each instance with a recorded or queued correction to the master that it was
+	// repointed to. The entry is removed once the instance is seen to replicate from the master.
 	corrected    map[raftfsm.Addr]raftfsm.Addr
-	waitReason   string    // why the group is idle
-	waitingSince time.Time // when that reason began; zero once it is logged
+	uncommitted  []correction // the corrections to propose again, oldest first
+	waitReason   string       // why the group is idle
+	waitingSince time.Time    // when that reason began; zero once it is logged
 	// lastClient is the highest client ID that was found on the old master of the open failover
 	// when its clients were disconnected.
 	lastClient int64
@@ -99,12 +100,15 @@ func (d *duties) decide(s *group) steps.Step {
 	switch step := step.(type) {
 	case steps.Rest:
 		d.idle(s, m, step.Reason, step.For)
-		return nil
+		return s.dueCorrection(now)
 	case steps.Measure:
 		s.dependsOnObservations = true
 		d.idle(s, m, step.Reason, step.For)
 		d.refresh(s, m, step.Instances, step.Urgent)
-		return nil
+		if step.Urgent {
+			return nil
+		}
+		return s.dueCorrection(now)
 	case steps.Prepare:
 		s.dependsOnObservations = true
 		s.wakeAfter(step.For)

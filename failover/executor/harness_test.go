@@ -54,6 +54,8 @@ type harness struct {
 	parallel int
 	// dialling, if set, is called before each control connection is opened.
 	dialling func(context.Context, raftfsm.Addr) error
+	// proposing, if set, is called before each proposal of a leader, which fails if it returns an error.
+	proposing atomic.Pointer[func(*raftlogv1.Command) error]
 	// unlent is set if no probe lends its connection.
 	unlent bool
 	// hosts maps names to their addresses. A missing name does not resolve, and a lookup of a name
@@ -328,6 +330,11 @@ func (o *leadership) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Co
 		c.Header = &raftlogv1.Header{}
 	}
 	c.Header.Term = term
+	if hook := o.w.proposing.Load(); hook != nil {
+		if err := (*hook)(c); err != nil {
+			return raftfsm.Result{}, err
+		}
+	}
 	return o.member.Propose(ctx, c)
 }
 

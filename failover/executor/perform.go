@@ -119,6 +119,8 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 			Name: m.Name, Generation: m.Generation,
 		}}})
 		return err
+	case retryCorrection:
+		d.retryCorrection(ctx, s)
 	case steps.Verify:
 		return d.findMaster(ctx, s, m)
 	case steps.Transfer:

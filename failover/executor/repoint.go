@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -81,8 +80,9 @@ func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o 
 	case m.Failover != nil, o.quarantined:
 		return nil
 	}
-	return d.recordCorrection(ctx, s, m, a,
+	d.recordCorrection(ctx, s, m, a,
 		&raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
+	return nil
 }
 
 // repointOne repoints, demotes or quarantines one instance, by calling [duties.repointOnConn] on a
@@ -255,8 +255,9 @@ func (d *duties) recordDemotion(
 ) error {
 	f := lastSwitchFrom(m, a)
 	if f == nil {
-		return d.recordCorrection(ctx, s, m, a,
+		d.recordCorrection(ctx, s, m, a,
 			&raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
+		return nil
 	}
 	promoted, _ := m.Instance(f.To)
 	loss := lineage.Loss(f, promoted, o.infoBefore)
@@ -265,12 +266,12 @@ func (d *duties) recordDemotion(
 	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset",
 		o.infoBefore.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
+	var stepErr error
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
 		s.memory.Follow.OldMaster = o.infoBefore
 		t := &stepLog{group: s, f: f}
-		if err := d.recordStep(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); err != nil ||
-			o.kept == "" {
-			return err
+		if stepErr = d.recordStep(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); o.kept == "" {
+			return stepErr
 		}
 	}
 	c := &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(detail), Kept: sanitize(o.kept)}
@@ -280,31 +281,8 @@ func (d *duties) recordDemotion(
 	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.LossCorrectionLevel {
 		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 	}
-	return d.recordCorrection(ctx, s, m, a, c)
-}
-
-// recordCorrection completes the command c, and commits that the instance at address a was
-// reconfigured. It tries only once, even if the commit fails, until the instance is seen to
-// replicate from the master or the master changes. A refusal by the state machine, because the
-// group has changed or the cluster is not upgraded yet, is not an error.
-func (d *duties) recordCorrection(
-	ctx context.Context,
-	s *group,
-	m *raftfsm.Master,
-	a raftfsm.Addr,
-	c *raftlogv1.Correct,
-) error {
-	if s.corrected[a] == m.Address {
-		return nil
-	}
-	s.corrected[a] = m.Address
-	c.Master, c.Generation, c.Instance = s.name, m.Generation, a.Proto()
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: c}})
-	if errors.Is(err, errChanged) {
-		d.e.o.Log.Debug("correction not recorded", "master", s.name, "instance", a.String(), "error", err)
-		return nil
-	}
-	return err
+	d.recordCorrection(ctx, s, m, a, c)
+	return stepErr
 }
 
 // lastSwitchFrom returns the newest failover that replaced the instance as the master, or nil.

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -505,22 +506,34 @@ func (d *duties) rollBack(
 	return nil
 }
 
+// maxMoveAttempts limits the attempts of one pass of [duties.moveClients]. The delays between them add
+// up to about 5 s.
+const maxMoveAttempts = 10
+
 // moveClients disconnects the clients of the old master, so that they reconnect to the new one, and
-// records that step. A failure to disconnect them is not returned as an error. If some nodes did
-// not know of the switch yet and may have sent clients back, moveClients notes in the memory that a
-// second pass is needed.
+// records that step. If a connection fails, it notes in the memory when to try again. A refusal by
+// Redis, or the failure of the last attempt, is recorded in the step and is not returned as an error.
+// If some nodes did not know of the switch yet and may have sent clients back, moveClients notes in
+// the memory that a second pass is needed.
 func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
-	again := s.memory.Move.Epoch == f.Epoch
+	mem := &s.memory.Move
+	again := mem.Epoch == f.Epoch
 	if !again {
 		s.lastClient = 0
 	}
-	s.memory.Move.Epoch = f.Epoch
 	t, began := &stepLog{group: s, f: f}, time.Now()
 	d.e.passPoint(BeforeMove)
 	closed, err := d.disconnectClients(ctx, s, m, f.From, again)
 	d.e.passPoint(AfterMove)
-	s.memory.Move.Early = !again && len(d.e.o.Cluster.Behind(f.SwitchedIndex)) > 0
-	if again && closed == 0 {
+	if _, failed := splitRefusal(err); failed != nil && mem.Failures+1 < maxMoveAttempts {
+		mem.Failures++
+		mem.RetryAt = time.Now().Add(backoff(mem.Failures))
+		d.e.o.Log.Warn("cannot disconnect the clients from the old master; retrying", "master", m.Name,
+			"epoch", f.Epoch, "instance", f.From.String(), "closed", closed, "error", err)
+		return nil
+	}
+	*mem = observed.Move{Epoch: f.Epoch, Early: !again && len(d.e.o.Cluster.Behind(f.SwitchedIndex)) > 0}
+	if _, failed := splitRefusal(err); again && closed == 0 && failed == nil {
 		return nil
 	}
 	detail := fmt.Sprintf("%d connections closed", closed)
@@ -566,10 +579,11 @@ func (d *duties) disconnectClients(
 		perConn := moveTimePerConn + d.e.allowance(a)/connsPerRoundTrip
 		all, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a)+time.Duration(len(ids))*perConn)
 		defer cancel()
-		closed, err = c.KillClients(all, ids, movePause)
-		s.lastClient = slices.Max(append(ids, s.lastClient)) // client IDs only increase
+		if closed, err = c.KillClients(all, ids, movePause); err == nil {
+			s.lastClient = slices.Max(append(ids, s.lastClient)) // client IDs only increase
+		}
 	}
-	if again {
+	if _, failed := splitRefusal(err); again || failed != nil {
 		return closed, err
 	}
 	return closed, errors.Join(err, d.saveConfig(ctx, a, c))

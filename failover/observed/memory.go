@@ -90,6 +90,10 @@ type WritePause struct {
 type Move struct {
 	Epoch uint64
 	Early bool
+	// Failures counts the failed attempts since the last pass that finished, and RetryAt is the earliest
+	// time for the next attempt. Both belong to the open failover.
+	Failures int
+	RetryAt  time.Time
 }
 
 // Follow tracks the reconfiguration of the instances since the last switch.
