@@ -21,6 +21,7 @@ type Entry struct {
 const (
 	effectNoWrites      = "clients cannot write"
 	effectNoReplies     = "clients of the proxies get no replies"
+	effectSlowReplies   = "clients of the proxies get slow replies"
 	effectNoConnections = "clients cannot open new connections"
 	effectLostWrites    = "clients lose acknowledged writes"
 	effectSomeClients   = "affected clients get errors or stale responses"
@@ -35,7 +36,7 @@ const (
 // effects lists the constants above.
 var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
-	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies,
+	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies, effectSlowReplies,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration

@@ -25,6 +25,19 @@ var syncEntries = map[string]Entry{
 			"loses its data",
 		Commands: run("sentinelctl replicas {master}"),
 	},
+	"sync_slow_member": {
+		Severity: Problem,
+		Effect:   effectSlowReplies,
+		Condition: "A member of the in-sync set has stalled three times within 20 seconds. A stall is an " +
+			"acknowledgement that takes more than 1.2 seconds, or more than 0.3 seconds while the replica does not " +
+			"respond to the leader's probe either. A stall between two probes can go unnoticed. The finding " +
+			"disappears after 20 seconds without a stall.",
+		Why: "every reply waits for all members, and a member is removed automatically only while it is more " +
+			"than 1.5 seconds behind",
+		Advice: "take the replica out of service. It leaves the in-sync set, and cannot be promoted until you run " +
+			"sentinelctl maintenance end {instance}. " + findStallsAdvice,
+		Commands: run(slowMemberCommand),
+	},
 	"sync_master_restarted": {
 		Severity: Problem,
 		Effect:   effectNoReplies,

@@ -93,6 +93,7 @@ func CheckMaster(w MasterView) []Finding {
 				cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
 		checkProbedInstances(rep, w)
+		checkSlowMembers(rep, w)
 		checkMasterZones(rep, w)
 	}
 	for i, f := range rep.report.findings {

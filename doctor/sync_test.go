@@ -53,6 +53,13 @@ func syncSetCases() []findingCase {
 	strict := func(s *scene) { s.Options.SyncReplication = raftfsm.SyncStrict }
 	restarted := func(s *scene) { s.master.Info.RunID = "run2" }
 	down := func(s *scene) { s.ODown, s.ODownAtMs = 1, ago(time.Second) }
+	slow := func(s *scene) {
+		s.ready.SlowMembers = []failover.SlowMember{{Addr: at("r2"), Detail: "replica r2:6379 has stalled repeatedly"}}
+	}
+	secondMember := func(s *scene) {
+		s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")})
+		s.Sync.Replicas = append(s.Sync.Replicas, raftfsm.SyncReplica{Addr: at("r3")})
+	}
 	const alone, restart = "sync_no_member/failover_blocked", "sync_master_restarted/failover_blocked"
 	return []findingCase{
 		{"a member", syncFindings(), "", ""},
@@ -80,6 +87,18 @@ func syncSetCases() []findingCase {
 		{
 			"the last member is partitioned from its strict master", syncFindings(strict, lastAck(3*time.Second)),
 			"sync_strict_no_member/failover_blocked", "has stopped acknowledging",
+		},
+		{
+			"a slow member", syncFindings(slow, secondMember),
+			"sync_slow_member/", "sentinelctl maintenance start r2:6379 --reason stalls",
+		},
+		{
+			"the last member is slow", syncFindings(slow),
+			"sync_slow_member/", "loses its data: sentinelctl maintenance start r2:6379 --reason stalls --force",
+		},
+		{
+			"the last strict member is slow", syncFindings(strict, lastAck(time.Second), slow),
+			"sync_slow_member/", "would stop all replies",
 		},
 		{"a member cannot be promoted", syncFindings(unpromotable), "no_promotable/failover_blocked", ""},
 		{

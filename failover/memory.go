@@ -11,7 +11,7 @@ import (
 // The function that updates a part of the memory is next to the rule that uses it. Maps are reused
 // or replaced but never modified, because other views may share them.
 func Remember(v observed.View) observed.Memory {
-	master := rememberMaster(v)
+	master, sync := rememberMaster(v), fence.RememberAcks(v)
 	return observed.Memory{
 		Master:       master,
 		Open:         rememberOpenFailover(v),
@@ -19,7 +19,8 @@ func Remember(v observed.View) observed.Memory {
 		Attempts:     rememberAttempts(v),
 		Roles:        rememberRoles(v, master.Absence),
 		Fence:        fence.Remember(v),
-		Sync:         fence.RememberAcks(v),
+		Sync:         sync,
+		Stalls:       fence.RememberStalls(v, sync),
 		Move:         rememberMove(v),
 		WritePause:   v.Memory.WritePause,
 		Follow:       rememberFollow(v),

@@ -38,6 +38,7 @@ const (
 	BlockReplicaDown      = "replica_down"      // this node considers a replica down
 	BlockCopiedAddress    = "copied_address"    // a replica announces another's address
 	BlockModuleMissing    = "module_missing"    // a replica is missing a module
+	BlockSlowMember       = "slow_member"       // a member of the in-sync set delays replies
 	BlockQuorumImpossible = "quorum_impossible" // there are fewer voters than the quorum
 	BlockVotersUnheard    = "voters_unheard"    // too few voters are reachable
 	BlockNotProbed        = "not_probed"        // too few voters reach the master

@@ -76,6 +76,8 @@ type Readiness struct {
 	// FailbackRejection explains why no replica in the home zone could take over in a failback. It is ""
 	// if one could, or if the master does not wait for a failback.
 	FailbackRejection string
+	// SlowMembers lists the members of the in-sync set that stall repeatedly.
+	SlowMembers []SlowMember
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
 	// next is the step that the rules would choose.
@@ -128,9 +130,11 @@ func Ready(v observed.View) Readiness {
 	if b, remote := crossZoneBlocker(v); len(without) > 0 && !remote.IsZero() {
 		without[0], r.ManualChoice = b, remote
 	}
+	var slow []Blocker
+	r.SlowMembers, slow = slowMembers(v)
 	r.Blockers, r.Warnings = append(r.Blockers, without...),
 		slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v),
-			writeRejectionWarnings(v))
+			writeRejectionWarnings(v), slow)
 	switch why := dataWaitReason(r.next); {
 	case replacesMaster(r.next): // a hold that does not prevent the failover is only a warning
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {

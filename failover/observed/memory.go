@@ -26,6 +26,7 @@ type Memory struct {
 	Roles        Roles        // compareRoles and confirmState
 	Fence        Fence        // limitWrites
 	Sync         Sync         // fence.MaintainSyncSet and fence.DropLostReplicas
+	Stalls       Stalls       // no rule, only Ready
 	Move         Move         // moveClients
 	Follow       Follow       // reconcileReplicas
 	LastFailover LastFailover // recheckAfterAbort
@@ -176,6 +177,21 @@ type Ack struct {
 	// OnlineRunID is the replica's run ID if the master has listed it as online in every reading since
 	// the target was set. Otherwise it is empty.
 	OnlineRunID string
+}
+
+// Stalls is what the leader remembers about members of the in-sync set that acknowledged late.
+type Stalls struct {
+	// SteadySince is when the master's readings began to arrive without a gap.
+	SteadySince time.Time
+	Replicas    map[raftfsm.Addr]ReplicaStalls
+}
+
+// ReplicaStalls records the recent stalls of one replica.
+type ReplicaStalls struct {
+	// Began has the [Ack.Since] of each acknowledgement that was late, oldest first.
+	Began []time.Time
+	// Slow is set once the stalls have been frequent, until none is recent.
+	Slow bool
 }
 
 // Search is the result of the last search for the master of an unverified group.
