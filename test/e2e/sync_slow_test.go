@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"context"
-	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -22,21 +20,13 @@ func TestSyncSlowMember(t *testing.T) {
 	f := s.waitFindingShown("sync_slow_member", slow.Addr())
 	s.resolve(f)
 	s.waitMembers(healthy)
-
-	// While it was a member, the slow replica let only a few replies through between two stalls.
-	s.eventually("replies are fast again", waitLimit, func(ctx context.Context) error {
-		for began := time.Now(); time.Since(began) < 3*stallLength; {
-			sent := time.Now()
-			if err := s.proxies[0].Incr(ctx, "n").Err(); err != nil {
-				return err
-			}
-			if took := time.Since(sent); took > stallLength/2 {
-				return fmt.Errorf("a write took %v", took)
-			}
-		}
-		return nil
-	})
 	s.finish(w, master)
+
+	w = s.writeThrough(s.proxies[0])
+	s.sleep(3 * stallLength)
+	if pause := s.finish(w, master); pause > 3*stallLength/4 {
+		t.Errorf("replies paused for %v; want them not to wait for stalls of %v", pause, stallLength)
+	}
 }
 
 // stallLength is shorter than the delay after which a member is removed from the in-sync set.
