@@ -103,9 +103,10 @@ test-clients: redis clients runner ## real client libraries, HAProxy and redis_e
 test-long: ## before a release: more seeds, rounds and server versions, mutants and the soak test; needs root
 	TEST_LONG=1 $(MAKE) test-units test-race e2e-long test-clients test-browser test-upgrade test-systemd test-chart test-kube
 	$(MAKE) simulate mutants test-servers soak
-	$(MAKE) chaos CHAOS=10m
-	$(MAKE) chaos CHAOS=10m SYNC=1
+	$(MAKE) chaos CHAOS=15m
+	$(MAKE) chaos CHAOS=15m SYNC=1
 	$(MAKE) chaos SITES=1
+	$(MAKE) chaos SITES=1 ONLY=lasting
 
 .PHONY: test-fresh
 ONLY ?=
@@ -179,9 +180,10 @@ simulate: ## whole clusters under random faults and commands, in virtual time; S
 
 .PHONY: chaos
 CHAOS ?= 0s
-chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, SYNC=1 for synchronous mode, SITES=1 or SITES=short for two sites and a witness, RS=1 for redis-sentinel
+LASTING ?= 0s
+chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer (15m or more adds faults that last for LASTING=2m), SEED, ONLY, SYNC=1 for synchronous mode, SITES=1 or SITES=short for two sites and a witness, RS=1 for redis-sentinel
 	@$(GO) build -o bin/ ./test/chaos && bin/chaos -check
-	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(SYNC),-sync) $(if $(SITES),-sites $(SITES:1=full)) $(if $(RS),-redis-sentinel) $$servers
+	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -lasting $(LASTING) -seed $(SEED) -only '$(ONLY)' $(if $(SYNC),-sync) $(if $(SITES),-sites $(SITES:1=full)) $(if $(RS),-redis-sentinel) $$servers
 
 .PHONY: test-compose
 test-compose: ## deploy/compose with docker-compose; needs root, Debian and micromamba

@@ -32,6 +32,8 @@ type fault struct {
 	outsidePromise bool
 	// losesSite is true if the fault powers off a site.
 	losesSite bool
+	// lasting is true if the fault stays in place for minutes, while servers and nodes crash.
+	lasting bool
 }
 
 var faults = []fault{
@@ -325,6 +327,9 @@ func selectFaults(o options) ([]fault, error) {
 		all = siteFaults(o)
 	} else if o.sync {
 		all = append(all, syncFaults...)
+	}
+	if o.sites == "" && o.lastingPeriod() > 0 {
+		all = append(all, lastingFaults...)
 	}
 	some := slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, o.only) })
 	if len(some) == 0 {

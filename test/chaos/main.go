@@ -29,6 +29,7 @@ const requirements = "make chaos needs Linux and root, with the right to make ne
 
 type options struct {
 	length        time.Duration
+	lasting       time.Duration
 	seed          uint64
 	only          string
 	node, ctl     string
@@ -43,6 +44,8 @@ type options struct {
 func main() {
 	var o options
 	flag.DurationVar(&o.length, "for", 0, "go on for so long; every kind of fault comes once at least")
+	flag.DurationVar(&o.lasting, "lasting", 0,
+		"include the lasting faults, each for this long; by default 2m if -for is at least 15m")
 	flag.Uint64Var(&o.seed, "seed", 0, "chooses servers and faults; 0 for a new one")
 	flag.StringVar(&o.only, "only", "", "only the faults whose names have this text")
 	flag.StringVar(&o.node, "sentineld", "", "the program of the nodes; by default it is built")

@@ -21,6 +21,7 @@ const (
 	writesUnavailable  promise = "writers found no master while the fault lasted"
 	needlessQuarantine promise = "an instance was quarantined although the replicas were in sync"
 	notStabilized      promise = "a group did not come to rest after the fault"
+	noProgress         promise = "a group made no progress during a lasting fault"
 	syncWriteLost      promise = "a synchronous group lost acknowledged writes"
 	syncReadLost       promise = "a synchronous group lost values that were read"
 
@@ -36,21 +37,26 @@ const (
 var sitePromises = []promise{
 	slowSiteFailover, needlessFailover, masterFlapped, earlyFailback, lostWithoutCrash, mispredicted, lossUnreported,
 	replicatedLost, twoMasters, misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost,
+	noProgress,
 }
 
 var promises = []promise{
 	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,
-	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost,
+	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost, noProgress,
 }
 
-// checkedPromises returns the promises that the groups of a run can violate. A run has either groups
-// with guards or, if sync is true, synchronous groups.
-func checkedPromises(sync bool) []promise {
-	unchecked := []promise{syncWriteLost, syncReadLost}
-	if sync {
+// checkedPromises returns the promises that a run can violate.
+func checkedPromises(o options) []promise {
+	all, unchecked := promises, []promise{syncWriteLost, syncReadLost}
+	if o.sites != "" {
+		all, unchecked = sitePromises, nil
+	} else if o.sync {
 		unchecked = []promise{notKept, unfenced, lossLimitExceeded, crashIgnored}
 	}
-	return slices.DeleteFunc(slices.Clone(promises), func(p promise) bool { return slices.Contains(unchecked, p) })
+	if o.lastingPeriod() == 0 {
+		unchecked = append(unchecked, noProgress)
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(p promise) bool { return slices.Contains(unchecked, p) })
 }
 
 // violation is a broken promise with its details.

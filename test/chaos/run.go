@@ -111,16 +111,20 @@ func (r *runner) firstViolation() error {
 }
 
 // runFaults injects all kinds of faults in rounds, each in an order that the seed determines. It
-// returns once end has passed and the first round is complete.
+// returns once end has passed and the first round is complete. Only some rounds have the lasting
+// faults, including the first.
 func (r *runner) runFaults(ctx context.Context, kinds []fault, end time.Time) error {
 	if err := (&step{world: r.world, fault: fault{name: "start"}}).awaitStable(ctx); err != nil {
 		return err
 	}
 	order := rand.New(rand.NewPCG(r.seed, 1))
-	for first := true; ; first = false {
+	for round := 0; ; round++ {
 		for _, i := range order.Perm(len(kinds)) {
-			if !first && time.Now().After(end) {
+			if round > 0 && time.Now().After(end) {
 				return nil
+			}
+			if kinds[i].lasting && round%lastingRoundInterval != 0 {
+				continue
 			}
 			if r.needsSwitchover(kinds[i]) {
 				if err := r.switchOver(ctx); err != nil {

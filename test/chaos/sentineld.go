@@ -103,6 +103,13 @@ func (d *sentineld) leader(ctx context.Context, _ *node) (*node, error) {
 	return d.nodes[slices.Index(d.cluster.Nodes, leader)], nil
 }
 
+func (d *sentineld) transferLeadership(ctx context.Context, from, to *node) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := d.api[from].Cluster.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{Node: to.Name()})
+	return err
+}
+
 func (d *sentineld) switchover(ctx context.Context, at *node, g *group) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -196,10 +203,10 @@ func (d *sentineld) endHold(ctx context.Context, g *group) bool {
 
 // discardQuarantined discards the data of the quarantined instances of a group, and returns those
 // for which that succeeded.
-func (d *sentineld) discardQuarantined(ctx context.Context, g *group) (discarded []*sentinelv1.Instance) {
+func (d *sentineld) discardQuarantined(ctx context.Context, at *node, g *group) (discarded []*sentinelv1.Instance) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	api := d.api[d.nodes[0]]
+	api := d.api[at]
 	// After an error, there are no instances.
 	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name})
 	for _, in := range m.GetMaster().GetInstances() {

@@ -41,21 +41,27 @@ var bootOrders = [][]bootStage{
 	{bootReplicas, bootMasters, bootNodes},
 }
 
-// siteFaults returns the faults of a run with -sites. The seed selects the boot order of a short run.
+// siteFaults returns the faults of a run with -sites. The seed selects the boot order of a short run,
+// and the hosts of a lasting link failure.
 func siteFaults(o options) []fault {
 	someOrder := bootOrders[o.seed%uint64(len(bootOrders))]
 	if o.sites == shortSitesRun {
 		return []fault{siteLoss(east, east, someOrder), linkFailure(west), linkFlap(15 * time.Second)}
 	}
+	flapLength, lasting := 5*time.Minute, []fault(nil)
+	if o.lastingPeriod() > 0 { // The lasting faults get most of the time of the flapping link.
+		someLink := lastingHostLinks[(o.seed-1)%uint64(len(lastingHostLinks))]
+		flapLength, lasting = time.Minute, []fault{lastingSiteLink, someLink, lastingSlowReplica}
+	}
 	all := []fault{
 		siteLoss(west, west, someOrder), siteLoss(east, west, someOrder),
 		siteLoss(witness, east, []bootStage{bootNodes}), returnOverFlappingLink,
-		linkFailure(east), linkFailure(west), linkFlap(5 * time.Minute),
+		linkFailure(east), linkFailure(west), linkFlap(flapLength),
 	}
 	for _, order := range bootOrders {
 		all = append(all, siteLoss(east, east, order))
 	}
-	return all
+	return append(all, lasting...)
 }
 
 // siteLoss returns the fault in which a site loses power, and later boots in the given order.

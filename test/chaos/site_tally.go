@@ -83,5 +83,5 @@ func (w *world) writeSiteTables(out io.Writer, o options, took time.Duration) {
 		writeTableRow(out, cells...)
 	}
 	w.writePredictions(out)
-	w.tally.writeViolations(out, sitePromises)
+	w.tally.writeViolations(out, checkedPromises(o))
 }

@@ -185,7 +185,7 @@ func (s *step) awaitStable(ctx context.Context) error {
 			if d, ok := s.system.(*sentineld); ok && g.restart != nil && d.endHold(ctx, g) {
 				s.tally.holds.Add(1)
 			}
-			s.discardQuarantined(ctx, g)
+			s.discardQuarantined(ctx, s.nodes[0], g)
 			for _, n := range s.nodes {
 				if !n.Running() {
 					return fmt.Errorf("%s does not run:\n%s", n.Name(), n.Log(2000))
@@ -224,12 +224,12 @@ func (s *step) awaitStable(ctx context.Context) error {
 
 // discardQuarantined counts the quarantined instances of a group and discards their data, so that
 // the group can become stable.
-func (s *step) discardQuarantined(ctx context.Context, g *group) {
+func (s *step) discardQuarantined(ctx context.Context, at *node, g *group) {
 	d, ok := s.system.(*sentineld)
 	if !ok {
 		return
 	}
-	for _, in := range d.discardQuarantined(ctx, g) {
+	for _, in := range d.discardQuarantined(ctx, at, g) {
 		s.tally.quarantined(s.fault.name, g.guards)
 		if s.fault.inSync || s.fault.planned {
 			s.reportIfError(g, needlessQuarantine,
@@ -290,7 +290,9 @@ func (s *step) check(ctx context.Context, g *group) error {
 			groupConfig: g.groupConfig, name: g.Name, found: found, lost: lost, history: h, site: s.lostSite,
 			planned: s.fault.planned,
 		}
-		s.reportViolations(g, o.violations()...)
+		if !s.fault.lasting { // A lasting fault crashes masters whose site is up.
+			s.reportViolations(g, o.violations()...)
+		}
 		if !o.planned {
 			g.siteResults = append(g.siteResults,
 				siteResult{s.fault.name, o.summary(s.injectedAt), o.predictionResult()})

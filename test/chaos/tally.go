@@ -108,7 +108,7 @@ func (t *tally) isBroken(p promise) bool {
 // faults returns the number of completed fault steps, excluding switchover steps.
 func (t *tally) faults() int {
 	n := 0
-	for _, f := range slices.Concat(faults, syncFaults) {
+	for _, f := range slices.Concat(faults, syncFaults, lastingFaults) {
 		n += t.taken[f.name]
 	}
 	return n
@@ -157,7 +157,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		t.holds.Load(),
 	)
 	var names []string
-	for _, f := range slices.Concat([]fault{switchovers}, faults, syncFaults) {
+	for _, f := range slices.Concat([]fault{switchovers}, faults, syncFaults, lastingFaults) {
 		if t.taken[f.name] > 0 {
 			names = append(names, f.name)
 		}
@@ -213,7 +213,7 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 		})
 	}
 
-	t.writeViolations(out, checkedPromises(o.sync))
+	t.writeViolations(out, checkedPromises(o))
 }
 
 func (t *tally) writeViolations(out io.Writer, checked []promise) {

@@ -39,6 +39,8 @@ type world struct {
 	groups []*group
 	// busy makes the writers write fast. It is set when a fault or switchover begins.
 	busy atomic.Bool
+	// lastingPeriod is how long a lasting fault stays in place.
+	lastingPeriod time.Duration
 
 	tally *tally
 }
@@ -87,7 +89,7 @@ type monitorSystem interface {
 
 // newWorld starts the nodes and servers, and makes the nodes monitor every group.
 func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world, error) {
-	w := &world{out: out, tally: newTally()}
+	w := &world{out: out, tally: newTally(), lastingPeriod: o.lastingPeriod()}
 	redises, valkeys, err := findPrograms(ctx, o.servers)
 	if err != nil {
 		return nil, err

@@ -33,6 +33,8 @@ func New() (*Network, error) {
 	return &Network{}, errors.Join(err, nft(nil, `table bridge lab {
 		set cut { type ifname . ifname; }
 		chain forward { type filter hook forward priority 0; policy accept; iifname . oifname @cut counter drop; }
+		set links { type ipv4_addr . ipv4_addr; }
+		chain links { type filter hook forward priority 0; ip saddr . ip daddr @links drop; }
 		chain loss { type filter hook forward priority 1; }
 	}`))
 }
@@ -70,6 +72,12 @@ func (n *Network) Part(side, others []string) error {
 	return nft(nil, "add element bridge lab cut { "+strings.Join(pairs, ", ")+" }")
 }
 
+// BreakLink drops the packets between two IP addresses, in both directions. Unlike [Network.Part], it
+// also separates hosts in different sites.
+func (n *Network) BreakLink(a, b string) error {
+	return nft(nil, fmt.Sprintf("add element bridge lab links { %[1]s . %[2]s, %[2]s . %[1]s }", a, b))
+}
+
 // Lose drops half of the packets that a host sends and receives.
 func (n *Network) Lose(name string) error {
 	return nft(
@@ -81,9 +89,9 @@ func (n *Network) Lose(name string) error {
 	)
 }
 
-// Heal undoes CutOff, Part and Lose.
+// Heal undoes CutOff, Part, BreakLink and Lose.
 func (n *Network) Heal() error {
-	return nft(nil, "flush set bridge lab cut\nflush chain bridge lab loss")
+	return nft(nil, "flush set bridge lab cut\nflush set bridge lab links\nflush chain bridge lab loss")
 }
 
 // Plug brings a host's network interface up or down.
