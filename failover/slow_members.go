@@ -22,7 +22,8 @@ func slowMembers(v observed.View) (slow []SlowMember, warnings []Blocker) {
 		if fence.IsSlowMember(v, r.Addr) {
 			detail := fmt.Sprintf("replica %s has stalled repeatedly, and is a member of the in-sync set, "+
 				"so each stall delays all replies", r.Addr)
-			slow, warnings = append(slow, SlowMember{r.Addr, detail}), append(warnings, Blocker{BlockSlowMember, detail})
+			slow = append(slow, SlowMember{r.Addr, detail})
+			warnings = append(warnings, Blocker{BlockSlowMember, detail})
 		}
 	}
 	return slow, warnings
