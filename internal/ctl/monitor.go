@@ -262,8 +262,8 @@ func resetCmd(a *app) *cobra.Command {
 		Use:   "reset PATTERN",
 		Short: "Rediscover the replicas of masters",
 		Long: `Discover the replicas again for every master whose name matches the glob-style PATTERN. Replicas
-that the master no longer lists are removed, unless they are quarantined. If any node has reported
-the master as down (SDOWN), the command also clears that report.`,
+that the master no longer lists are removed, unless they are quarantined or detached. If any node
+has reported the master as down (SDOWN), the command also clears that report.`,
 		Example: `  sentinelctl reset mymaster
 
   # Reset every master whose name begins with cache-

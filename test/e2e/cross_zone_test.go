@@ -61,15 +61,15 @@ func TestDetachedMembersAfterAOFRestart(t *testing.T) {
 	master := s.Servers[0]
 	s.start("zone", "set", "east", "127.0.0.1").expectExit(0)
 	s.start("zone", "set", "west", "127.0.0.2").expectExit(0)
-	s.start("set", "m", "cross-zone-failover=manual").expectExit(0)
+	s.start("set", "m", "cross-zone-failover=manual", "--force").expectExit(0)
 	w := s.writeThrough(s.proxies[0])
 	s.must(master.Kill())
 	s.waitDetached(s.Servers[1:]...)
-	s.start("reset", "m", "--yes").expectExit(0)
+	s.start("reset", "m").expectExit(0)
 	s.must(master.Start(t.Context()))
 
 	f := s.waitFinding("sync_master_restarted", "rules out an automatic failover")
-	s.checkNoFailover()
+	s.checkSwitchCount(0)
 	command := f.GetCommands()[0]
 	promoted := s.Servers[slices.IndexFunc(s.Servers, func(v *server) bool { return strings.HasSuffix(command, v.At) })]
 	s.runAndConfirm(command, "")
