@@ -13,55 +13,60 @@ import (
 )
 
 const (
-	// reachabilityTimeout is how long [Server.MajorityReaches] waits for the other voters.
+	// reachabilityTimeout is how long [Server.VotersReaching] waits for the other voters.
 	reachabilityTimeout = 300 * time.Millisecond
 	// maxPingPending is how long a PING may be unanswered before a node no longer counts as
 	// reaching the instance.
 	maxPingPending = 500 * time.Millisecond
 )
 
-// MajorityReaches reports whether a majority of the voters, including this node, reaches the named
-// master now. A voter reaches the master if its probe connection is open and no PING has been
-// unanswered for more than 500 ms. MajorityReaches returns as soon as a majority has confirmed, and
-// after 300 ms at the latest.
-func (s *Server) MajorityReaches(ctx context.Context, master string) bool {
+// VotersReaching asks the voters among the given nodes, and returns those that reach an instance now.
+// Nodes are given by their Raft server IDs. A voter reaches the instance if its probe connection is open
+// and no PING has been unanswered for more than 500 ms. VotersReaching returns as soon as a majority
+// has confirmed, and after 300 ms at the latest.
+func (s *Server) VotersReaching(ctx context.Context, instance raftfsm.Addr, among []string) []string {
 	st := s.node.State()
-	m, ok := st.Master(master)
+	m, ok := st.Owner(instance)
 	if !ok {
-		return false
+		return nil
 	}
 	var queries sync.WaitGroup
 	defer queries.Wait()
 	ctx, cancel := context.WithTimeout(ctx, reachabilityTimeout)
 	defer cancel()
 
-	results := make(chan bool, st.Voters())
-	asked := 0
-	for n := range st.Nodes() {
-		if st.IsVoter(n.RaftID) {
-			asked++
-			queries.Go(func() { results <- reachesInstance(s.observationOf(ctx, n.RaftID, st, m)) })
+	type answer struct {
+		voter   string
+		reaches bool
+	}
+	voters := slices.DeleteFunc(slices.Clone(among), func(id string) bool { return !st.IsVoter(id) })
+	answers := make(chan answer, len(voters))
+	for _, id := range voters {
+		queries.Go(func() { answers <- answer{id, reachesInstance(s.observationOf(ctx, id, st, m, instance))} })
+	}
+	var reaching []string
+	for range voters {
+		if a := <-answers; a.reaches {
+			reaching = append(reaching, a.voter)
+		}
+		if 2*len(reaching) > st.Voters() {
+			break
 		}
 	}
-	missing := st.Voters()/2 + 1
-	for ; asked >= missing && missing > 0; asked-- {
-		if <-results {
-			missing--
-		}
-	}
-	return missing == 0
+	return reaching
 }
 
-// observationOf returns a node's latest observation of the master of m. It returns nil if the node
-// is unreachable or does not probe that instance.
+// observationOf returns a node's latest observation of the instance of m at a. It returns nil if
+// the node is unreachable or does not probe that instance.
 func (s *Server) observationOf(
 	ctx context.Context,
 	raftID string,
 	st *raftfsm.State,
 	m *raftfsm.Master,
+	a raftfsm.Addr,
 ) *sentinelv1.Observation {
 	if raftID == s.node.Status().RaftID {
-		return s.reader.view(st).observation(m, m.Address)
+		return s.reader.view(st).observation(m, a)
 	}
 	conn, err := s.node.NodeConn(ctx, raftID)
 	if err != nil {
@@ -75,7 +80,7 @@ func (s *Server) observationOf(
 	}
 	instances := resp.GetMaster().GetInstances()
 	i := slices.IndexFunc(instances, func(in *sentinelv1.Instance) bool {
-		return in.GetAddress().GetHost() == m.Address.Host && int(in.GetAddress().GetPort()) == int(m.Address.Port)
+		return in.GetAddress().GetHost() == a.Host && int(in.GetAddress().GetPort()) == int(a.Port)
 	})
 	if i < 0 {
 		return nil

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
@@ -28,7 +30,7 @@ func frozenPeer(t *testing.T) *grpc.ClientConn {
 	return conn
 }
 
-func TestMajorityReaches(t *testing.T) {
+func TestVotersReaching(t *testing.T) {
 	pending := func(d time.Duration) func() Observation {
 		return func() Observation { return Observation{Connected: true, LastPingSent: time.Now().Add(-d)} }
 	}
@@ -36,15 +38,15 @@ func TestMajorityReaches(t *testing.T) {
 	closed := func() Observation { return Observation{} }
 	// Node c is frozen in every case.
 	for name, tt := range map[string]struct {
-		a, b func() Observation
-		want bool
-		took time.Duration
+		a, b        func() Observation
+		among, want []string
+		took        time.Duration
 	}{
-		"two of three":             {a: idle, b: idle, want: true},
-		"a recent PING is pending": {a: idle, b: pending(maxPingPending), want: true},
-		"a PING is overdue":        {a: idle, b: pending(time.Second), took: reachabilityTimeout},
-		"only the other node":      {a: closed, b: idle, took: reachabilityTimeout},
-		"no majority is possible":  {a: closed, b: closed},
+		"two of three":             {a: idle, b: idle, want: []string{"a-1", "b-1"}},
+		"a recent PING is pending": {a: idle, b: pending(maxPingPending), want: []string{"a-1", "b-1"}},
+		"a PING is overdue":        {a: idle, b: pending(time.Second), want: []string{"a-1"}, took: reachabilityTimeout},
+		"only the other node":      {a: closed, b: idle, want: []string{"b-1"}, took: reachabilityTimeout},
+		"node c is not asked":      {a: closed, b: closed, among: []string{"a-1", "b-1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -55,9 +57,13 @@ func TestMajorityReaches(t *testing.T) {
 				a.node.Set(func(behavior *fakenode.Behavior) {
 					behavior.Peers = map[string]*grpc.ClientConn{"b-1": b.conn, "c-1": frozenPeer(t)}
 				})
+				if tt.among == nil {
+					tt.among = []string{"a-1", "b-1", "c-1"}
+				}
 				start := time.Now()
-				got := a.server.MajorityReaches(t.Context(), "m")
-				if took := time.Since(start); got != tt.want || took != tt.took {
+				got := a.server.VotersReaching(t.Context(), raftfsm.Addr{Host: "10.0.0.1", Port: 6379}, tt.among)
+				slices.Sort(got)
+				if took := time.Since(start); !slices.Equal(got, tt.want) || took != tt.took {
 					t.Errorf("got %v after %v, want %v after %v", got, took, tt.want, tt.took)
 				}
 			})

@@ -67,7 +67,7 @@ func CheckMaster(w MasterView) []Finding {
 			reportAuthRejection(rep, w, vote.Instance, w.State.NodeName(vote.Node))
 		}
 	}
-	if !down {
+	if onlyMinority := !m.IsODown() && w.Ready != nil && !w.Ready.MasterInDoubt; !down || onlyMinority {
 		blockers = checkSyncSet(rep, w, blockers)
 	}
 	for _, b := range blockers {

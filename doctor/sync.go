@@ -27,7 +27,7 @@ var replicaBlockerCodes = []string{
 
 // checkSyncSet reports a master in synchronous mode that has restarted, or whose in-sync set has no
 // working member. It returns the blockers that its finding does not cover. The master must not be
-// down.
+// in doubt.
 func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (others []failover.Blocker) {
 	m := w.Master
 	if m.Sync == nil || w.Ready == nil {

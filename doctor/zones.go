@@ -185,7 +185,8 @@ func checkHomeZone(rep *reporter, w MasterView) {
 			rep.expand(m.Address, "sentinelctl history {master}"),
 		)
 	default:
-		rep.add("failback_pending", "%s; it fails back once %s", away, failover.FailbackCondition(m))
+		rep.add("failback_pending", "%s; it fails back once %s", away,
+			failover.FailbackCondition(m, w.Ready.MasterInDoubt))
 	}
 }
 

@@ -57,12 +57,12 @@ const saveAttempts = 3
 
 // needsConfigSave reports whether the new master should be sent CONFIG REWRITE now. Each leader
 // does this once per failover, with up to [saveAttempts] tries, because repeating it is harmless.
-// The result is false while the master does not respond or has a vote against it, or the group is
+// The result is false while the master does not respond or is in doubt, or the group is
 // suspended.
 func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
 	pending := v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch
-	return pending && v.Responds(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.IsSuspended(m)
+	return pending && v.Responds(m.Address) && !v.MasterInDoubt() && !topology.IsSuspended(m)
 }
 
 // finishFailover returns the step that records progress in a switched failover, or ends the

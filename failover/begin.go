@@ -18,9 +18,8 @@ import (
 
 // beginIfDue is the rule that returns the next step toward an automatic failover, which may be a
 // wait or a quarantine instead of a Begin. A failover is due if a quorum of confirmed votes
-// considers the master down, or if the master restarted without its data. If this node has long
-// been in the minority that cannot reach the master, the rule transfers leadership instead.
-// Otherwise, and in a suspended group, it returns nil.
+// considers the master down, or if the master restarted without its data. Otherwise, and in a
+// suspended group, it returns nil.
 func beginIfDue(v observed.View) steps.Step {
 	m := v.Master
 	if isSuspended(v) {
@@ -30,8 +29,12 @@ func beginIfDue(v observed.View) steps.Step {
 		if confirmedVotes(v) < m.Options.Quorum {
 			return nil
 		}
-		return planFailover(v, v.Memory.Master.DownSince,
+		step := planFailover(v, v.Memory.Master.DownSince,
 			fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
+		if steps.OnlyWaits(step) {
+			return firstOf(quarantine(v), step)
+		}
+		return step
 	}
 	l := lineage.FindRestartLoss(v)
 	if step := quarantineUnpromotable(v, l); step != nil {
@@ -46,10 +49,7 @@ func beginIfDue(v observed.View) steps.Step {
 	case l.RunID != "":
 		return planFailover(v, l.At, l.Reason, l.RunID)
 	}
-	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
-		return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach master %s", m.Address)}
-	}
-	return transferToWitness(v, m.Address, v.Memory.Master.MinoritySince)
+	return nil
 }
 
 // planFailover returns the next step toward a failover that has been due since the given time. That
@@ -259,7 +259,7 @@ func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 			continue
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {
-			return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach replica %s", c.Addr)}
+			return newTransfer(v, to, c.Addr)
 		}
 		if step := transferToWitness(v, c.Addr, v.NoMasterSince()); step != nil {
 			return step

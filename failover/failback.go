@@ -32,7 +32,7 @@ const (
 // sync for failback-after-milliseconds.
 func failBack(v observed.View) steps.Step {
 	m := v.Master
-	if len(v.Memory.Failback) == 0 || v.State.FailingBack() != "" || v.Now.Before(FailbackRetryAt(m)) {
+	if len(v.Memory.Failback) == 0 || v.MasterInDoubt() || v.State.FailingBack() != "" || v.Now.Before(FailbackRetryAt(m)) {
 		return nil
 	}
 	due := slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
@@ -85,9 +85,9 @@ func FailbackRetryAt(m *raftfsm.Master) (retry time.Time) {
 }
 
 // FailbackCondition describes what the failback of m waits for if nothing forbids it.
-func FailbackCondition(m *raftfsm.Master) string {
-	if len(m.VotesAgainst(m.Address)) > 0 {
-		return "every node reaches the master again"
+func FailbackCondition(m *raftfsm.Master, masterInDoubt bool) string {
+	if masterInDoubt {
+		return "the leader and a majority of the nodes reach the master again"
 	}
 	replicas := "a healthy replica has"
 	if n := 1 + candidates.MembersWantedInZone(m.Options); n > 1 {
@@ -134,7 +134,9 @@ func replicasAtHome(v observed.View) []raftfsm.Addr {
 // the time again, so that a flapping link causes no failback.
 func rememberFailback(v observed.View) (mem map[raftfsm.Addr]observed.InSyncPeriod) {
 	for _, a := range replicasAtHome(v) {
-		if v.MasterChanged() || !isSteady(v, a) || !isSteady(v, v.Master.Address) || !isFitForFailback(v, a) {
+		masterIsSteady := !v.MasterChanged() && !v.MasterInDoubt() && wasReadRecently(v, v.Master.Address)
+		replicaIsSteady := len(v.Master.VotesAgainst(a)) == 0 && wasReadRecently(v, a)
+		if !masterIsSteady || !replicaIsSteady || !isFitForFailback(v, a) {
 			continue
 		}
 		o, _ := v.Observe(a)
@@ -150,11 +152,10 @@ func rememberFailback(v observed.View) (mem map[raftfsm.Addr]observed.InSyncPeri
 	return mem
 }
 
-// isSteady reports whether an instance has a recent INFO, and no node has a vote against it.
-func isSteady(v observed.View, a raftfsm.Addr) bool {
+// wasReadRecently reports whether an instance responds and has a recent INFO.
+func wasReadRecently(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
-	return v.RespondedRecently(a) && o.Info != nil && v.Now.Sub(o.InfoAt) <= failbackCheckInterval+maxAckLag &&
-		len(v.Master.VotesAgainst(a)) == 0
+	return v.RespondedRecently(a) && o.Info != nil && v.Now.Sub(o.InfoAt) <= failbackCheckInterval+maxAckLag
 }
 
 // isFitForFailback reports whether a replica keeps up with the master, and could do its job. Both must

@@ -15,6 +15,7 @@ func Remember(v observed.View) observed.Memory {
 	return observed.Memory{
 		Master:       master,
 		Open:         rememberOpenFailover(v),
+		Reach:        v.Memory.Reach,
 		Search:       v.Memory.Search,
 		Attempts:     rememberAttempts(v),
 		Roles:        rememberRoles(v, master.Absence),
@@ -42,7 +43,8 @@ func rememberMaster(v observed.View) observed.Master {
 	}
 	mem.DownSince = observed.TrueSince(v.Master.IsODown(), mem.DownSince, v.Now)
 	mem.ReplicaSince = observed.TrueSince(v.MasterIsReplica(), mem.ReplicaSince, v.Now)
-	mem.MinoritySince = observed.TrueSince(inMinority(v), mem.MinoritySince, v.Now)
+	mem.MinoritySince = observed.TrueSince(inMinority(v, v.Master.Address) && !v.Master.IsODown(),
+		mem.MinoritySince, v.Now)
 	mem.Absence = rememberAbsence(v, mem.Absence)
 	return mem
 }

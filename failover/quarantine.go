@@ -13,8 +13,14 @@ import (
 )
 
 // quarantine is the rule that keeps data which the master never had from being overwritten by a
-// resync.
+// resync. It also applies to a master that is objectively down but serves again, because its replicas
+// do not wait for the votes to be withdrawn. A replica that could be promoted instead then gets the same
+// time as with the restart guard.
 func quarantine(v observed.View) steps.Step {
+	master, _ := v.Observe(v.Master.Address)
+	if v.Master.IsODown() && master.Start != nil && v.Now.Sub(master.Start.At) < quarantineAfter {
+		return quarantineUnpromotable(v, lineage.FindRestartLoss(v))
+	}
 	return topology.NextQuarantine(v, func(raftfsm.Addr) bool { return true })
 }
 

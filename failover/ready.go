@@ -78,6 +78,8 @@ type Readiness struct {
 	FailbackRejection string
 	// SlowMembers lists the members of the in-sync set that stall repeatedly.
 	SlowMembers []SlowMember
+	// MasterInDoubt is the result of [observed.View.MasterInDoubt].
+	MasterInDoubt bool
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
 	// next is the step that the rules would choose.
@@ -125,7 +127,7 @@ func Ready(v observed.View) Readiness {
 	if v.Master.Unverified {
 		return r
 	}
-	r.next, r.FailbackRejection = predict(v), failbackRejection(v)
+	r.next, r.FailbackRejection, r.MasterInDoubt = predict(v), failbackRejection(v), v.MasterInDoubt()
 	without, broken := replicaBlockers(v)
 	if b, remote := crossZoneBlocker(v); len(without) > 0 && !remote.IsZero() {
 		without[0], r.ManualChoice = b, remote

@@ -20,7 +20,7 @@ import (
 // difference is one that reconciliation may safely fix, such as an old master after a failover.
 func compareRoles(v observed.View) steps.Step {
 	m := v.Master
-	if isSuspended(v) || failoverImminent(v) || len(m.VotesAgainst(m.Address)) > 0 {
+	if isSuspended(v) || v.MasterInDoubt() {
 		return nil
 	}
 	masters := lineage.OtherMasters(v)

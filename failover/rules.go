@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
@@ -45,6 +46,24 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 // leader continues wherever the previous one stopped. Update the view's memory with [Remember]
 // first.
 func Next(v observed.View) steps.Step {
+	step := applyRules(v)
+	if steps.OnlyWaits(step) || !v.NeedsReachCheck() {
+		return step
+	}
+	// The step may rely on a majority reaching the master. Steps that do not rely on that go first. The
+	// voters are asked only now, so that a lasting broken link causes no requests in an idle group.
+	refuted := map[raftfsm.Addr]observed.Reach{}
+	maps.Copy(refuted, v.Memory.Reach)
+	refuted[v.Master.Address] = observed.Reach{At: v.Now}
+	v.Memory.Reach = refuted
+	if despiteDoubt := applyRules(v); !steps.OnlyWaits(despiteDoubt) {
+		return despiteDoubt
+	}
+	return steps.CheckReach{Instance: v.Master.Address}
+}
+
+// applyRules returns the step of the first rule that has one, or else the idle step.
+func applyRules(v observed.View) steps.Step {
 	for _, rule := range rules {
 		if step := rule(v); step != nil {
 			return step
@@ -72,6 +91,8 @@ var rules = []func(observed.View) steps.Step{
 	undoStepDown,
 	// Which replicas may replace a restarted master depends on whether a member is left.
 	fence.DropLostReplicas,
+	// This node can do little for instances that it cannot reach.
+	transferIfCutOff,
 	// A failover takes precedence over the repair of replicas.
 	beginIfDue,
 	// A master that the restart guard has not replaced may accept writes.
@@ -87,7 +108,7 @@ var rules = []func(observed.View) steps.Step{
 	// Replies also wait until a failed member is removed.
 	fence.MaintainSyncSet,
 	// The fence is set up before a replica connects that it may have to count.
-	limitWrites,
+	fence.LimitWrites,
 	// Once a restored or enforced group matches the state, the normal rules apply again.
 	confirmState,
 	// Clients of the old master are waiting for the new one.
@@ -112,17 +133,11 @@ func failsOverDespiteHold(v observed.View) bool {
 	return v.Master.IsODown() && candidates.HoldEndsIfMasterDown(v)
 }
 
-// failoverImminent reports whether a failover may be due soon, because the master is unresponsive
-// or a node has voted it down.
-func failoverImminent(v observed.View) bool {
-	m := v.Master
-	return !isSuspended(v) && (m.IsODown() || v.State.DownVotes(m, m.Address) > 0 || v.Unresponsive(m.Address))
-}
-
 // prepareFailover is the rule that keeps the replicas' INFO fresh, and connects to the likely
-// candidate, while a failover is imminent.
+// candidate, while the master is in doubt.
 func prepareFailover(v observed.View) steps.Step {
-	if !failoverImminent(v) {
+	// A master that rejects the credentials is alive, and is not failed over.
+	if o, _ := v.Observe(v.Master.Address); isSuspended(v) || !v.MasterInDoubt() || o.AuthRejected && !o.Down {
 		return nil
 	}
 	step := steps.Prepare{
@@ -132,19 +147,6 @@ func prepareFailover(v observed.View) steps.Step {
 		step.For = votePollInterval(v)
 	}
 	return step
-}
-
-// limitWrites is the rule that keeps the min-replicas settings of the instances in line with the
-// option fence: see [fence.LimitWrites]. It does nothing while a failover is imminent, because the
-// replicas may be on the other side of a partition. In a group with zones, the votes of a minority
-// do not count as that, because a broken link between two zones causes them for as long as it lasts.
-func limitWrites(v observed.View) steps.Step {
-	m := v.Master
-	onlyLinkFailed := m.Zone() != "" && !m.IsODown() && v.State.MayDropReplicas(m) && !v.Unresponsive(m.Address)
-	if failoverImminent(v) && !onlyLinkFailed {
-		return nil
-	}
-	return fence.LimitWrites(v)
 }
 
 // repointSyncReplicas is the rule that repoints the replicas of the in-sync set, ahead of the other
@@ -164,11 +166,11 @@ func repointSyncReplicas(v observed.View) steps.Step {
 
 // confirmState is the rule that ends the restored or enforced status of a group, once the committed
 // master is the only master. It waits while the group is paused or held, a failover is open, or the
-// master has a down vote. It does not wait for the replicas to be in sync.
+// master is in doubt. It does not wait for the replicas to be in sync.
 func confirmState(v observed.View) steps.Step {
 	m := v.Master
 	unconfirmed := (m.Enforce || m.Restored) && !m.PausedOrHeld()
-	stable := m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0
+	stable := m.Failover == nil && !v.MasterInDoubt()
 	if unconfirmed && stable && isSoleMaster(v) && !topology.EnforcingEmptyMaster(v) {
 		return steps.Confirm{}
 	}

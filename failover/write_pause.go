@@ -36,7 +36,7 @@ func pauseUntilChecked(v observed.View) steps.Step {
 	switch {
 	case paused && !master.Loading:
 		return steps.UnpauseWrites{}
-	case !pausable || isSuspended(v) || failoverImminent(v) || !mayBeReplaced(v, master):
+	case !pausable || isSuspended(v) || v.MasterInDoubt() || !mayBeReplaced(v, master):
 		return nil
 	case paused && since < writePauseRenewal:
 		return steps.Rest{Reason: "the master is loading its data", For: writePauseRenewal - since}

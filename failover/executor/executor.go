@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost and Log must be set")
+	errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost, VotersReaching and Log must be set")
 	// errChanged means that the group changed between a decision and its execution, so the decision
 	// must be made again.
 	errChanged = errors.New("the group changed in the meantime")
@@ -104,7 +104,7 @@ type Conn interface {
 	Close() error
 }
 
-// Options configures an Executor. Cluster, Fleet, Dial, LookupHost and Log must be set.
+// Options configures an Executor. Cluster, Fleet, Dial, LookupHost, VotersReaching and Log must be set.
 type Options struct {
 	Cluster Cluster
 	Fleet   Fleet
@@ -122,9 +122,9 @@ type Options struct {
 	// Keep atomically creates a file from the output of write, and returns its path or the error
 	// from write. If it is nil, lost writes are not saved.
 	Keep func(name string, write func(io.Writer) error) (path string, err error)
-	// MajorityReaches reports whether a majority of the voters reaches the named master now. If it is
-	// nil, only down votes keep a member in the in-sync set.
-	MajorityReaches func(ctx context.Context, master string) bool
+	// VotersReaching asks the voters among the given nodes, and returns those that reach an instance
+	// now. It may stop once they are a majority. Nodes are given by their Raft server IDs.
+	VotersReaching func(ctx context.Context, instance raftfsm.Addr, among []string) []string
 	// Parallel is the maximum number of groups that are worked on concurrently. The default is 256.
 	Parallel int
 	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The
@@ -196,7 +196,8 @@ type operation struct{ master, id string }
 // New returns an Executor, with defaults for Parallel and Deadline if they are not positive. It
 // fails if a required option is missing. It starts no goroutine.
 func New(o Options) (*Executor, error) {
-	if o.Cluster == nil || o.Fleet == nil || o.Dial == nil || o.LookupHost == nil || o.Log == nil {
+	if o.Cluster == nil || o.Fleet == nil || o.Dial == nil || o.LookupHost == nil || o.VotersReaching == nil ||
+		o.Log == nil {
 		return nil, errOptions
 	}
 	if o.Parallel <= 0 {
@@ -248,11 +249,18 @@ func (e *Executor) passPoint(p Point) {
 func (e *Executor) reserveTransfer(now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.lastTransfer.IsZero() && now.Sub(e.lastTransfer) < transferInterval {
+	if now.Sub(e.lastTransfer) < transferInterval {
 		return false
 	}
 	e.lastTransfer = now
 	return true
+}
+
+// transferredRecently reports whether [Executor.reserveTransfer] would refuse a transfer.
+func (e *Executor) transferredRecently(now time.Time) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return now.Sub(e.lastTransfer) < transferInterval
 }
 
 // noteFailedTransfer records that a voter did not take over leadership. It clears the reservation

@@ -290,7 +290,10 @@ func TestForcedFailoverOfAHealthyMaster(t *testing.T) {
 		w.mu.Lock()
 		o := &leadership{member: w.nodes["a"], term: w.term}
 		w.mu.Unlock()
-		e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
+		e, err := New(Options{
+			Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp,
+			VotersReaching: w.votersReaching,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -413,21 +416,25 @@ func TestLeaderInTheWrongPlaceHandsOver(t *testing.T) {
 	})
 }
 
-// A replica is not repointed to a master that has a down vote, because that master may be about to
-// be replaced.
-func TestNothingIsRepointedUnderADownVote(t *testing.T) {
+// A replica is not repointed to a master that most nodes cannot reach, because that master may be about to
+// be replaced. The vote of a single node delays nothing.
+func TestRepointingNeedsAMajorityThatReachesTheMaster(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "quorum", "3")
 		w.lead("a", nil)
 		w.pass(20 * time.Second)
 		w.net.Drop("b", all[0].Addr())
-		w.until("a vote", 5*time.Second, func() bool { return len(w.master().Votes) == 1 })
+		w.net.Drop("c", all[0].Addr())
+		w.until("two votes", 5*time.Second, func() bool { return len(w.master().Votes) == 2 })
 		w.replicaOfManually(all[1], "NO", "ONE")
 		w.pass(20 * time.Second)
 		if !all[1].State().Master {
-			t.Error("demoted under a down vote")
+			t.Error("the instance was demoted while the master was in doubt")
 		}
-		w.net.Heal("b", all[0].Addr())
-		w.until("put back", 20*time.Second, w.converged)
+		w.net.Heal("c", all[0].Addr())
+		w.until("demoted", 20*time.Second, func() bool { return !all[1].State().Master })
+		if len(w.master().Votes) != 1 {
+			t.Errorf("got the votes %v; want that of node b", w.master().Votes)
+		}
 	})
 }

@@ -57,7 +57,10 @@ func TestFlappingMaster(t *testing.T) {
 					w.mu.Lock()
 					o := &leadership{member: w.nodes["a"], term: w.term}
 					w.mu.Unlock()
-					e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
+					e, err := New(Options{
+						Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp,
+						VotersReaching: w.votersReaching,
+					})
 					if err != nil {
 						t.Fatal(err)
 					}

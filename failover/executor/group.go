@@ -142,6 +142,7 @@ func (s *group) pruneRemoved(m *raftfsm.Master) {
 	s.refreshedAt, s.repointFailures, s.redialAt = withoutRemoved(m, s.refreshedAt),
 		withoutRemoved(m, s.repointFailures), withoutRemoved(m, s.redialAt)
 	mem := &s.memory
+	mem.Reach = withoutRemoved(m, mem.Reach)
 	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = withoutRemoved(m,
 		mem.Follow.RetryAt), withoutRemoved(m, mem.Follow.RepointedAt), withoutRemoved(m, mem.Fence.HasOwnLimits),
 		withoutRemoved(m, mem.Fence.RetryAt)
@@ -249,7 +250,7 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 // connections, and omits nodes that recently failed to take over leadership.
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := d.e.baseView(st, m)
-	v.Memory, v.LeadershipIndex = s.memory, d.startIndex
+	v.Memory, v.LeadershipIndex, v.TransferredRecently = s.memory, d.startIndex, d.e.transferredRecently(v.Now)
 	v.Reachable = slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool {
 		return d.e.transferFailedRecently(id, v.Now)
 	})

@@ -210,7 +210,7 @@ func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, conte
 	e, err := New(Options{
 		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline,
 		Parallel:   parallel,
-		LookupHost: w.lookUp, MajorityReaches: w.majorityReaches,
+		LookupHost: w.lookUp, VotersReaching: w.votersReaching,
 		Dial: func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (Conn, error) {
 			w.mu.Lock()
 			dialling := w.dialling
@@ -245,10 +245,10 @@ func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, conte
 	return o, cancel
 }
 
-// majorityReaches reports whether the network connects most nodes to the master.
-func (w *harness) majorityReaches(context.Context, string) bool {
-	unreached := func(id string) bool { return !w.net.Reaches(id, w.master().Address) }
-	return len(slices.DeleteFunc([]string{"a", "b", "c"}, unreached)) >= 2
+// votersReaching returns those of the given nodes that the network connects to a running instance.
+func (w *harness) votersReaching(_ context.Context, a raftfsm.Addr, among []string) []string {
+	unreached := func(id string) bool { return !w.net.Reaches(id, a) }
+	return slices.DeleteFunc(slices.Clone(among), unreached)
 }
 
 func (w *harness) apply(proposer string, c *raftlogv1.Command) raftfsm.Result {

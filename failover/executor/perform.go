@@ -123,6 +123,8 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		d.retryCorrection(ctx, s)
 	case steps.Verify:
 		return d.findMaster(ctx, s, m)
+	case steps.CheckReach:
+		d.checkReach(ctx, s, step.Instance)
 	case steps.Transfer:
 		return d.transfer(ctx, st, m, step)
 	}
@@ -137,6 +139,15 @@ func (d *duties) claimOrder(s *group, m *raftfsm.Master) {
 			s.begunEpoch, s.begunAt = f.Epoch, at
 		}
 	}
+}
+
+// checkReach reports whether a majority of the voters reaches an instance now, and records their answers
+// for the rules.
+func (d *duties) checkReach(ctx context.Context, s *group, a raftfsm.Addr) bool {
+	voters := d.e.o.VotersReaching(ctx, a, d.e.o.Cluster.Heard())
+	reach := s.memory.Reach[a].Renew(time.Now(), voters)
+	s.memory.Reach = cloneWith(s.memory.Reach, a, reach)
+	return reach.IsMajority(d.e.o.Cluster.State())
 }
 
 // transfer hands leadership to another voter, and waits for the result. A voter that fails to take

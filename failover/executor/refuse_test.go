@@ -405,7 +405,10 @@ func TestStepOfAClosedFailover(t *testing.T) {
 		w.redis(1)
 		o, end := w.newLeadership("a", nil)
 		defer end()
-		e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
+		e, err := New(Options{
+			Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp,
+			VotersReaching: w.votersReaching,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

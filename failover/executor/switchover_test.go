@@ -29,7 +29,10 @@ func (w *harness) orders(id string) *Executor {
 	w.mu.Lock()
 	o := &leadership{member: w.nodes[id], term: w.term}
 	w.mu.Unlock()
-	e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
+	e, err := New(Options{
+		Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp,
+		VotersReaching: w.votersReaching,
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}

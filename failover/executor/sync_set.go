@@ -53,7 +53,7 @@ func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
 // may be on their side of a partition, and must stay promotable.
 func (d *duties) changeSyncSet(ctx context.Context, s *group, m *raftfsm.Master, step steps.ChangeSyncSet) error {
 	next := raftfsm.SyncSet{Replicas: step.Replicas}
-	if step.Base.HasMemberOutside(&next) && d.e.o.MajorityReaches != nil && !d.e.o.MajorityReaches(ctx, m.Name) {
+	if step.Base.HasMemberOutside(&next) && !d.checkReach(ctx, s, m.Address) {
 		s.memory.Sync.RetryAt = time.Now().Add(fence.AckCheckInterval)
 		d.e.o.Log.Debug("the in-sync set keeps its members, because most nodes cannot reach the master",
 			"master", m.Name)

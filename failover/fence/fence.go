@@ -66,10 +66,11 @@ func Remember(v observed.View) observed.Fence {
 
 // LimitWrites returns the next step that brings the min-replicas settings of the instances in line
 // with the option fence. It returns nil if they already are, and also if they cannot be changed
-// now, for example while a failover has not switched yet.
+// now: while a failover has not switched yet, or while the master is in doubt, because the replicas may
+// be on the other side of a partition.
 func LimitWrites(v observed.View) steps.Step {
 	m := v.Master
-	if v.State.FeatureLevel() < raftfsm.FenceLevel || m.Failover != nil && !m.Failover.Switched {
+	if v.State.FeatureLevel() < raftfsm.FenceLevel || m.Failover != nil && !m.Failover.Switched || v.MasterInDoubt() {
 		return nil
 	}
 	if !m.Options.Fence {

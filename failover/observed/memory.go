@@ -17,6 +17,8 @@ type Memory struct {
 	// Master and Open record when the current conditions began. Every rule may read them.
 	Master Master
 	Open   OpenFailover
+	// Reach holds the last reachability check of each instance. The executor records it.
+	Reach map[raftfsm.Addr]Reach
 
 	// Each remaining field belongs to the rules named next to it. The executor records the results
 	// of those rules' steps in the field.
@@ -24,7 +26,7 @@ type Memory struct {
 	Attempts     Attempts     // beginIfDue, and continueFailover when it replaces the candidate
 	WritePause   WritePause   // pauseUntilChecked
 	Roles        Roles        // compareRoles and confirmState
-	Fence        Fence        // limitWrites
+	Fence        Fence        // fence.LimitWrites
 	Sync         Sync         // fence.MaintainSyncSet and fence.DropLostReplicas
 	Stalls       Stalls       // no rule, only Ready
 	Move         Move         // moveClients
@@ -177,6 +179,9 @@ type Ack struct {
 	// OnlineRunID is the replica's run ID if the master has listed it as online in every reading since
 	// the target was set. Otherwise it is empty.
 	OnlineRunID string
+	// SilentSince is the first of the consecutive readings in which the master reported a long time
+	// without any acknowledgement from the replica. It is zero if the last reading did not.
+	SilentSince time.Time
 }
 
 // Stalls is what the leader remembers about members of the in-sync set that acknowledged late.

@@ -13,6 +13,15 @@ import (
 // situation.
 type Step interface{ step() }
 
+// OnlyWaits reports whether a step changes neither an instance nor the state.
+func OnlyWaits(s Step) bool {
+	switch s.(type) {
+	case Rest, Measure, Prepare:
+		return true
+	}
+	return false
+}
+
 // Rest does nothing until something changes. If For is not 0, the group is evaluated again after
 // that time at the latest.
 type Rest struct {
@@ -306,6 +315,12 @@ func (Await) step() {}
 type Confirm struct{}
 
 func (Confirm) step() {}
+
+// CheckReach asks the voters whether they get replies from an instance, and records the result in the
+// leader's memory.
+type CheckReach struct{ Instance raftfsm.Addr }
+
+func (CheckReach) step() {}
 
 // Transfer hands leadership to a voter that can reach an instance which this node needs but cannot
 // reach.

@@ -44,8 +44,8 @@ func Reconcile(v observed.View) Plan {
 		return Plan{WaitReason: "a failover has not switched the master yet"}
 	case IsSuspended(m):
 		r.WaitReason = "the master is paused or held"
-	case len(m.VotesAgainst(m.Address)) > 0:
-		r.WaitReason = "the master has a down vote"
+	case v.MasterInDoubt():
+		r.WaitReason = "the master may be down"
 	case master == nil:
 		r.WaitReason = "this node has not received INFO from the master"
 	case master.Role != raftfsm.RoleMaster:
@@ -282,7 +282,10 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	}
 	known := !in.Unconfirmed || lineage.HasGroupHistory(v, i) || lineage.HasOldMasterHistory(v, i) ||
 		lineage.ReplacedAsMaster(v, in.Addr)
-	return !lineage.IsForeign(v, in, i) && (lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i))
+	// A new replica that restarts this way before its first resync has no data to show where it belongs.
+	unassigned := IsIsolated(i) && i.Keys == 0 && !m.Restored
+	return !lineage.IsForeign(v, in, i) &&
+		(lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i) || unassigned)
 }
 
 // NeedsRepoint reports whether, and why, the instance at address a must be repointed now. It uses

@@ -24,7 +24,7 @@ const deadLinkSilence = 12 * time.Second
 func MaintainIsolation(v observed.View) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
-	masterServes := masterFresh && isServing(m, master)
+	masterServes := masterFresh && isServing(master) && !v.MasterInDoubt()
 	var reattach []steps.Follow
 	for _, in := range m.Instances {
 		i, fresh := v.Info(in.Addr)
@@ -82,11 +82,11 @@ func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 // waiting for [Reconcile], or "" if it may not. During a failover, the result is always "".
 //
 // A detached replica returns once the master has all of its data. The cluster itself detached it, so a
-// pause, maintenance mode or a minority's down votes do not delay that. The same applies to a member of
+// pause or maintenance mode does not delay that. The same applies to a member of
 // a restarted master's in-sync set that is not quarantined, because reconciliation waits for that member.
 func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) string {
 	m := v.Master
-	if !IsIsolated(i) || i.Loading || !isServing(m, master) ||
+	if !IsIsolated(i) || i.Loading || !isServing(master) || v.MasterInDoubt() ||
 		m.Hold != nil || m.Restored || m.Unverified || m.Failover != nil {
 		return ""
 	}
@@ -108,9 +108,9 @@ func IsIsolated(i *detector.Info) bool {
 		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
 }
 
-// isServing reports whether the committed master, whose INFO may be nil, is up and has the master role.
-func isServing(m *raftfsm.Master, master *detector.Info) bool {
-	return !m.IsODown() && master != nil && master.Role == raftfsm.RoleMaster && !master.Loading
+// isServing reports whether the committed master, whose INFO may be nil, has the master role and is not loading.
+func isServing(master *detector.Info) bool {
+	return master != nil && master.Role == raftfsm.RoleMaster && !master.Loading
 }
 
 // continuesAfter reports whether offsets prove that the master began its replication history, in a

@@ -30,20 +30,21 @@ func QuarantineEnabled(v observed.View) bool {
 // master is not serving.
 //
 // It does not wait until the cluster is about to repoint the instance, because a replica of a
-// restarted master resyncs automatically.
+// restarted master resyncs automatically. For the same reason, such a replica is quarantined even while
+// the master is in doubt.
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
-	if !QuarantineEnabled(v) || IsSuspended(m) || !isServing(m, master) {
+	if !QuarantineEnabled(v) || IsSuspended(m) || !isServing(master) {
 		return nil
 	}
-	disputed := len(m.VotesAgainst(m.Address)) > 0
+	inDoubt := v.MasterInDoubt()
 	for _, in := range v.Replicas() {
 		i, fresh := v.Info(in.Addr)
 		if i == nil || !among(in.Addr) {
 			continue
 		}
-		if disputed && !lineage.TargetsMaster(m, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
+		if inDoubt && !lineage.TargetsMaster(m, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
 		q := EvidenceToQuarantine(v, in.Addr, i, master)

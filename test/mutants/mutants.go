@@ -123,8 +123,8 @@ var mutants = []mutant{
 		"(its.PromotedFrom(master.ReplID) || unused)", "(!its.PromotedFrom(master.ReplID) && unused)",
 	},
 	{
-		"instances are made to replicate from a master that has a down vote", "failover/topology/follow.go",
-		"case len(m.VotesAgainst(m.Address)) > 0:", "case m.IsODown():",
+		"instances are made to replicate from a master that is in doubt", "failover/topology/follow.go",
+		"case v.MasterInDoubt():", "case m.IsODown():",
 	},
 	{
 		"a leader reconfigures instances without confirming its leadership", "failover/executor/control.go",

@@ -304,11 +304,13 @@ func (d *Daemon) wire(o Options) error {
 	inspector := inspect.New(&o.Dialer)
 	d.executor, err = executor.New(executor.Options{
 		Cluster: self, Fleet: d.fleet, Dial: executorDialer{&o.Dialer}.dial, LookupHost: o.LookupHost,
-		UseKnownIP:      d.dns.UseKnownIP,
-		Find:            inspector.Find,
-		MajorityReaches: func(ctx context.Context, master string) bool { return d.api.MajorityReaches(ctx, master) },
-		Keep:            store.New(d.config.Dir).Save,
-		OnPoint:         d.simulator.onPoint, Log: d.log,
+		UseKnownIP: d.dns.UseKnownIP,
+		Find:       inspector.Find,
+		VotersReaching: func(ctx context.Context, instance raftfsm.Addr, among []string) []string {
+			return d.api.VotersReaching(ctx, instance, among)
+		},
+		Keep:    store.New(d.config.Dir).Save,
+		OnPoint: d.simulator.onPoint, Log: d.log,
 	})
 	if err != nil {
 		return err

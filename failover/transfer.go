@@ -1,0 +1,179 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// transferIfCutOff is the rule that hands leadership to another node if this node cannot reach an instance
+// that the leader needs, but the other node can. [transferOrRemeasure] does the same for the candidates of
+// a master that is down.
+func transferIfCutOff(v observed.View) steps.Step {
+	m := v.Master
+	if m.IsODown() || v.TransferredRecently {
+		return nil
+	}
+	if step := transferBeforeVote(v); step != nil {
+		return step
+	}
+	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
+		return newTransfer(v, to, m.Address)
+	}
+	if step := transferToWitness(v, m.Address, v.Memory.Master.MinoritySince); step != nil {
+		return step
+	}
+	return transferForReplica(v)
+}
+
+// newTransfer returns the step that hands leadership to a node that reaches the instance at a.
+func newTransfer(v observed.View, to string, a raftfsm.Addr) steps.Step {
+	role := "replica"
+	if a == v.Master.Address {
+		role = "master"
+	}
+	return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach %s %s", role, a)}
+}
+
+// cutOffAfter is how long a master whose writes depend on replicas may be unresponsive before the leader
+// asks whether the other voters reach it.
+const cutOffAfter = time.Second
+
+// transferBeforeVote returns the next step toward a transfer if the master's writes depend on replicas, and
+// this node gets no reply from the master while another voter does. The same fault may have disconnected a
+// replica. Clients then wait until a leader reads the master, so this node does not wait for down-after.
+func transferBeforeVote(v observed.View) steps.Step {
+	m := v.Master
+	o, _ := v.Observe(m.Address)
+	exited := o.CurrentCause() == raftfsm.CauseRefused
+	if m.Sync == nil && m.Fence == nil || exited || o.UnresponsiveFor(v.Now) < cutOffAfter {
+		return nil
+	}
+	return transferIfReached(v, m.Address, 0, func(id string) bool { return mayTakeOver(v, id) })
+}
+
+// transferIfReached returns the step that hands leadership to a suitable node that gets replies from the
+// instance at a, once other nodes have reached that instance for the given time. It first returns the step
+// that asks them. The result is nil if no suitable node qualifies.
+func transferIfReached(v observed.View, a raftfsm.Addr, wait time.Duration, suitable func(id string) bool) steps.Step {
+	reach, checked := v.RecentReach(a)
+	for _, id := range v.Reachable {
+		switch {
+		case !suitable(id):
+		case !checked:
+			return steps.CheckReach{Instance: a}
+		case slices.Contains(reach.Voters, id) && reach.At.Sub(reach.Since) >= wait:
+			return newTransfer(v, id, a)
+		}
+	}
+	return nil
+}
+
+// reconnectTime is how much later than the other nodes this node may reconnect to an instance that has
+// returned.
+const reconnectTime = 3 * time.Second
+
+// transferForReplica returns the next step toward a transfer if only a minority, including this node,
+// considers a replica down. The replica may be a second master, or be needed in the in-sync set. The
+// successor must also reach every instance, of any group, that this node reaches, so that it has no reason
+// to hand leadership back. The result is nil if there is no such node.
+func transferForReplica(v observed.View) steps.Step {
+	for _, vote := range v.Master.Votes {
+		a := vote.Instance
+		if vote.Node != v.Self || a == v.Master.Address || v.Responds(a) || !inMinority(v, a) {
+			continue
+		}
+		step := transferIfReached(v, a, reconnectTime, func(id string) bool {
+			return (mayTakeOver(v, id) || isBridge(v, id, a)) && !v.HasDownVote(id, a) &&
+				v.State.ReachesAsMuchAs(id, v.Self)
+		})
+		if step != nil {
+			return step
+		}
+	}
+	return nil
+}
+
+// mayTakeOver reports whether another node is a reachable voter that is not drained.
+func mayTakeOver(v observed.View, id string) bool {
+	return id != v.Self && v.State.IsVoter(id) && slices.Contains(v.Reachable, id) && !v.State.Drained(id)
+}
+
+// inMinority reports whether this node has voted an instance down, while fewer than half of the voters have.
+func inMinority(v observed.View, a raftfsm.Addr) bool {
+	return v.HasDownVote(v.Self, a) && 2*v.State.DownVotes(v.Master, a) < v.State.Voters()
+}
+
+// longInMinority reports whether [inMinority] has been true of the master for so long that the other
+// nodes would also have noticed a dead master.
+func longInMinority(v observed.View) bool {
+	since, wait := v.Memory.Master.MinoritySince, max(v.Master.Options.DownAfter, 2*time.Second)
+	return !since.IsZero() && v.Now.Sub(since) >= wait
+}
+
+// failoverPendingLong reports whether the failover has been due or open for two probe periods, and
+// at least a second, so that the other nodes know which instances are down. It does not check
+// whether there is a candidate.
+func failoverPendingLong(v observed.View) bool {
+	began := v.Memory.Master.DownSince
+	if began.IsZero() || !v.Memory.Open.Since.IsZero() && v.Memory.Open.Since.Before(began) {
+		began = v.Memory.Open.Since
+	}
+	return !began.IsZero() && v.Now.Sub(began) >= max(2*v.ProbePeriod(), time.Second)
+}
+
+// betterLeader returns the Raft server ID of the node that should lead if this node gets no reply
+// from the instance at address a. Among the other reachable voters that are not drained and have
+// not voted that instance down, it picks the one with the fewest down votes in the group. The
+// result ok is false if there is none, or if the instance responds to this node.
+func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
+	if v.Responds(a) {
+		return "", false
+	}
+	fewest := 0
+	for _, s := range v.State.Servers() {
+		if !mayTakeOver(v, s.ID) || v.HasDownVote(s.ID, a) {
+			continue
+		}
+		n := 0
+		for _, in := range v.Master.Instances {
+			if v.HasDownVote(s.ID, in.Addr) {
+				n++
+			}
+		}
+		if !ok || n < fewest {
+			to, fewest, ok = s.ID, n, true
+		}
+	}
+	return to, ok
+}
+
+// witnessVoteWait is how long the leader waits for a witness to confirm that an instance is down, before it
+// concludes that only the link between two zones has failed.
+const witnessVoteWait = 3 * time.Second
+
+// transferToWitness returns the step that hands leadership to a witness, even a drained one, if this
+// node's zone is partitioned from the instance at a, which the witness reaches. Otherwise it returns nil.
+// The argument since is when this node began to need that instance.
+func transferToWitness(v observed.View, a raftfsm.Addr, since time.Time) steps.Step {
+	if since.IsZero() || v.Now.Sub(since) < witnessVoteWait || v.Responds(a) {
+		return nil
+	}
+	for _, id := range v.Reachable {
+		if isBridge(v, id, a) {
+			return steps.Transfer{To: id, Reason: "this zone cannot reach " + a.String()}
+		}
+	}
+	return nil
+}
+
+// isBridge reports whether another node is a witness that may lead despite a drain, because a whole zone
+// cannot reach the instance at a.
+func isBridge(v observed.View, id string, a raftfsm.Addr) bool {
+	return id != v.Self && v.State.IsVoter(id) && !slices.Contains(v.NotProbing, id) &&
+		v.State.IsBridgeTo(id, v.Master, a)
+}
