@@ -25,7 +25,7 @@ func continueFailover(v observed.View) steps.Step {
 		return continueSwitchover(v, f)
 	}
 	candidate, _ := v.Info(f.To)
-	promoted := isCandidatePromoted(v, f) && !lineage.CandidateIsEmpty(f, candidate)
+	promoted := isCandidatePromoted(v, f) && !lineage.CandidateIsEmpty(v, f, candidate)
 	if f.LostRunID != "" &&
 		(awaitsFreshInfo(v, m.Address) || lineage.FindRestartLoss(v).RunID == "" &&
 			slices.ContainsFunc(v.AllAddrs(), func(a raftfsm.Addr) bool { return awaitsFreshInfo(v, a) })) {

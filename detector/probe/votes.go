@@ -186,13 +186,24 @@ func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *ra
 			continue
 		case stanceDown:
 			v.Cause, v.SinceMs = seen.obs.Cause, unixMilli(seen.obs.DownSince)
+			if isExitedMember(m, seen.obs) {
+				v.Cause = raftfsm.CauseRefused
+			}
 		case stanceAuth:
 			v.Cause, v.SinceMs = raftfsm.CauseAuth, unixMilli(seen.obs.LastAnyReply)
 		}
-		if i < 0 || raftfsm.CountsAsDown(m.Votes[i].Cause) != raftfsm.CountsAsDown(v.GetCause()) {
+		if i < 0 || raftfsm.CountsAsDown(m.Votes[i].Cause) != raftfsm.CountsAsDown(v.GetCause()) ||
+			isExitedMember(m, seen.obs) && m.Votes[i].Cause != v.GetCause() {
 			report.Down = append(report.Down, v)
 		}
 	}
+}
+
+// isExitedMember reports whether a member of the in-sync set is down and refuses connections. Its vote must
+// then have that cause even if it hung at first, because a restarted master waits for a member that may
+// still be running.
+func isExitedMember(m *raftfsm.Master, o detector.Observation) bool {
+	return o.Down && o.CurrentCause() == raftfsm.CauseRefused && m.Sync.HasMember(o.Addr)
 }
 
 // unixMilli converts a monotonic time to Unix milliseconds, using the current wall clock.

@@ -304,3 +304,28 @@ func TestMaintenanceIsNotReported(t *testing.T) {
 		}
 	})
 }
+
+// A restarted master stops waiting for a member once the votes show that it has exited. The votes against
+// other instances keep their first cause, which saves log entries.
+func TestVoteShowsThatAHungMemberHasExited(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		r.fakeCluster.setOption("m", "sync-replication", "on")
+		for _, joining := range []bool{true, false} {
+			m, _ := r.fakeCluster.State().Master("m")
+			member := raftfsm.SyncReplica{Addr: addrOf(replica), Listed: addrOf(replica), Joining: joining}
+			r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SyncSet{SyncSet: &raftlogv1.SyncSet{
+				Master: "m", Generation: m.Generation, Version: m.Sync.Version,
+				Replicas: []*raftlogv1.SyncReplica{member.Proto()},
+			}}})
+		}
+		for a, want := range map[string]raftfsm.Cause{replica: raftfsm.CauseRefused, third: raftfsm.CauseTimeout} {
+			r.at(a).Hang()
+			r.downAfter(a, 2*time.Second)
+			r.at(a).Crash()
+			time.Sleep(3 * time.Second)
+			if votes := r.fakeCluster.votes(a); len(votes) != 1 || votes[0].Cause != want {
+				t.Errorf("%s: got the votes %v; want one with the cause %v", a, votes, want)
+			}
+		}
+	})
+}

@@ -382,7 +382,8 @@ func (w *watch) publish() {
 	}
 	w.setUnreachable(next.obs.Down || silent && w.dialAttempts > 1 || w.isLoadingMaster())
 	voteChanged := stanceOf(next.obs) != stanceOf(was.obs)
-	if voteChanged {
+	causeChanged := next.obs.Down && next.obs.CurrentCause() != was.obs.CurrentCause()
+	if voteChanged || causeChanged && w.plan.group.Options.Synchronous() {
 		w.f.voteReporter.mark(w.plan.group.Name)
 		w.f.voteReporter.wake()
 	}

@@ -192,9 +192,10 @@ func LastResortWait(
 // automatically because its data may be incomplete. It returns the zero time if the replica can be
 // promoted now. The wait ends after failover-timeout at the latest.
 //
-// A replica with the master's history never waits. A replica that loaded its data from an AOF waits
-// until every other replica responds, because the best copy may be the last to start. A former
-// master is missing the writes made since it was replaced, so it waits for its successor.
+// A replica with the master's history or with every acknowledged write never waits. A replica that loaded
+// its data from an AOF waits until every other replica responds, because the best copy may be the last to
+// start. A former master is missing the writes made since it was replaced, so it waits for its
+// successor.
 func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why string) {
 	deadline := v.NoMasterSince().Add(observed.FailoverTimeout(v.Master.Options))
 	if !sel.OK || v.NoMasterSince().IsZero() || !v.Now.Before(deadline) {
@@ -202,6 +203,9 @@ func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why str
 	}
 	in, _ := v.Master.Instance(sel.Best)
 	i, _ := v.Info(sel.Best)
+	if lineage.HasAcknowledgedWrites(v, sel.Best, i) {
+		return time.Time{}, ""
+	}
 	relation := BestRelation(v, sel)
 	// The master responds again. A restart may have given it a new history, so offsets no longer
 	// show that the replica's data is older than the master's.

@@ -63,7 +63,8 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 		}
 	}
 	s.keepConn(f.To, c)
-	if lineage.CandidateIsEmpty(f, info) || lineage.SyncCandidateLostData(d.viewOf(s, d.e.o.Cluster.State(), m), info) {
+	if v := d.viewOf(s, d.e.o.Cluster.State(), m); lineage.CandidateIsEmpty(v, f, info) ||
+		lineage.SyncCandidateLostData(v, info) {
 		s.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
 		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch",
 			f.Epoch, "candidate", f.To.String())

@@ -18,6 +18,9 @@ const (
 	// maxReadingGap is the longest gap between two readings of the master that still counts toward a
 	// replica's delay. A master that was blocked for longer has not processed any acknowledgements.
 	maxReadingGap = time.Second
+	// silentLag is the lowest lag that proves a delay above maxAckDelay. The master reports the lag as the
+	// difference of two times in whole seconds.
+	silentLag = 3 * time.Second
 )
 
 // RememberAcks returns the leader's memory of the in-sync set, updated from the view. Each replica
@@ -40,7 +43,10 @@ func RememberAcks(v observed.View) observed.Sync {
 	}
 	acks := map[raftfsm.Addr]observed.Ack{}
 	for _, in := range v.Master.Replicas() {
-		acks[in.Addr] = nextAck(v, o, in, mem.Acks[in.Addr])
+		last := mem.Acks[in.Addr]
+		next := nextAck(v, o, in, last)
+		next.SilentSince = observed.TrueSince(isSilent(v, o.Info, in), last.SilentSince, o.InfoAt)
+		acks[in.Addr] = next
 	}
 	mem.MasterRunID, mem.ReadAt, mem.Acks = o.Info.RunID, o.InfoAt, acks
 	return mem
@@ -90,11 +96,21 @@ func acknowledgedOffset(v observed.View, master *detector.Info, in raftfsm.Insta
 	return lowest
 }
 
+// isSilent reports whether a replica is missing writes, and the master has had no acknowledgement from it
+// for longer than [maxAckDelay]. The master measures that time, so it does not start again with each leader.
+func isSilent(v observed.View, master *detector.Info, in raftfsm.Instance) bool {
+	line, listed := listing(v, master, in)
+	return listed && line.State == observed.Online && line.Lag >= silentLag && line.Offset < master.Offset
+}
+
 // isBehind reports whether the master has shown a replica short of its target for longer than
-// [maxAckDelay].
+// [maxAckDelay]. A silent replica needs a second reading, because a master that was blocked may reply
+// before it has processed the acknowledgements.
 func isBehind(v observed.View, a raftfsm.Addr) bool {
-	ack, known := v.Memory.Sync.Acks[a]
-	return known && v.Memory.Sync.ReadAt.Sub(ack.Since) > maxAckDelay
+	mem := v.Memory.Sync
+	ack, known := mem.Acks[a]
+	silent := !ack.SilentSince.IsZero() && mem.ReadAt.Sub(ack.SilentSince) >= AckCheckInterval/2
+	return known && (silent || mem.ReadAt.Sub(ack.Since) > maxAckDelay)
 }
 
 // keepsUp reports whether the replica's process with the given run ID reached its last target in time,

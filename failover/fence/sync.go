@@ -24,16 +24,35 @@ func DropLostReplicas(v observed.View) steps.Step {
 		return nil
 	}
 	set := v.Master.Sync
-	kept := slices.DeleteFunc(slices.Clone(set.Replicas), func(r raftfsm.SyncReplica) bool { return hasLostData(v, r) })
+	kept := slices.DeleteFunc(slices.Clone(set.Replicas), func(r raftfsm.SyncReplica) bool { return isLost(v, r) })
 	return changeSet(v, set.MasterRunID, kept)
 }
 
 // AllMembersLostData reports whether the master has restarted, and its in-sync set has only members
-// that have restarted or resynced too. It is false for a set without members.
+// that are lost: see [isLost]. It is false for a set without members.
 func AllMembersLostData(v observed.View) bool {
 	members := v.Master.Sync.Members()
 	return lineage.SyncMasterRestarted(v) && len(members) > 0 &&
-		!slices.ContainsFunc(members, func(r raftfsm.SyncReplica) bool { return !hasLostData(v, r) })
+		!slices.ContainsFunc(members, func(r raftfsm.SyncReplica) bool { return !isLost(v, r) })
+}
+
+// isLost reports whether a restarted master gains nothing by waiting for a replica in its set. A replica
+// that has exited would be dropped as soon as it started. It is still awaited if the master came back with
+// less data, because its disk may then have the best copy.
+func isLost(v observed.View, r raftfsm.SyncReplica) bool {
+	return hasLostData(v, r) || hasExited(v, r) && lineage.CameBackWithItsData(v)
+}
+
+// hasExited reports whether a replica in the set has refused the connections of a majority of the voters.
+// A vote from before the replica joined may be about an earlier process.
+func hasExited(v observed.View, r raftfsm.SyncReplica) bool {
+	refused := 0
+	for _, vote := range v.Master.VotesAgainst(r.Addr) {
+		if vote.Cause == raftfsm.CauseRefused && vote.Index > v.Master.Sync.Version && v.State.IsVoter(vote.Node) {
+			refused++
+		}
+	}
+	return 2*refused > v.State.Voters() && !v.Responds(r.Addr)
 }
 
 // MaintainSyncSet returns the next step that brings the in-sync set in line with the replicas of a
@@ -124,14 +143,15 @@ func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica 
 }
 
 // mayResumeAsMember reports whether r is a member that could acknowledge again without rejoining.
-// It cannot if it has exited, is resyncing, or has reconnected from another address.
+// It cannot if it has exited, or has reconnected from another address. A member that needs a full resync
+// keeps its data until it begins to load the master's, which [hasLostData] notices.
 func mayResumeAsMember(v observed.View, master *detector.Info, r raftfsm.SyncReplica) bool {
 	if r.Joining {
 		return false
 	}
 	in, _ := v.Master.Instance(r.Addr)
 	if line, listed := listing(v, master, in); listed {
-		return line.Addr == r.Listed && line.State == observed.Online
+		return line.Addr == r.Listed || line.State != observed.Online
 	}
 	o, _ := v.Observe(r.Addr)
 	return o.CurrentCause() != raftfsm.CauseRefused

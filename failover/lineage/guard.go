@@ -293,9 +293,10 @@ func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 // CandidateIsEmpty reports whether the candidate of a restart-guard failover lost its data before
 // it was promoted. A candidate that is still at the offset at which it was chosen is legitimately
 // empty: its keys were deleted after the master's last save.
-func CandidateIsEmpty(f *raftfsm.Failover, promoted *detector.Info) bool {
+// So is a member of the in-sync set that has kept its replication history.
+func CandidateIsEmpty(v observed.View, f *raftfsm.Failover, promoted *detector.Info) bool {
 	unchanged := candidateOffset(f) > 1 && promoted.SecondOffset-1 == candidateOffset(f)
-	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged
+	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged && !HasAcknowledgedWrites(v, f.To, promoted)
 }
 
 // InSync reports whether a replica was connected and responsive until a reference time, and has not

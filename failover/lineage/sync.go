@@ -18,7 +18,10 @@ import (
 func KeepsSyncedData(v observed.View, r raftfsm.SyncReplica, i *detector.Info) bool {
 	master := v.MasterRecord()
 	followedMaster := master.RunID == v.Master.Sync.MasterRunID && i.History().Continues(master.ReplID)
-	return i.RunID == r.RunID && !i.Loading && (i.History().Continues(r.ReplID) || followedMaster)
+	// A full resync that fails while loading leaves a replica empty, but with its replication ID. Redis
+	// reports the offset 1 for a replica without a position.
+	flushed := i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.Keys == 0 && i.Offset == 1
+	return i.RunID == r.RunID && !i.Loading && !flushed && (i.History().Continues(r.ReplID) || followedMaster)
 }
 
 // HasAcknowledgedWrites reports whether the instance at a is a member of the in-sync set and,
