@@ -90,7 +90,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(BadCandidate, "%s is in maintenance", to)
 	case m.Quarantined(to) && c.GetKind() != KindForced && !provenMember:
 		return refuse(BadCandidate, "%s is quarantined", to)
-	case automatic && !lost && m.Fence != nil && !m.Fence.Includes(to):
+	case automatic && !lost && d.s.FenceForbidsPromotion(m, to):
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case automatic && !m.Sync.allowsPromotion(to, lost || master.Role == RoleReplica):
 		return refuse(BadCandidate, "%s is not a member of the in-sync set of master %s (option %s)", to, m.Name,

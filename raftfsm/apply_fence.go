@@ -85,6 +85,14 @@ func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	return accept()
 }
 
+// FenceForbidsPromotion reports whether the master of m could still accept writes after the promotion of
+// the replica at a, because the fence does not count that replica. A master that has become a replica
+// accepts no writes.
+func (s *State) FenceForbidsPromotion(m *Master, a Addr) bool {
+	demoted := s.level >= demotedMasterFenceLevel && !m.IsODown() && m.InstanceRef(m.Address).Role == RoleReplica
+	return m.Fence != nil && !m.Fence.Includes(a) && !demoted
+}
+
 // MayDropReplicas reports whether the master's writes may stop depending on a replica, in the fence
 // or the in-sync set. That needs a majority of voters without a down vote against the master.
 // Otherwise the replica may be on their side of a partition, and be the one to promote.

@@ -173,11 +173,14 @@ const (
 	ZonesLevel = 12
 )
 
-// Level 13 added the record of detached replicas.
+// Level 13 added the record of detached replicas, and allows more automatic promotions.
 const (
 	// DetachLevel adds the Detach command.
 	DetachLevel = 13
 	// quarantinedMemberLevel lets an automatic failover promote a quarantined member of the in-sync
 	// set.
 	quarantinedMemberLevel = 13
+	// demotedMasterFenceLevel lets an automatic failover ignore the fence of a master that has become a
+	// replica.
+	demotedMasterFenceLevel = 13
 )

@@ -36,6 +36,16 @@ func TestFenceGivesNoReplicaUpInAPartition(t *testing.T) {
 	}
 }
 
+// A master that has become a replica accepts no writes, so its fence excludes no replica.
+func TestFenceOfADemotedMaster(t *testing.T) {
+	l := fenced(t)
+	l.ok(raise(12))
+	l.ok(l.facts("m", 901))
+	l.refused(raftfsm.BadCandidate, l.begin("m", 904))
+	l.ok(raise(13))
+	l.ok(l.begin("m", 904))
+}
+
 // A fenced master cannot be removed or replaced by a backup, because its settings would never be
 // restored.
 func TestNoFenceIsLeftBehind(t *testing.T) {

@@ -135,7 +135,7 @@ func maintenanceReason(p *raftfsm.Pause) string {
 // replica's promotion.
 func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
-	if m.Fence == nil || m.Fence.Includes(a) || lineage.GuardReplacesMaster(v) {
+	if !v.State.FenceForbidsPromotion(m, a) || lineage.GuardReplacesMaster(v) {
 		return ""
 	}
 	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)",
