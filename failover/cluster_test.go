@@ -8,12 +8,13 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// cluster is a scene with simulated Redis instances, and three nodes that probe them, vote, and
+// cluster is a scene with simulated Redis instances, and nodes that probe them, vote, and
 // perform the steps that Next returns.
 type cluster struct {
 	*scene
@@ -34,14 +35,16 @@ type cluster struct {
 	dieAt string
 	// leaderless is set while no node leads.
 	leaderless bool
-	moved      time.Time // when leadership was last transferred
 	restless   bool      // the leader changes after every step
 	failures   int       // consecutive failed steps
 	notBefore  time.Time // when the next step may be tried
-	// played holds the events of a random schedule that have happened. faultless is how long there
-	// has been no fault since.
-	played    []string
-	faultless time.Duration
+	// brokenLinks holds the pairs of instances, nodes or zones that cannot reach each other.
+	brokenLinks [][2]string
+	nodeZones   map[string]string
+	ledSince    time.Time // when the leader was elected
+	// played holds the events of a random schedule that have happened, until playedUntil.
+	played      []string
+	playedUntil time.Time
 	// log lists what the cluster did. If once is set, the cluster stops after the first entry.
 	log  strings.Builder
 	once bool
@@ -53,14 +56,19 @@ type cluster struct {
 	// proxies holds the proxies by name, and acknowledged the writes that they have acknowledged.
 	proxies      map[string]*syncProxy
 	acknowledged []string
+	// overruled is set once an operator has overruled synchronous mode in a random schedule.
+	overruled bool
+	// lastMembers are the members that the in-sync set of a strict master had most recently.
+	lastMembers []raftfsm.SyncReplica
 }
 
 // warmUp is how long a group is monitored before a scenario begins, so that it starts healthy.
 const warmUp = 15 * time.Second
 
 // newCluster returns a healthy cluster whose master is the first of the servers.
-func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *cluster {
-	c := &cluster{scene: newNodes(t), servers: servers, proxies: map[string]*syncProxy{}}
+func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...string) *cluster {
+	c := &cluster{scene: newNodes(t, nodes), servers: servers, proxies: map[string]*syncProxy{}}
+	c.nodeZones = map[string]string{}
 	if level > 1 {
 		c.raise(level)
 	}
@@ -70,7 +78,7 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 		}
 	}
 	c.monitor(servers[0].addr, kv...)
-	for _, id := range []string{"a", "b", "c"} {
+	for _, id := range nodeIDs[:nodes] {
 		c.nodes = append(c.nodes, newNode(id, start.Add(-warmUp)))
 	}
 	c.leads(c.nodes[0])
@@ -83,6 +91,9 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 		r.start(c.now)
 		r.writes, r.batches, r.keys, r.offset, r.began = initial.writes, initial.batches, initial.keys,
 			initial.keys, initial.keys
+		if r.startsUnassigned {
+			r.config, r.fixed = conf{raftfsm.RoleReplica, unusedAddr}, true
+		}
 	}
 	c.pinged = start
 	c.pass(start.Sub(c.now))
@@ -93,7 +104,7 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 // leads makes a node the leader, with an empty memory.
 func (c *cluster) leads(n *node) {
 	c.newLeader()
-	c.failures, c.notBefore = 0, time.Time{}
+	c.failures, c.notBefore, c.ledSince = 0, time.Time{}, c.now
 	c.leader, c.obs, c.v.Self, c.v.Leader, c.cared = n, n.obs, n.id, n.id, true
 }
 
@@ -119,7 +130,10 @@ func (c *cluster) set(kv ...string) {
 	for i := 0; i < len(kv); i += 2 {
 		set.Options = append(set.Options, &raftlogv1.OptionValue{Name: kv[i], Value: kv[i+1]})
 	}
-	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}})
+	if c.master().Sync == nil {
+		c.restartPromise()
+	}
 }
 
 // calmAfter is the number of uneventful rounds after which time advances in steps of a second.
@@ -129,6 +143,9 @@ const calmAfter = 100
 func (c *cluster) pass(d time.Duration) {
 	for until := c.now.Add(d); c.now.Before(until) && !(c.once && c.log.Len() > 0); {
 		tick := detector.ProbePeriod(c.master().Options.DownAfter)
+		if c.master().Sync != nil {
+			tick = min(tick, fence.AckCheckInterval)
+		}
 		if c.calm > calmAfter {
 			tick = time.Second
 		}
@@ -162,18 +179,23 @@ func (c *cluster) observeAll() {
 		c.state(c.leader) // commit what was read in the previous round
 	}
 	c.replicate()
+	c.replaceIsolatedLeader()
 	c.v.Renewed, c.v.Reachable, c.v.NotProbing, c.v.UnawareOfSwitch = map[string]bool{}, []string{}, nil, nil
 	for _, n := range c.nodes {
 		if !n.up {
 			continue
 		}
+		for _, r := range c.servers {
+			n.probe(r, c)
+		}
+		if !c.nodesConnected(n, c.leader) {
+			continue
+		}
+		n.lastContact = c.now
 		c.v.Renewed[n.id] = true
 		c.v.Reachable = append(c.v.Reachable, n.id)
 		if n.lags {
 			c.v.UnawareOfSwitch = append(c.v.UnawareOfSwitch, n.id)
-		}
-		for _, r := range c.servers {
-			n.probe(r, c)
 		}
 		if o := n.obs[c.master().Address]; !o.HasEvidence() {
 			c.v.NotProbing = append(c.v.NotProbing, n.id)
@@ -184,12 +206,13 @@ func (c *cluster) observeAll() {
 	}
 	for _, n := range c.nodes {
 		switch {
-		case n.up && (n != c.leader || c.v.BrakeReason == ""):
+		case c.v.Renewed[n.id] && (n != c.leader || c.v.BrakeReason == ""):
 			c.vote(n)
-		case !n.up && c.now.Sub(n.died) > 3*time.Second:
+		case c.now.Sub(n.lastContact) > 3*time.Second:
 			c.expire(n)
 		}
 	}
+	c.replaceDrainedLeader()
 }
 
 // hasLeader reports whether there is a leader that reaches a majority of the nodes.
@@ -198,6 +221,7 @@ func (c *cluster) hasLeader() bool { return !c.leaderless && 2*len(c.v.Reachable
 // replicate brings every replica up to date with its master.
 func (c *cluster) replicate() {
 	for _, r := range c.servers {
+		r.severed = !c.instancesConnected(r, c.server(r.of))
 		r.hear(c.server(r.of), c.now)
 	}
 	for range c.servers { // replicas of replicas, too
@@ -245,6 +269,7 @@ func (c *cluster) step() bool {
 			c.refreshInfo(in.Addr)
 		}
 	}
+	c.v.TransferredRecently = c.now.Sub(c.leader.transferredAt) < 30*time.Second
 	step := c.next()
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}
@@ -266,16 +291,17 @@ func (c *cluster) step() bool {
 		c.refreshInfo(step.Instances...)
 		return false
 	case steps.Transfer:
-		if c.now.Sub(c.moved) < 30*time.Second {
+		if c.v.TransferredRecently {
 			c.wait = step.Reason + "; leadership was already transferred recently"
 			return false
 		}
-		c.moved = c.now
+		c.leader.transferredAt = c.now
 	}
 	index, failures := c.st.Index(), c.failures
 	was := c.master()
 	c.perform(step)
 	c.checkPromise(was)
+	c.rememberMembers(was)
 	c.updateProxies()
 	if c.failures > failures {
 		return false

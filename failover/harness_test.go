@@ -36,7 +36,7 @@ type scene struct {
 // newScene returns a healthy group with the master 10.0.0.1, replicas from 10.0.0.2, a down-after
 // of 1 s and a quorum of 2 of 3.
 func newScene(t testing.TB, replicas int, kv ...string) *scene {
-	s := newNodes(t)
+	s := newNodes(t, 3)
 	s.monitor(addr(1), kv...)
 	s.fact(addr(1), raftfsm.RoleMaster, replID, "")
 	s.see(addr(1), func(o *detector.Observation) { o.Info = masterInfo() })
@@ -50,18 +50,20 @@ func newScene(t testing.TB, replicas int, kv ...string) *scene {
 	return s
 }
 
-// newNodes returns a scene with three nodes that monitor nothing yet.
-func newNodes(t testing.TB) *scene {
+var nodeIDs = []string{"a", "b", "c", "d", "e"}
+
+// newNodes returns a scene with nodes that monitor nothing yet.
+func newNodes(t testing.TB, count int) *scene {
 	s := &scene{t: t, st: raftfsm.New(), now: start, obs: map[raftfsm.Addr]detector.Observation{}}
 	var servers []raftfsm.Server
-	for _, id := range []string{"a", "b", "c"} {
+	for _, id := range nodeIDs[:count] {
 		servers = append(servers, raftfsm.Server{ID: id, Voter: true})
 	}
 	s.st = raftfsm.ApplyServers(s.st, 1, servers)
 	s.apply(&raftlogv1.Command{
 		Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}},
 	})
-	for _, id := range []string{"a", "b", "c"} {
+	for _, id := range nodeIDs[:count] {
 		s.apply(&raftlogv1.Command{
 			Op: &raftlogv1.Command_RegisterNode{
 				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},

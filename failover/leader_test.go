@@ -31,7 +31,7 @@ func (c *cluster) logf(format string, args ...any) {
 // reach returns the server at an address, if the leader can reach it.
 func (c *cluster) reach(a raftfsm.Addr) (*redis, bool) {
 	r := c.server(a)
-	return r, r != nil && r.responds() && !c.leader.unreached[a]
+	return r, r != nil && c.reaches(c.leader, r)
 }
 
 // perform applies a step to the instances and the state, as the executor does.
@@ -131,6 +131,8 @@ func (c *cluster) perform(step steps.Step) {
 		})
 	case steps.Verify:
 		c.find()
+	case steps.CheckReach:
+		c.checkReach(step.Instance)
 	case steps.Transfer:
 		c.logf("node %s takes over leadership: %s", step.To, step.Reason)
 		c.leads(c.node(step.To))
@@ -143,6 +145,12 @@ func (c *cluster) perform(step steps.Step) {
 	default:
 		c.t.Fatalf("the simulated cluster does not implement %#v", step)
 	}
+}
+
+// checkReach asks the voters whether they reach an instance, as the executor does.
+func (c *cluster) checkReach(a raftfsm.Addr) bool {
+	c.v.Memory.Reach = with(c.v.Memory.Reach, a, c.v.Memory.Reach[a].Renew(c.now, c.nodesReaching(c.server(a))))
+	return c.majorityReaches(c.server(a))
 }
 
 func (c *cluster) node(id string) *node {
@@ -188,7 +196,7 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 	if c.interrupted(promoted) {
 		return
 	}
-	if lineage.CandidateIsEmpty(f, r.info(c.servers, c.now)) {
+	if lineage.CandidateIsEmpty(v, f, r.info(c.servers, c.now)) {
 		c.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
 		return
 	}

@@ -15,10 +15,11 @@ type node struct {
 	id        string
 	up        bool
 	began     time.Time
-	died      time.Time
 	lags      bool                  // it has not applied the last entries yet
 	unreached map[raftfsm.Addr]bool // instances that it does not reach
 	obs       map[raftfsm.Addr]detector.Observation
+	// lastContact is when it last reached the leader, and transferredAt when it last gave up leadership.
+	lastContact, transferredAt time.Time
 	// the history in which an instance was seen in sync, if it has shown it ever since
 	synced map[raftfsm.Addr]string
 	asked  map[raftfsm.Addr]bool            // instances to be read again
@@ -58,23 +59,24 @@ func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
 func (n *node) probe(r *redis, c *cluster) {
 	o := n.obs[r.addr]
 	o.Addr, o.LatestCause = r.addr, 0
-	if !r.up {
+	refused := !r.up && c.reachesHost(n, r)
+	if refused {
 		o.LatestCause = raftfsm.CauseRefused
 	}
 	n.track(r, c)
-	if !r.responds() || n.unreached[r.addr] {
+	if !c.reaches(n, r) {
 		if o.LastPingSent.IsZero() {
 			o.LastPingSent = c.now
 		}
 		o.Connected = r.up && o.Connected
 		if !o.Down && c.now.Sub(later(o.LastReply, n.began)) >= c.master().Options.DownAfter {
 			o.Down, o.DownSince, o.Cause = true, c.now, raftfsm.CauseTimeout
-			if !r.up {
+			if refused {
 				o.Cause = raftfsm.CauseRefused
 			}
 		}
 		o.Outage = n.tracks[r.addr].Outage()
-		if !o.Down && !r.up && n.crashed(r, c) {
+		if !o.Down && refused && n.crashed(r, c) {
 			o.Down, o.DownSince, o.Cause = true, o.LastPingSent, raftfsm.CauseRefused
 		}
 		n.obs[r.addr] = o
@@ -97,7 +99,10 @@ func (n *node) probe(r *redis, c *cluster) {
 	o.Connected, o.Down, o.Cause, o.LastPingSent, o.LastReply, o.LastAnyReply = true, false, 0,
 		time.Time{}, c.now, c.now
 	o.Outage = n.tracks[r.addr].Outage()
-	if r.loads(c.now) && n.crashed(r, c) && n.hasSuccessor(o.Outage.Since, c) {
+	o.Rebooted = r.loads(c.now) && r.starts > 1
+	limit := c.master().Options.MasterRebootDownAfter
+	loadsTooLong := o.Rebooted && r.addr == c.master().Address && limit > 0 && c.now.Sub(r.started) >= limit
+	if loadsTooLong || r.loads(c.now) && n.crashed(r, c) && n.hasSuccessor(o.Outage.Since, c) {
 		o.Down, o.DownSince, o.Cause = true, o.Outage.Since, raftfsm.CauseReboot
 	}
 	if back || n.asked[r.addr] || o.Info.Loading && o.Info.Role == raftfsm.RoleMaster ||
@@ -141,7 +146,7 @@ func (n *node) track(r *redis, c *cluster) {
 		t.RecordBreak(r.started, raftfsm.CauseRefused) // it was restarted between two probes
 	}
 	switch {
-	case r.cut || n.unreached[r.addr] || r.up && r.hangs:
+	case !c.reachesHost(n, r) || r.up && r.hangs:
 		t.RecordSent(c.now)
 	case !r.up:
 		t.RecordBreak(c.now, raftfsm.CauseRefused)
@@ -163,7 +168,7 @@ func (n *node) crashed(r *redis, c *cluster) bool {
 	}
 	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
 		other := c.server(in.Addr)
-		return other.responds() && !n.unreached[in.Addr] && !other.link
+		return c.reaches(n, other) && !other.link
 	})
 }
 
@@ -191,15 +196,17 @@ func (c *cluster) vote(n *node) {
 	known, _ := c.st.Node(n.id)
 	r := &raftlogv1.Report{Node: n.id, Base: known.ReportBase}
 	for _, in := range m.Instances {
-		held := slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool {
-			return v.Node == n.id && v.Instance == in.Addr
-		})
-		o := n.obs[in.Addr]
+		i := slices.IndexFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Node == n.id && v.Instance == in.Addr })
+		o, held := n.obs[in.Addr], i >= 0
 		report := &raftlogv1.Verdict{
 			Master: m.Name, Instance: in.Addr.Proto(), Generation: m.Generation, Cause: o.Cause,
 		}
+		exited := o.Down && o.CurrentCause() == raftfsm.CauseRefused && m.Sync.HasMember(in.Addr)
+		if exited {
+			report.Cause = raftfsm.CauseRefused
+		}
 		switch {
-		case o.Down && !held:
+		case o.Down && (!held || exited && m.Votes[i].Cause != report.GetCause()):
 			r.Down = append(r.Down, report)
 		case !o.Down && held && o.HasEvidence():
 			r.Up = append(r.Up, report)

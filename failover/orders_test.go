@@ -1,7 +1,6 @@
 package failover_test
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -108,6 +107,14 @@ func (c *cluster) reset() {
 	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "m"}}})
 }
 
+func (c *cluster) forget(a raftfsm.Addr) {
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: a.Proto()}}})
+}
+
+func (c *cluster) drainNode(id string, end bool) {
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: id, End: end}}})
+}
+
 func (c *cluster) maintain(a raftfsm.Addr, d time.Duration, end bool) {
 	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 		Instance: a.Proto(), Reason: "new memory", UntilMs: c.until(d), End: end,
@@ -145,19 +152,35 @@ func (c *cluster) copiesTake(d time.Duration) {
 	}
 }
 
-// powerFails kills all instances and all nodes.
-func (c *cluster) powerFails() {
+// overflowBuffers applies a write that is too large for the master's output buffers and its backlog. The
+// master disconnects its replicas, and they need a full resync.
+func (c *cluster) overflowBuffers(master *redis) {
+	master.update(1 << 20)
+	for _, r := range c.servers {
+		if r.of == master.addr && r.link {
+			r.unlink(c.now)
+			r.beyondBacklog = true
+		}
+	}
+}
+
+func (c *cluster) crashInstances() {
 	for _, r := range c.servers {
 		r.up = false
 	}
+}
+
+// powerFails kills all instances and all nodes.
+func (c *cluster) powerFails() {
+	c.crashInstances()
 	for _, n := range c.nodes {
-		n.up, n.died = false, c.now
+		n.up = false
 	}
 }
 
 // dies kills a node. If it was the leader, another node takes over.
 func (c *cluster) dies(n *node) {
-	n.up, n.died = false, c.now
+	n.up = false
 	if n == c.leader {
 		c.elect()
 	}
@@ -165,7 +188,5 @@ func (c *cluster) dies(n *node) {
 
 // elect makes the first other running node the leader. If there is none, the cluster has no leader.
 func (c *cluster) elect() {
-	if i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.up && n != c.leader }); i >= 0 {
-		c.leads(c.nodes[i])
-	}
+	c.electFirst(func(n *node) bool { return n.up && n != c.leader })
 }

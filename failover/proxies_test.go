@@ -99,14 +99,18 @@ func (c *cluster) checkPromise(was *raftfsm.Master) {
 		c.checkAcknowledgedWrites()
 		return
 	}
-	forced := switched && f.Kind == raftfsm.KindForced
+	forced := switched && f.Kind == raftfsm.KindForced || c.overruled
 	for _, member := range was.Sync.Members() {
 		r := c.server(member.Addr)
 		if !forced && r.up && r.runID == member.RunID && c.hasAcknowledgedWrites(r) && !c.hasAcknowledgedWrites(head) {
 			c.t.Fatalf("%s is missing acknowledged writes that the member %s has", head.addr, r.addr)
 		}
 	}
-	// The promise starts again, for the proxies that learn of the new master.
+	c.restartPromise()
+}
+
+// restartPromise starts the promise again, for the proxies that learn of the current master.
+func (c *cluster) restartPromise() {
 	c.acknowledged = nil
 	for _, p := range c.proxies {
 		p.master = nil
@@ -116,7 +120,7 @@ func (c *cluster) checkPromise(was *raftfsm.Master) {
 // changeSyncSet commits a change of the in-sync set, as the executor does.
 func (c *cluster) changeSyncSet(step steps.ChangeSyncSet) {
 	m := c.master()
-	if step.Base.HasMemberOutside(&raftfsm.SyncSet{Replicas: step.Replicas}) && !c.majorityReachesMaster() {
+	if step.Base.HasMemberOutside(&raftfsm.SyncSet{Replicas: step.Replicas}) && !c.checkReach(m.Address) {
 		c.v.Memory.Sync.RetryAt = c.now.Add(fence.AckCheckInterval)
 		return
 	}
@@ -130,16 +134,6 @@ func (c *cluster) changeSyncSet(step steps.ChangeSyncSet) {
 	if e := c.lastEvent(); e.Index == c.st.Index() {
 		c.logf("%s", e.Detail)
 	}
-}
-
-func (c *cluster) majorityReachesMaster() bool {
-	reaching, a := 0, c.master().Address
-	for _, n := range c.nodes {
-		if n.up && !n.unreached[a] && c.server(a).responds() {
-			reaching++
-		}
-	}
-	return 2*reaching > len(c.nodes)
 }
 
 // admit makes joining replicas members, as the executor does.
@@ -176,10 +170,8 @@ func (c *cluster) admit(step steps.Admit) {
 // acknowledged write. That includes the writes which a stale proxy acknowledged after a failover.
 func (c *cluster) checkAcknowledgedWrites() {
 	m := c.master()
-	if head := c.server(
-		m.Address,
-	); m.Sync != nil && head.runID == m.Sync.MasterRunID &&
-		!c.hasAcknowledgedWrites(head) {
+	head := c.server(m.Address)
+	if m.Sync != nil && !c.overruled && head.runID == m.Sync.MasterRunID && !c.hasAcknowledgedWrites(head) {
 		c.t.Fatalf("the master %s is missing acknowledged writes", head.addr)
 	}
 }

@@ -39,6 +39,10 @@ type redis struct {
 	heard  time.Time    // when the last byte came from the master
 	barred bool         // the master does not accept it
 	deaf   bool         // what the master sends is dropped
+	// severed is set while the network link to its master is broken.
+	severed bool
+	// beyondBacklog is set if the backlog of its master no longer has the writes that it is missing.
+	beyondBacklog bool
 
 	copying   time.Duration // how long a full resync takes; negative for forever
 	copyUntil time.Time     // zero if no full resync is in progress
@@ -57,6 +61,9 @@ type redis struct {
 	lists     []raftfsm.Addr
 	moves     string // master_failover_state
 
+	// startsUnassigned is set if it is restarted as a replica of [unusedAddr], as in the Helm chart.
+	startsUnassigned bool
+
 	saving, rewriting bool
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
@@ -67,6 +74,9 @@ type conf struct {
 	role raftfsm.Role
 	of   raftfsm.Addr
 }
+
+// unusedAddr is an address at which no server listens.
+var unusedAddr = raftfsm.Addr{Host: "127.0.0.1", Port: 1}
 
 // silence is how long a master and its replica keep a link that carries nothing (repl-timeout).
 const silence = time.Minute
@@ -229,7 +239,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica {
 		return
 	}
-	serves := m != nil && m.responds() && !m.loads(now) && !r.cut && !r.barred && !r.deaf &&
+	serves := m != nil && m.responds() && !m.loads(now) && !r.cut && !r.severed && !r.barred && !r.deaf &&
 		(m.role == raftfsm.RoleMaster || m.link)
 	switch {
 	case serves && r.link && r.id == m.id:
@@ -243,7 +253,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 				r.save()
 			}
 		}
-	case serves && m.backlog && r.offset > 0 &&
+	case serves && m.backlog && r.offset > 0 && !(r.beyondBacklog && r.offset < m.offset) &&
 		(r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd):
 		// a partial resync
 		if r.id != m.id {
@@ -277,7 +287,7 @@ func (r *redis) unlink(now time.Time) {
 func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
 	r.keys, r.flushed, r.offset, r.heard = m.keys, m.flushed, m.offset, now
-	r.writes, r.batches, r.backlog = m.writes, m.batches, true
+	r.writes, r.batches, r.backlog, r.beyondBacklog = m.writes, m.batches, true, false
 }
 
 // info returns the server's INFO.

@@ -26,8 +26,9 @@ import (
 //	ckquorum                   shows the reply to SENTINEL CKQUORUM
 //	instances                  shows the real role and data of each instance
 //
-// The options of group are those of sentinel.conf, the feature level, and unverified for a master
-// that has not been seen yet. Without any line, group reuses the previous instances. The argument
+// The options of group are those of sentinel.conf, the feature level, the number of nodes, and
+// unverified for a master that has not been seen yet.
+// Without any line, group reuses the previous instances. The argument
 // node=b queries that node instead of the leader. The events that happen first are listed below a
 // command, one per line.
 //
@@ -74,13 +75,16 @@ func play(t *testing.T, folder string) {
 // group creates the cluster of a scenario.
 func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 	var options []string
-	level := uint64(raftfsm.Level)
+	level, nodes := uint64(raftfsm.Level), 3
 	for _, a := range args {
-		if a.Key == "level" {
+		switch a.Key {
+		case "level":
 			level, _ = strconv.ParseUint(a.Vals[0], 10, 32)
-			continue
+		case "nodes":
+			nodes, _ = strconv.Atoi(a.Vals[0])
+		default:
+			options = append(options, a.Key, strings.Join(a.Vals, ","))
 		}
-		options = append(options, a.Key, strings.Join(a.Vals, ","))
 	}
 	var servers []*redis
 	for n, line := range strings.Split(strings.TrimSpace(instances), "\n") {
@@ -110,6 +114,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.leftover = true
 			case trait == "read-only config file":
 				r.fixed = true
+			case trait == "restarts as a replica of an unused address":
+				r.startsUnassigned = true
 			case first == "at":
 				r.addr, _ = raftfsm.ParseAddr(rest)
 			case first == "Redis":
@@ -132,7 +138,7 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 		}
 		servers = append(servers, r)
 	}
-	return newCluster(t, uint32(level), servers, options...)
+	return newCluster(t, uint32(level), nodes, servers, options...)
 }
 
 type event struct {
@@ -147,6 +153,7 @@ var events = []event{
 
 	{form("I crashes"), func(_ *cluster, w eventArgs) { w.redis(0).up = false }},
 	{form("I shuts down"), func(_ *cluster, w eventArgs) { w.redis(0).stop() }},
+	{form("all instances crash"), func(c *cluster, _ eventArgs) { c.crashInstances() }},
 	{form("all instances and nodes lose power"), func(c *cluster, _ eventArgs) { c.powerFails() }},
 	{form("I hangs"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = true }},
 	{form("I stops hanging"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = false }},
@@ -171,7 +178,7 @@ var events = []event{
 		w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now)
 	}},
 	{form("I restarts as a replica of an unused address"), func(c *cluster, w eventArgs) {
-		w.redis(0).configure(raftfsm.RoleReplica, raftfsm.Addr{Host: "127.0.0.1", Port: 1}).start(c.now)
+		w.redis(0).configure(raftfsm.RoleReplica, unusedAddr).start(c.now)
 	}},
 	{form("I restarts as a replica of I"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now)
@@ -197,6 +204,9 @@ var events = []event{
 	{form("I starts rewriting its AOF"), func(_ *cluster, w eventArgs) { w.redis(0).rewriting = true }},
 	{form("I cannot connect to its master"), func(_ *cluster, w eventArgs) { w.redis(0).barred = true }},
 	{form("I can connect to its master again"), func(_ *cluster, w eventArgs) { w.redis(0).barred = false }},
+	{form("a large write to I overflows the replication buffers"), func(c *cluster, w eventArgs) {
+		c.overflowBuffers(w.redis(0))
+	}},
 	{form("full resyncs take T"), func(c *cluster, w eventArgs) { c.copiesTake(w.duration(0)) }},
 	{form("a full resync of I takes T"), func(_ *cluster, w eventArgs) { w.redis(0).copying = w.duration(1) }},
 	{form("full resyncs never finish"), func(c *cluster, _ eventArgs) { c.copiesTake(-1) }},
@@ -262,6 +272,13 @@ var events = []event{
 		}
 	}},
 	{form("node n can reach I again"), func(_ *cluster, w eventArgs) { delete(w.node(0).unreached, w.redis(1).addr) }},
+	{form("the link between W and W breaks"), func(c *cluster, w eventArgs) {
+		c.brokenLinks = append(c.brokenLinks, [2]string(w.text))
+	}},
+	{form("the link between the hosts of I and I breaks"), func(c *cluster, w eventArgs) {
+		c.separateHosts(w.text[0], w.text[1])
+	}},
+	{form("all links are repaired"), func(c *cluster, _ eventArgs) { c.brokenLinks = nil }},
 	{form("node n lags behind the Raft log"), func(_ *cluster, w eventArgs) { w.node(0).lags = true }},
 	{form("node n catches up with the Raft log"), func(_ *cluster, w eventArgs) { w.node(0).lags = false }},
 	{form("the leader changes after every step"), func(c *cluster, _ eventArgs) { c.restless = true }},
@@ -315,12 +332,16 @@ var events = []event{
 		c.monitorAgain(w.redis(0))
 	}},
 	{form("an operator drains node n"), func(c *cluster, w eventArgs) {
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: w.text[0]}}})
+		c.drainNode(w.text[0], false)
 	}},
+	{form("an operator undrains node n"), func(c *cluster, w eventArgs) { c.drainNode(w.text[0], true) }},
+	{form("an operator forgets I"), func(c *cluster, w eventArgs) { c.forget(w.redis(0).addr) }},
+	{form("an operator assigns the addresses of zone W"), func(c *cluster, w eventArgs) { c.mapZone(w.text[0]) }},
+	{form("the nodes are in zones W W W W W"), func(c *cluster, w eventArgs) { c.placeNodes(w.text) }},
 	{form("the nodes are in zones W W W"), func(c *cluster, w eventArgs) { c.placeNodes(w.text) }},
 	{form("zone W fails"), func(c *cluster, w eventArgs) { c.loseZone(w.text[0]) }},
 	{form("an operator removes zone W"), func(c *cluster, w eventArgs) {
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: &raftlogv1.SetZone{Name: w.text[0]}}})
+		c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: &raftlogv1.SetZone{Name: w.text[0]}}})
 	}},
 	{form("an operator drains zone W"), func(c *cluster, w eventArgs) { c.drainZone(w.text[0], false) }},
 	{form("an operator undrains zone W"), func(c *cluster, w eventArgs) { c.drainZone(w.text[0], true) }},
@@ -371,7 +392,7 @@ func (w eventArgs) duration(i int) time.Duration {
 // form compiles the pattern of an event to a regular expression.
 func form(s string) *regexp.Regexp {
 	return regexp.MustCompile("^" + regexp.MustCompile(`\b[INTWn]\b`).ReplaceAllStringFunc(s, func(w string) string {
-		return map[string]string{"I": `([A-Z]\w*)`, "N": `(\d+)`, "T": `(\d[\w.]*)`, "n": `([abc])`, "W": `(\S+)`}[w]
+		return map[string]string{"I": `([A-Z]\w*)`, "N": `(\d+)`, "T": `(\d[\w.]*)`, "n": `([a-e])`, "W": `(\S+)`}[w]
 	}) + "$")
 }
 

@@ -2,7 +2,6 @@ package failover_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -13,22 +12,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestZoneSchedules is [TestSchedules] with instances in two zones, and with a quick failback. In half of
-// the schedules, cross-zone-failover is manual until the faults end.
-func TestZoneSchedules(t *testing.T) {
-	playSchedules(t, func(seed uint64) schedule {
-		s, rnd := random(seed), rand.New(rand.NewPCG(seed, 2))
-		for i := range s.instances {
-			s.instances[i] += ", zone " + []string{"east", "west"}[rnd.IntN(2)]
-		}
-		s.options += " home-zone=east failback-after-milliseconds=2000"
-		if seed%2 == 0 {
-			s.options += " cross-zone-failover=manual quarantine=yes restart-guard=yes"
-		}
-		return s
-	})
-}
-
 // mapZone commits the addresses of the servers that a scenario puts into a zone.
 func (c *cluster) mapZone(zone string) {
 	set := &raftlogv1.SetZone{Name: zone}
@@ -37,12 +20,13 @@ func (c *cluster) mapZone(zone string) {
 			set.Patterns = append(set.Patterns, r.addr.Host)
 		}
 	}
-	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: set}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_SetZone{SetZone: set}})
 }
 
 // placeNodes gives each node the zone at its index.
 func (c *cluster) placeNodes(zones []string) {
 	for i, n := range c.nodes {
+		c.nodeZones[n.id] = zones[i]
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{
 			RegisterNode: &raftlogv1.RegisterNode{RaftId: n.id, NodeId: n.id, MaxLevel: raftfsm.Level, Zone: zones[i]},
 		}})
@@ -55,14 +39,14 @@ func (c *cluster) loseZone(zone string) {
 		r.up = r.up && r.zone != zone
 	}
 	for _, n := range c.nodes {
-		if c.st.NodeZone(n.id) == zone {
+		if c.nodeZones[n.id] == zone {
 			c.dies(n)
 		}
 	}
 }
 
 func (c *cluster) drainZone(zone string, end bool) {
-	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone, End: end}}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone, End: end}}})
 }
 
 func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {

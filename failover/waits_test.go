@@ -1,0 +1,271 @@
+package failover_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// operatorWait is a situation in which a group may stay unavailable until an operator acts.
+type operatorWait struct {
+	name string
+	// findings are the codes of the findings that may report the wait.
+	findings []string
+	// action returns the event with which an operator ends the wait, or "" if the group is not in it.
+	action func(c *cluster) string
+}
+
+// operatorWaits is the complete list of such situations. docs/concepts/operator-waits.md describes them.
+var operatorWaits = []operatorWait{
+	{"held", []string{"held"}, endHold},
+	{"paused", []string{"paused"}, endPause},
+	{"no quorum", []string{"master_down"}, correctQuorum},
+	{"drained nodes", []string{"master_down"}, undrainNode},
+	{"master not found", []string{"master_down", "failover_blocked"}, nameMaster},
+	{"unreachable member", []string{"sync_master_restarted"}, giveUpMember},
+	{"promotion rejected", []string{"master_down", "failover_stuck", "failover_blocked"}, permitPromotion},
+	{"promotion needs an operator", []string{"master_down", "failover_blocked", "sync_master_restarted"}, forceFailover},
+	{"strict without a second copy", []string{"sync_strict_no_member"}, relaxStrictMode},
+}
+
+// currentWait returns the first wait that the group is in, and the action that ends it, or nil.
+func (c *cluster) currentWait() (*operatorWait, string) {
+	for i, wait := range operatorWaits {
+		if action := wait.action(c); action != "" {
+			return &operatorWaits[i], action
+		}
+	}
+	return nil, ""
+}
+
+// checkFinding checks that the leader's status reports a wait.
+func (c *cluster) checkFinding(wait *operatorWait) {
+	v := c.view()
+	v.AllowOldInfo = true
+	ready := failover.Ready(v)
+	var codes []string
+	for _, f := range doctor.CheckMaster(doctor.MasterView{
+		Now: c.now, State: c.st, Master: c.master(), Node: c.leader.id, IsLeader: true, Ready: &ready,
+		Seen:      func(a raftfsm.Addr) detector.Observation { return c.leader.obs[a] },
+		Successor: func() raftfsm.Addr { return failover.Explain(v).Choice.Best },
+	}) {
+		if slices.Contains(wait.findings, f.Code) && !f.Settling {
+			return
+		}
+		codes = append(codes, f.Code)
+	}
+	c.t.Fatalf("no finding reports the wait %q, only %v", wait.name, codes)
+}
+
+// endHold ends a hold in favor of the committed master, or else of another running master.
+func endHold(c *cluster) string {
+	m := c.master()
+	if m.Hold == nil {
+		return ""
+	}
+	if head := c.server(m.Address); !c.majorityReaches(head) || head.role != raftfsm.RoleMaster || head.keys == 0 {
+		for _, in := range m.Replicas() {
+			if r := c.server(in.Addr); r.role == raftfsm.RoleMaster && c.majorityReaches(r) && m.IsMember(r.addr) {
+				return "an operator resumes the group with --adopt " + r.name
+			}
+		}
+	}
+	return "an operator resumes the group with --enforce"
+}
+
+func endPause(c *cluster) string {
+	if p := c.master().Pause; p == nil || p.UntilMs != 0 {
+		return ""
+	}
+	return "an operator resumes the group"
+}
+
+// correctQuorum applies if the quorum and the majority disagree about the master: either a minority is
+// enough to consider it or its successor down, or the nodes that cannot reach it are too few.
+func correctQuorum(c *cluster) string {
+	m := c.master()
+	reaching := len(c.nodesReaching(c.server(m.Address)))
+	against := len(c.peersOf(c.leader)) - reaching
+	votedDown := func(r *redis) bool { return len(c.peersOf(c.leader))-len(c.nodesReaching(r)) >= m.Options.Quorum }
+	switch {
+	case against >= m.Options.Quorum && (reaching >= c.majority() || slices.ContainsFunc(c.promotable(), votedDown)):
+		return fmt.Sprint("an operator sets quorum to ", c.majority())
+	case reaching >= c.majority() || against >= m.Options.Quorum:
+		return ""
+	case against >= c.majority():
+		return fmt.Sprint("an operator sets quorum to ", c.majority())
+	}
+	return c.forceBest(c.promotable())
+}
+
+// undrainNode applies if the leader cannot reach the master, and all nodes that can are drained.
+func undrainNode(c *cluster) string {
+	head := c.server(c.master().Address)
+	reaching := c.nodesReaching(head)
+	mayLead := func(id string) bool { return id == c.leader.id || !c.st.Drained(id) }
+	if !c.majorityReaches(head) || slices.ContainsFunc(reaching, mayLead) {
+		return ""
+	}
+	if zone := c.nodeZones[reaching[0]]; c.st.ZoneDrain(zone) != nil {
+		return "an operator undrains zone " + zone
+	}
+	return "an operator undrains node " + reaching[0]
+}
+
+// nameMaster applies if the group was added while its master was unavailable, and the search has not
+// found another one.
+func nameMaster(c *cluster) string {
+	if !c.master().Unverified {
+		return ""
+	}
+	for _, r := range c.servers {
+		if r.role == raftfsm.RoleMaster && c.reaches(c.leader, r) {
+			return "an operator removes the group and monitors " + r.name
+		}
+	}
+	for _, r := range c.promotable() {
+		return r.name + " is manually promoted"
+	}
+	return ""
+}
+
+// giveUpMember applies if a master in synchronous mode has restarted, and a member that may have every
+// acknowledged write cannot be promoted. A member that has exited does not count if the master has its
+// data again.
+func giveUpMember(c *cluster) string {
+	m := c.master()
+	head := c.server(m.Address)
+	if m.Sync == nil || head.runID == m.Sync.MasterRunID || !c.majorityReaches(head) || c.canPromoteAutomatically() {
+		return ""
+	}
+	for _, member := range m.Sync.Members() {
+		r, refused := c.server(member.Addr), 0
+		for _, n := range c.peersOf(c.leader) {
+			if !r.up && c.reachesHost(n, r) {
+				refused++
+			}
+		}
+		exited := refused >= c.majority()
+		if exited && !(head.aof && head.keys > 0 && c.hasAcknowledgedWrites(head)) || !exited && !c.majorityReaches(r) {
+			return "an operator forgets " + r.name
+		}
+	}
+	return ""
+}
+
+// permitPromotion applies if a failover keeps choosing a replica that rejects REPLICAOF NO ONE, because
+// no other one may be promoted.
+func permitPromotion(c *cluster) string {
+	f := c.master().Failover
+	if f == nil || f.Switched || !c.server(f.To).unfit || c.canPromoteAutomatically() {
+		return ""
+	}
+	return c.server(f.To).name + " accepts REPLICAOF NO ONE again"
+}
+
+// forceFailover applies if the master has failed, and an option forbids the automatic promotion of every
+// replica: cross-zone-failover, fence, sync-replication or max-failover-loss-milliseconds. It also applies
+// if the replicas have resynced from a process of the master that no node has read.
+func forceFailover(c *cluster) string {
+	m := c.master()
+	head := c.server(m.Address)
+	switch {
+	case c.canPromoteAutomatically():
+		return ""
+	case !c.majorityReaches(head) || head.role != raftfsm.RoleMaster:
+		return c.forceBest(c.promotable())
+	case m.Sync != nil && head.runID != m.Sync.MasterRunID:
+		return c.forceBest(slices.DeleteFunc(slices.Clone(c.servers), func(r *redis) bool {
+			return !c.isMember(r) || !c.majorityReaches(r)
+		}))
+	}
+	return ""
+}
+
+// forceBest returns the event that promotes the replica with the most writes, or "" if there is none.
+func (c *cluster) forceBest(all []*redis) string {
+	all = slices.DeleteFunc(all, func(r *redis) bool { return r.addr == c.master().Address })
+	if len(all) == 0 {
+		return ""
+	}
+	best := slices.MaxFunc(all, func(a, b *redis) int { return cmp.Compare(len(a.writes), len(b.writes)) })
+	if !c.reaches(c.leader, best) {
+		return "node " + c.nodesReaching(best)[0] + " becomes the leader"
+	}
+	return "an operator forces a failover to " + best.name
+}
+
+// canPromoteAutomatically reports whether the options allow the promotion of any promotable replica.
+func (c *cluster) canPromoteAutomatically() bool {
+	m := c.master()
+	head := c.server(m.Address)
+	manual := m.Options.CrossZoneFailover == raftfsm.CrossZoneManual
+	demoted := c.majorityReaches(head) && head.role == raftfsm.RoleReplica
+	needsMember := m.Sync != nil && (!demoted || len(m.Sync.Members()) > 0)
+	return slices.ContainsFunc(c.promotable(), func(r *redis) bool {
+		switch {
+		case manual && c.remoteHasMore(r):
+			return false
+		case r == head:
+			return !needsMember
+		case manual && (m.Zone() == "" || m.ZoneOf(r.addr) != m.Zone()):
+			return false
+		case m.Fence != nil && !m.Fence.Includes(r.addr) && !demoted, needsMember && !c.isMember(r):
+			return false
+		case r.id == head.id && head.runID != m.InstanceRef(m.Address).RunID:
+			return false
+		}
+		return m.Options.MaxFailoverLoss == 0 || m.Sync != nil || r.id == head.id && r.offset >= head.offset
+	})
+}
+
+// remoteHasMore reports whether a replica in another zone has writes that r is missing.
+func (c *cluster) remoteHasMore(r *redis) bool {
+	return slices.ContainsFunc(c.servers, func(other *redis) bool {
+		ahead := other.id != r.id || other.offset > r.offset
+		return c.master().ZoneOf(other.addr) != c.master().ZoneOf(r.addr) && other.addr != c.master().Address && ahead
+	})
+}
+
+// isMember reports whether a replica is the process that the in-sync set names, and has not resynced
+// from a restarted master. In strict mode, the last members count even if they have left the set, because
+// no reply was released without them.
+func (c *cluster) isMember(r *redis) bool {
+	m := c.master()
+	if m.Sync == nil {
+		return false
+	}
+	members := m.Sync.Members()
+	if len(members) == 0 {
+		members = c.lastMembers
+	}
+	return slices.ContainsFunc(members, func(member raftfsm.SyncReplica) bool {
+		sameHistory := r.id == member.ReplID || r.former == member.ReplID || r.id == m.InstanceRef(m.Address).ReplID &&
+			c.server(m.Address).runID == m.Sync.MasterRunID
+		return member.Addr == r.addr && member.RunID == r.runID && sameHistory
+	})
+}
+
+// relaxStrictMode applies if no replica of a strict master can be a member of the in-sync set.
+func relaxStrictMode(c *cluster) string {
+	m := c.master()
+	head := c.server(m.Address)
+	if m.Options.SyncReplication != raftfsm.SyncStrict || !c.majorityReaches(head) || head.role != raftfsm.RoleMaster ||
+		head.runID != m.Sync.MasterRunID && m.Sync.MasterRunID != "" {
+		return ""
+	}
+	for _, in := range m.Replicas() {
+		r := c.server(in.Addr)
+		remote := m.Options.CrossZoneFailover == raftfsm.CrossZoneManual && (in.Zone == "" || in.Zone != m.Zone())
+		allowed := r.priority > 0 && in.Maintenance == nil && in.Quarantine == nil && !remote && c.isKnownMember(in)
+		if allowed && c.leaderCanReach(r) && !r.barred && !r.deaf && c.instancesConnected(r, head) {
+			return ""
+		}
+	}
+	return "an operator sets sync-replication to on"
+}
