@@ -21,6 +21,8 @@ type Start struct {
 	// node never read the previous process.
 	Before           Dataset
 	BeforeAt, Exited time.Time
+	// BeforeRunID is the run ID of the process that Before describes.
+	BeforeRunID string
 	// Crashed is set if this node saw the previous process exit, as opposed to losing contact.
 	Crashed bool
 
@@ -95,8 +97,9 @@ func (o Observation) startOfNewProcess(i *Info) *Start {
 	switch {
 	case o.Start != nil && o.Start.At.IsZero(): // The previous process exited while it was loading.
 		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
+		s.BeforeRunID = o.Start.BeforeRunID
 	case o.Info != nil && !o.Info.Loading:
-		s.Before, s.BeforeAt, s.Exited = o.Info.Dataset(), o.InfoAt, o.InfoAt
+		s.Before, s.BeforeAt, s.Exited, s.BeforeRunID = o.Info.Dataset(), o.InfoAt, o.InfoAt, o.Info.RunID
 		if o.Outage.Since.After(s.Exited) {
 			s.Exited, s.Crashed = o.Outage.Since, o.Outage.Crash
 		}

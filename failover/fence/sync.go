@@ -40,7 +40,7 @@ func AllMembersLostData(v observed.View) bool {
 // that has exited would be dropped as soon as it started. It is still awaited if the master came back with
 // less data, because its disk may then have the best copy.
 func isLost(v observed.View, r raftfsm.SyncReplica) bool {
-	return hasLostData(v, r) || hasExited(v, r) && lineage.CameBackWithItsData(v)
+	return hasLostData(v, r) || hasExited(v, r) && lineage.SyncMasterReloadedItsData(v)
 }
 
 // hasExited reports whether a replica in the set has refused the connections of a majority of the voters.

@@ -65,24 +65,6 @@ func CameBackEmpty(v observed.View, master *detector.Info) bool {
 	return master != nil && master.Untouched && EmptyWhileOthersHaveKeys(v, v.Master.Address, master)
 }
 
-// CameBackWithItsData reports whether the committed master has loaded data from disk at its last start,
-// and nothing shows that the previous process had more.
-func CameBackWithItsData(v observed.View) bool {
-	o, _ := v.Observe(v.Master.Address)
-	if o.Down || o.Info == nil || o.Info.Loading {
-		return false
-	}
-	s := o.Start
-	olderFile := func(p raftfsm.Position) bool { return p.ReplID == s.Before.ReplID && p.Offset < s.Before.Offset }
-	switch {
-	case s.Witnessed() && s.Before.Keys == 0:
-		return true
-	case s.Keys.Total == 0, s.Source == detector.SourceNothing, s.Source == detector.SourceUnproven:
-		return false
-	}
-	return !s.Witnessed() || !s.HasLessDataThan(s.Before) && !olderFile(s.Parent) && !olderFile(s.Loaded.Position)
-}
-
 // hasWhatMasterLost reports whether a candidate has the data of a history that the master has lost.
 func hasWhatMasterLost(candidate, master *detector.Info, history string) bool {
 	return candidate != nil && master != nil && candidate.History().Continues(history) &&

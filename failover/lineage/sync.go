@@ -62,6 +62,29 @@ func SyncMasterRestarted(v observed.View) bool {
 	return o.Info != nil && o.Info.RunID != set.MasterRunID
 }
 
+// SyncMasterReloadedItsData reports whether a restarted master in synchronous mode has loaded the data of
+// the process whose replies the proxies have released. An AOF counts unless this node saw that process
+// with more data. An RDB file counts only if its offset reaches this node's last reading of that process.
+func SyncMasterReloadedItsData(v observed.View) bool {
+	o, _ := v.Observe(v.Master.Address)
+	if o.Down || o.Info == nil || o.Info.Loading {
+		return false
+	}
+	s := o.Start
+	switch {
+	case s.Witnessed() && s.BeforeRunID != v.Master.Sync.MasterRunID:
+		return false // An earlier restart may have lost the data.
+	case s.Witnessed() && s.Before.Keys == 0:
+		return true
+	case o.Info.AOF:
+		return s.Source == detector.SourceFile && s.Keys.Total > 0 && !s.HasLessDataThan(s.Before)
+	}
+	includesLastReading := func(p raftfsm.Position) bool {
+		return p.ReplID == s.Before.ReplID && p.Offset >= s.Before.Offset
+	}
+	return s.Witnessed() && (!s.Estimated && includesLastReading(s.Parent) || includesLastReading(s.Loaded.Position))
+}
+
 // SyncCandidateLostData reports whether the candidate of the open failover was chosen as a member
 // of the in-sync set, and its INFO i shows that it has restarted or resynced since. It may look
 // promoted, but it may be missing acknowledged writes. A forced failover accepts that. i may be nil.
