@@ -135,7 +135,11 @@ func maintenanceReason(p *raftfsm.Pause) string {
 // replica's promotion.
 func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
-	if !v.State.FenceForbidsPromotion(m, a) || lineage.GuardReplacesMaster(v) {
+	// A master that has become a replica may still have the writes that the replica is missing.
+	master, _ := v.Info(m.Address)
+	masterIsEmpty := master != nil && master.Keys == 0 && !master.Loading
+	if m.Fence == nil || m.Fence.Includes(a) || masterIsEmpty && !v.State.FenceForbidsPromotion(m, a) ||
+		lineage.GuardReplacesMaster(v) {
 		return ""
 	}
 	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)",
