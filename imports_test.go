@@ -70,7 +70,10 @@ var allowed = map[string][]string{
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates",
 		"failover/topology", "failover/fence",
 	},
-	"doctor":             {"raftfsm", "detector", "failover", "failover/candidates", "internal/text"},
+	"doctor": {
+		"raftfsm", "detector", "failover", "failover/candidates", "failover/lineage", "failover/observed",
+		"internal/text",
+	},
 	"internal/redisconn": {"raftfsm", "detector", "internal/socket", "internal/text"},
 	"detector/probe":     {"raftfsm", "detector", "internal/redisconn", "internal/watchdog", "proto/raftlog/v1"},
 	"failover/executor": {

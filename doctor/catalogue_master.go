@@ -42,7 +42,8 @@ var masterEntries = map[string]Entry{
 		Effect:   effectLostWrites,
 		Condition: "An instance has significant data that the master never had. A resync would delete that data, so " +
 			"the cluster has isolated the instance instead.",
-		Why: "the master is missing data that this instance has. The instance gets no client traffic and is not promoted automatically",
+		Why: "the master is missing data that this instance has. The instance gets no client traffic. " +
+			"It is not promoted automatically unless it is a member of the in-sync set",
 		Advice: "choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. " +
 			"Each command shows which data it would destroy, and asks for confirmation",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}",

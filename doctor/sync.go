@@ -8,6 +8,8 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -152,7 +154,7 @@ func (w MasterView) bestManualMember() (best raftfsm.Addr) {
 	for _, r := range w.Master.Sync.Members() {
 		o := w.Seen(r.Addr)
 		switch i := o.Info; {
-		case i == nil || o.Down || i.RunID != r.RunID || i.ReplID != r.ReplID:
+		case o.Down || !lineage.HasAcknowledgedWrites(observed.View{Master: w.Master}, r.Addr, i):
 		case i.Priority > 0 && !w.Master.NeedsManualFailover(r.Addr):
 			return raftfsm.Addr{}
 		case i.Offset > most:

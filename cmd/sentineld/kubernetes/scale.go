@@ -93,14 +93,14 @@ func (p *Pod) forgetReplicas(ctx context.Context, r release) error {
 }
 
 // scaledDownReplica returns a replica that is beyond the replica count and that a quorum considers
-// down. It excludes replicas whose volumes may have data that exists nowhere else: quarantined
-// replicas, and all replicas while the group has no working master.
+// down. It excludes replicas whose volumes may have data that exists nowhere else: quarantined or
+// detached replicas, and all replicas while the group has no working master.
 func scaledDownReplica(m *raftfsm.Master, pods statefulSet) (a raftfsm.Addr, found bool) {
 	if m.Unverified || m.Hold != nil || m.Failover != nil || len(m.VotesAgainst(m.Address)) > 0 {
 		return a, false
 	}
 	for _, in := range m.Replicas() {
-		if pods.isSurplus(in.Addr.Host) && in.Quarantine == nil && len(m.VotesAgainst(in.Addr)) >= m.Options.Quorum {
+		if pods.isSurplus(in.Addr.Host) && !in.Isolated() && len(m.VotesAgainst(in.Addr)) >= m.Options.Quorum {
 			return in.Addr, true
 		}
 	}
