@@ -22,8 +22,11 @@ const (
 
 // VotersReaching asks the voters among the given nodes, and returns those that reach an instance now.
 // Nodes are given by their Raft server IDs. A voter reaches the instance if its probe connection is open
-// and no PING has been unanswered for more than 500 ms. VotersReaching returns as soon as a majority
-// has confirmed, and after 300 ms at the latest.
+// and no PING has been unanswered for more than 500 ms. It returns after 300 ms at the latest.
+//
+// If this node reaches the instance, VotersReaching returns as soon as a majority has confirmed. Otherwise it
+// waits for all answers, and counts only replies from after this node began to wait, because another voter
+// may not have probed a hung instance yet.
 func (s *Server) VotersReaching(ctx context.Context, instance raftfsm.Addr, among []string) []string {
 	st := s.node.State()
 	m, ok := st.Owner(instance)
@@ -39,17 +42,21 @@ func (s *Server) VotersReaching(ctx context.Context, instance raftfsm.Addr, amon
 		voter   string
 		reaches bool
 	}
+	own := s.reader.view(st).observation(m, instance)
 	voters := slices.DeleteFunc(slices.Clone(among), func(id string) bool { return !st.IsVoter(id) })
 	answers := make(chan answer, len(voters))
 	for _, id := range voters {
-		queries.Go(func() { answers <- answer{id, reachesInstance(s.observationOf(ctx, id, st, m, instance))} })
+		queries.Go(func() {
+			o := s.observationOf(ctx, id, st, m, instance)
+			answers <- answer{id, reachesInstance(o) && (reachesInstance(own) || hasNewerReply(o, own))}
+		})
 	}
 	var reaching []string
 	for range voters {
 		if a := <-answers; a.reaches {
 			reaching = append(reaching, a.voter)
 		}
-		if 2*len(reaching) > st.Voters() {
+		if 2*len(reaching) > st.Voters() && reachesInstance(own) {
 			break
 		}
 	}
@@ -92,4 +99,14 @@ func (s *Server) observationOf(
 // nil.
 func reachesInstance(o *sentinelv1.Observation) bool {
 	return o.GetConnected() && !o.GetDown() && o.GetPingPendingMs() <= maxPingPending.Milliseconds()
+}
+
+// hasNewerReply reports whether the observation o has a reply from after the node with the observation own
+// lost the instance. That node has either been waiting for a reply since then, or is disconnected.
+func hasNewerReply(o, own *sentinelv1.Observation) bool {
+	lostMs := own.GetLastReplyAgeMs()
+	if own.GetConnected() {
+		lostMs = own.GetPingPendingMs()
+	}
+	return o.GetLastReplyAgeMs() >= 0 && (lostMs < 0 || o.GetLastReplyAgeMs() < lostMs)
 }

@@ -34,7 +34,10 @@ func TestVotersReaching(t *testing.T) {
 	pending := func(d time.Duration) func() Observation {
 		return func() Observation { return Observation{Connected: true, LastPingSent: time.Now().Add(-d)} }
 	}
-	idle := func() Observation { return Observation{Connected: true} }
+	replied := func(ago time.Duration) func() Observation {
+		return func() Observation { return Observation{Connected: true, LastReply: time.Now().Add(-ago)} }
+	}
+	idle := replied(100 * time.Millisecond)
 	closed := func() Observation { return Observation{} }
 	// Node c is frozen in every case.
 	for name, tt := range map[string]struct {
@@ -46,7 +49,13 @@ func TestVotersReaching(t *testing.T) {
 		"a recent PING is pending": {a: idle, b: pending(maxPingPending), want: []string{"a-1", "b-1"}},
 		"a PING is overdue":        {a: idle, b: pending(time.Second), want: []string{"a-1"}, took: reachabilityTimeout},
 		"only the other node":      {a: closed, b: idle, want: []string{"b-1"}, took: reachabilityTimeout},
-		"node c is not asked":      {a: closed, b: closed, among: []string{"a-1", "b-1"}},
+		"the other node has a newer reply": {
+			a: pending(time.Second), b: replied(time.Second / 2), want: []string{"b-1"}, took: reachabilityTimeout,
+		},
+		"the other node has not probed since": {
+			a: pending(time.Second), b: replied(2 * time.Second), took: reachabilityTimeout,
+		},
+		"node c is not asked": {a: closed, b: closed, among: []string{"a-1", "b-1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

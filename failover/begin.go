@@ -31,7 +31,7 @@ func beginIfDue(v observed.View) steps.Step {
 		}
 		step := planFailover(v, v.Memory.Master.DownSince,
 			fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
-		if steps.OnlyWaits(step) {
+		if _, transfers := step.(steps.Transfer); transfers || steps.OnlyWaits(step) {
 			return firstOf(quarantine(v), step)
 		}
 		return step
@@ -255,7 +255,7 @@ func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	}
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen &&
-			c.Rejection != candidates.RejectStale || !failoverPendingLong(v) {
+			c.Rejection != candidates.RejectStale || !failoverPendingLong(v) || transferredRecently(v) {
 			continue
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {

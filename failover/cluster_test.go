@@ -269,7 +269,7 @@ func (c *cluster) step() bool {
 			c.refreshInfo(in.Addr)
 		}
 	}
-	c.v.TransferredRecently = c.now.Sub(c.leader.transferredAt) < 30*time.Second
+	c.v.TransferredAt = c.leader.transferredAt
 	step := c.next()
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}
@@ -291,10 +291,6 @@ func (c *cluster) step() bool {
 		c.refreshInfo(step.Instances...)
 		return false
 	case steps.Transfer:
-		if c.v.TransferredRecently {
-			c.wait = step.Reason + "; leadership was already transferred recently"
-			return false
-		}
 		c.leader.transferredAt = c.now
 	}
 	index, failures := c.st.Index(), c.failures

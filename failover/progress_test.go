@@ -130,7 +130,7 @@ func (c *cluster) replicaProblem(in raftfsm.Instance, head *redis) string {
 // isKnownMember reports whether the cluster has evidence that an instance belongs to the group. Without
 // it, the instance may be someone else's server, and must not be reconfigured.
 func (c *cluster) isKnownMember(in raftfsm.Instance) bool {
-	return c.master().IsMember(in.Addr) && !in.Unconfirmed
+	return in.Detached || c.master().IsMember(in.Addr) && !in.Unconfirmed
 }
 
 // replicates reports whether a replica receives and acknowledges the writes of a master.

@@ -61,6 +61,9 @@ type redis struct {
 	lists     []raftfsm.Addr
 	moves     string // master_failover_state
 
+	// formerRunID and hadOffset describe its previous process.
+	formerRunID string
+	hadOffset   int64
 	// startsUnassigned is set if it is restarted as a replica of [unusedAddr], as in the Helm chart.
 	startsUnassigned bool
 
@@ -94,6 +97,7 @@ func (r *redis) begin(former string, end int64) {
 // start starts the process with the contents of its files.
 func (r *redis) start(now time.Time) {
 	r.starts++
+	r.formerRunID, r.hadOffset = r.runID, r.offset
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
 	r.turns++
 	r.up, r.hangs, r.started, r.written, r.empty = true, false, now, 0, !r.aof && r.dump == nil

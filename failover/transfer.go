@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,15 +11,27 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+const (
+	// transferInterval is the usual minimum time between two transfers by one node. It limits the
+	// disruption if no node reaches the instances of all groups.
+	transferInterval = 30 * time.Second
+	// MinTransferInterval applies instead if clients are waiting, and no vote shows that the successor would
+	// have to hand leadership back.
+	MinTransferInterval = 3 * time.Second
+)
+
+// transferredRecently reports whether this node has handed over leadership within [transferInterval].
+func transferredRecently(v observed.View) bool { return v.Now.Sub(v.TransferredAt) < transferInterval }
+
 // transferIfCutOff is the rule that hands leadership to another node if this node cannot reach an instance
 // that the leader needs, but the other node can. [transferOrRemeasure] does the same for the candidates of
 // a master that is down.
 func transferIfCutOff(v observed.View) steps.Step {
 	m := v.Master
-	if m.IsODown() || v.TransferredRecently {
+	if m.IsODown() {
 		return nil
 	}
-	if step := transferBeforeVote(v); step != nil {
+	if step := transferBeforeVote(v); step != nil || transferredRecently(v) {
 		return step
 	}
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
@@ -50,27 +63,40 @@ func transferBeforeVote(v observed.View) steps.Step {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
 	exited := o.CurrentCause() == raftfsm.CauseRefused
-	if m.Sync == nil && m.Fence == nil || exited || o.UnresponsiveFor(v.Now) < cutOffAfter {
+	if m.Sync == nil && m.Fence == nil || exited || o.UnresponsiveFor(v.Now) < cutOffAfter ||
+		v.Now.Sub(v.TransferredAt) < MinTransferInterval {
 		return nil
 	}
-	return transferIfReached(v, m.Address, 0, func(id string) bool { return mayTakeOver(v, id) })
+	return transferIfReached(v, m.Address, 0, func(id string) bool {
+		return mayTakeOver(v, id) && (!transferredRecently(v) || v.State.ReachesAsMuchAs(id, v.Self))
+	})
 }
 
 // transferIfReached returns the step that hands leadership to a suitable node that gets replies from the
 // instance at a, once other nodes have reached that instance for the given time. It first returns the step
 // that asks them. The result is nil if no suitable node qualifies.
 func transferIfReached(v observed.View, a raftfsm.Addr, wait time.Duration, suitable func(id string) bool) steps.Step {
+	successors := slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool { return !suitable(id) })
 	reach, checked := v.RecentReach(a)
-	for _, id := range v.Reachable {
-		switch {
-		case !suitable(id):
-		case !checked:
-			return steps.CheckReach{Instance: a}
-		case slices.Contains(reach.Voters, id) && reach.At.Sub(reach.Since) >= wait:
-			return newTransfer(v, id, a)
+	if len(successors) > 0 && !checked {
+		return steps.CheckReach{Instance: a}
+	}
+	successors = slices.DeleteFunc(successors, func(id string) bool { return !slices.Contains(reach.Voters, id) })
+	if len(successors) == 0 || reach.At.Sub(reach.Since) < wait {
+		return nil
+	}
+	return newTransfer(v, bestConnected(v, successors), a)
+}
+
+// bestConnected returns the first of the nodes that have the fewest down votes in all groups.
+func bestConnected(v observed.View, nodes []string) string {
+	votes := map[string]int{}
+	for m := range v.State.MastersWithVotes() {
+		for _, vote := range m.Votes {
+			votes[vote.Node]++
 		}
 	}
-	return nil
+	return slices.MinFunc(nodes, func(a, b string) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
 // reconnectTime is how much later than the other nodes this node may reconnect to an instance that has
@@ -87,10 +113,15 @@ func transferForReplica(v observed.View) steps.Step {
 		if vote.Node != v.Self || a == v.Master.Address || v.Responds(a) || !inMinority(v, a) {
 			continue
 		}
+		// A node that has just lost the master has not voted yet.
+		master, checked := v.RecentReach(v.Master.Address)
 		step := transferIfReached(v, a, reconnectTime, func(id string) bool {
 			return (mayTakeOver(v, id) || isBridge(v, id, a)) && !v.HasDownVote(id, a) &&
-				v.State.ReachesAsMuchAs(id, v.Self)
+				(!checked || slices.Contains(master.Voters, id)) && v.State.ReachesAsMuchAs(id, v.Self)
 		})
+		if _, transfers := step.(steps.Transfer); transfers && !checked {
+			return steps.CheckReach{Instance: v.Master.Address}
+		}
 		if step != nil {
 			return step
 		}
@@ -128,28 +159,19 @@ func failoverPendingLong(v observed.View) bool {
 
 // betterLeader returns the Raft server ID of the node that should lead if this node gets no reply
 // from the instance at address a. Among the other reachable voters that are not drained and have
-// not voted that instance down, it picks the one with the fewest down votes in the group. The
+// not voted that instance down, it picks the one with the fewest down votes. The
 // result ok is false if there is none, or if the instance responds to this node.
 func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 	if v.Responds(a) {
 		return "", false
 	}
-	fewest := 0
-	for _, s := range v.State.Servers() {
-		if !mayTakeOver(v, s.ID) || v.HasDownVote(s.ID, a) {
-			continue
-		}
-		n := 0
-		for _, in := range v.Master.Instances {
-			if v.HasDownVote(s.ID, in.Addr) {
-				n++
-			}
-		}
-		if !ok || n < fewest {
-			to, fewest, ok = s.ID, n, true
-		}
+	successors := slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool {
+		return !mayTakeOver(v, id) || v.HasDownVote(id, a)
+	})
+	if len(successors) == 0 {
+		return "", false
 	}
-	return to, ok
+	return bestConnected(v, successors), true
 }
 
 // witnessVoteWait is how long the leader waits for a witness to confirm that an instance is down, before it

@@ -151,11 +151,21 @@ func giveUpMember(c *cluster) string {
 			}
 		}
 		exited := refused >= c.majority()
-		if exited && !(head.aof && head.keys > 0 && c.hasAcknowledgedWrites(head)) || !exited && !c.majorityReaches(r) {
+		if exited && !c.hasReloaded(head) || !exited && !c.majorityReaches(r) {
 			return "an operator forgets " + r.name
 		}
 	}
 	return ""
+}
+
+// hasReloaded reports whether the master has restarted once, and has loaded all of its data in a way that
+// the leader can check.
+func (c *cluster) hasReloaded(head *redis) bool {
+	sawOffset := c.leader.obs[head.addr].Start.Witnessed()
+	fromRDB := head.dump != nil && head.dump.offset == head.hadOffset && head.dump.id != "" &&
+		detector.IsRedis7OrLater(head.version) && sawOffset
+	return head.formerRunID == c.master().Sync.MasterRunID && head.keys > 0 && c.hasAcknowledgedWrites(head) &&
+		(head.aof || fromRDB)
 }
 
 // permitPromotion applies if a failover keeps choosing a replica that rejects REPLICAOF NO ONE, because
@@ -189,14 +199,11 @@ func forceFailover(c *cluster) string {
 
 // forceBest returns the event that promotes the replica with the most writes, or "" if there is none.
 func (c *cluster) forceBest(all []*redis) string {
-	all = slices.DeleteFunc(all, func(r *redis) bool { return r.addr == c.master().Address })
+	all = slices.DeleteFunc(all, func(r *redis) bool { return r.addr == c.master().Address || !c.reaches(c.leader, r) })
 	if len(all) == 0 {
 		return ""
 	}
 	best := slices.MaxFunc(all, func(a, b *redis) int { return cmp.Compare(len(a.writes), len(b.writes)) })
-	if !c.reaches(c.leader, best) {
-		return "node " + c.nodesReaching(best)[0] + " becomes the leader"
-	}
 	return "an operator forces a failover to " + best.name
 }
 
@@ -215,7 +222,7 @@ func (c *cluster) canPromoteAutomatically() bool {
 			return !needsMember
 		case manual && (m.Zone() == "" || m.ZoneOf(r.addr) != m.Zone()):
 			return false
-		case m.Fence != nil && !m.Fence.Includes(r.addr) && !demoted, needsMember && !c.isMember(r):
+		case m.Fence != nil && !m.Fence.Includes(r.addr) && !(demoted && head.keys == 0), needsMember && !c.isMember(r):
 			return false
 		case r.id == head.id && head.runID != m.InstanceRef(m.Address).RunID:
 			return false

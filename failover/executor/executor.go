@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
@@ -123,7 +124,7 @@ type Options struct {
 	// from write. If it is nil, lost writes are not saved.
 	Keep func(name string, write func(io.Writer) error) (path string, err error)
 	// VotersReaching asks the voters among the given nodes, and returns those that reach an instance
-	// now. It may stop once they are a majority. Nodes are given by their Raft server IDs.
+	// now. If this node is among them, it may stop at a majority. Nodes are given by their Raft server IDs.
 	VotersReaching func(ctx context.Context, instance raftfsm.Addr, among []string) []string
 	// Parallel is the maximum number of groups that are worked on concurrently. The default is 256.
 	Parallel int
@@ -151,9 +152,6 @@ const (
 	// fullScanInterval is how often every group is evaluated, so that no change is missed. A broken
 	// replication link, for example, changes nothing in the state.
 	fullScanInterval = 5 * time.Second
-	// transferInterval is the minimum time between two leadership transfers to a node that has
-	// better access to Redis.
-	transferInterval = 30 * time.Second
 	// transferRetryDelay is how long a voter that failed to take over leadership is not offered it
 	// again. Each attempt interrupts all of the leader's work.
 	transferRetryDelay = time.Minute
@@ -245,22 +243,22 @@ func (e *Executor) passPoint(p Point) {
 }
 
 // reserveTransfer reports whether leadership may be transferred now. If so, it records the attempt,
-// and returns false for the next transferInterval, whichever group asks.
+// and returns false for the next [failover.MinTransferInterval], whichever group asks.
 func (e *Executor) reserveTransfer(now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if now.Sub(e.lastTransfer) < transferInterval {
+	if now.Sub(e.lastTransfer) < failover.MinTransferInterval {
 		return false
 	}
 	e.lastTransfer = now
 	return true
 }
 
-// transferredRecently reports whether [Executor.reserveTransfer] would refuse a transfer.
-func (e *Executor) transferredRecently(now time.Time) bool {
+// transferredAt returns the time of the last attempt that [Executor.reserveTransfer] has allowed, or zero.
+func (e *Executor) transferredAt() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return now.Sub(e.lastTransfer) < transferInterval
+	return e.lastTransfer
 }
 
 // noteFailedTransfer records that a voter did not take over leadership. It clears the reservation

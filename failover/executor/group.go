@@ -250,7 +250,7 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 // connections, and omits nodes that recently failed to take over leadership.
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := d.e.baseView(st, m)
-	v.Memory, v.LeadershipIndex, v.TransferredRecently = s.memory, d.startIndex, d.e.transferredRecently(v.Now)
+	v.Memory, v.LeadershipIndex, v.TransferredAt = s.memory, d.startIndex, d.e.transferredAt()
 	v.Reachable = slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool {
 		return d.e.transferFailedRecently(id, v.Now)
 	})

@@ -17,7 +17,8 @@ const (
 // Reach is the result of asking the voters whether they get replies from an instance.
 type Reach struct {
 	At time.Time
-	// Voters are the Raft server IDs of those that do. Once they are a majority, others may be missing.
+	// Voters are the Raft server IDs of those that do. If they include this node and are a majority,
+	// others may be missing.
 	Voters []string
 	// Since is the first of the consecutive checks in which any voter reached the instance, or zero.
 	Since time.Time

@@ -23,8 +23,8 @@ type View struct {
 	// Reachable holds the Raft server IDs of the nodes that the leader has had recent contact with.
 	// It is nil if this node is not the leader. Leadership is only offered to these nodes.
 	Reachable []string
-	// TransferredRecently is set if this node gave up leadership so recently that it must not do so again.
-	TransferredRecently bool
+	// TransferredAt is when this node last handed over leadership, for any group.
+	TransferredAt time.Time
 	// NotProbing holds the nodes that have no reply from the group's master but do not consider it
 	// down either. Only the leader knows this about other nodes.
 	NotProbing []string
