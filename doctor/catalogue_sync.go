@@ -20,9 +20,8 @@ var syncEntries = map[string]Entry{
 			"is marked as resolving automatically if a replica could still join.",
 		Why: "in strict mode, the proxies release no reply until a member has acknowledged it. That includes the " +
 			"replies to reads",
-		Advice: restoreMemberAdvice + ". To serve clients before then, run sentinelctl set with " +
-			"sync-replication=on. Writes are then acknowledged without a second copy, and are lost if the master " +
-			"loses its data",
+		Advice: restoreMemberAdvice + ". To serve clients before then, set sync-replication to on. " +
+			"Writes are then acknowledged without a second copy, and are lost if the master loses its data",
 		Commands: run("sentinelctl replicas {master}"),
 	},
 	"sync_slow_member": {

@@ -48,7 +48,7 @@ func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) b
 		why := "; failover is blocked: " + blockers[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
 	}
-	noLastingBlocker := len(blockers) == 0 || isTransient(blockers[0])
+	noLastingBlocker := len(blockers) == 0 || isTransient(blockers[0]) && !w.awaitsIndefinitely()
 	f.Settling = m.IsODown() && !m.PausedOrHeld() && noLastingBlocker &&
 		elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
 	adviseOnDown(f, rep, w, blockers)
@@ -89,20 +89,27 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 	}
 	resume := rep.expand(m.Address, "sentinelctl resume {master}")
 	aboutRestart := false // whether the advice is about restarting the master
+	noSuccessor := has(replicaBlockerCodes...) ||
+		has(failover.BlockCrossZone, failover.BlockNoReplica, failover.BlockHistory) || w.awaitsIndefinitely()
 	switch {
 	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
-		f.setAdvice("lower the quorum to a majority of the voters, so that the remaining nodes can start a failover",
-			rep.withValue(majorityArg(w.State.Voters())).expand(m.Address, "sentinelctl set {master} quorum={value}"))
+		adviseOnQuorum(f, rep, w,
+			"lower the quorum to a majority of the voters, so that the remaining nodes can start a failover")
 	case has(failover.BlockNoLeader, failover.BlockVotersUnheard):
 		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
-		if w.State.ZonesConfigured() {
-			f.Advice = "if the master still responds to the other nodes, do not force a failover. Repair the " +
-				"network between the master and the nodes that consider it down"
-		}
+		adviseOnSDown(f, rep, w)
+	case noSuccessor && !w.downByMinority().IsZero():
+		adviseOnQuorum(f, rep, w, "raise the quorum to a majority of the voters, or repair the network. Only a "+
+			"minority considers "+w.downByMinority().String()+" down, so do not restart it")
+	case has(failover.BlockUnverified):
+		f.setAdvice("start Redis on "+m.Address.String()+". If it is permanently gone, remove the group and monitor "+
+			"the instance that is now the master", rep.expand(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockCrossZone):
-		adviseOnCrossZone(f, w)
+		adviseOnManualFailover(f, w, w.Ready.ManualChoice)
+	case has(failover.BlockWaiting) && w.awaitsIndefinitely():
+		adviseOnManualFailover(f, w, m.Await.Replica)
 	case has(failover.BlockNoReplica), has(failover.BlockNoSyncReplica) && len(m.Replicas()) == 0:
 		aboutRestart = true
 		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote",
@@ -129,6 +136,33 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 	}
 }
 
+// adviseOnSDown sets the advice of a master_down finding if the votes do not reach the quorum.
+func adviseOnSDown(f *Finding, rep *reporter, w MasterView) {
+	switch drained := w.drainedNodesReachingMaster(); {
+	case w.hasMajorityAgainst(w.Master.Address):
+		adviseOnQuorum(f, rep, w, "repair the network, or lower the quorum to a majority of the voters. The master "+
+			"is then failed over, even if the other nodes still reach it")
+	case len(drained) > 0:
+		adviseOnDrained(f, w, drained)
+	case w.State.ZonesConfigured():
+		f.Advice = "if the master still responds to the other nodes, do not force a failover. Repair the " +
+			"network between the master and the nodes that consider it down"
+	}
+}
+
+// awaitsIndefinitely reports whether max-failover-loss-milliseconds makes the failover wait for the master.
+func (w MasterView) awaitsIndefinitely() bool {
+	return w.Master.Await != nil && w.Master.Await.UntilMs == 0
+}
+
+// adviseOnManualFailover sets the advice of f if only an operator may promote the given replica.
+func adviseOnManualFailover(f *Finding, w MasterView, replica raftfsm.Addr) {
+	m := w.Master
+	f.setAdvice("if "+m.Address.String()+" can return soon with its data, wait for it. Otherwise make sure that it "+
+		"accepts no writes, and promote "+replica.String()+". That permanently loses the writes that this replica "+
+		"is missing", "sentinelctl failover "+text.Args(m.Name, "--force", "--to", replica.String()))
+}
+
 const setPriorityCommand = "{redis-cli} CONFIG SET replica-priority 100"
 
 // restorePriorityAdvice ends the advice for an emergency override. The promotion runs CONFIG
@@ -153,6 +187,11 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 		instead, commands = overridePriorityAdvice(a)+restorePriorityAdvice, rep.expandCommands(a, setPriorityCommand)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
+	} else if a := w.bestReplicaOutsideFence(); !a.IsZero() {
+		instead = "promote a replica outside the fence, which permanently loses the writes that it is missing: " +
+			"sentinelctl failover " + text.Args(w.Master.Name, "--force", "--to", a.String())
+	} else if slices.ContainsFunc(w.blockers(), func(b failover.Blocker) bool { return b.Code == failover.BlockHistory }) {
+		instead = "promote a replica with sentinelctl failover --force --to"
 	}
 	const fixReplicas = ". Then fix each replica so that it can be promoted in the future"
 	uncompared := w.incomparableReplicas()
@@ -282,6 +321,21 @@ func (w MasterView) bestZeroPriorityReplica() (best raftfsm.Addr) {
 		available := i != nil && !o.Down && in.Maintenance == nil && in.Quarantine == nil
 		replicatesMaster := available && i.Role == raftfsm.RoleReplica && i.ReplID == master.ReplID
 		if replicatesMaster && i.Priority == 0 && i.Offset > most {
+			best, most = in.Addr, i.Offset
+		}
+	}
+	return best
+}
+
+// bestReplicaOutsideFence returns the most up-to-date replica that only the fence keeps from being
+// promoted, or the zero Addr if there is none.
+func (w MasterView) bestReplicaOutsideFence() (best raftfsm.Addr) {
+	fence, most := w.Master.Fence, int64(-1)
+	master, _ := w.Master.Instance(w.Master.Address)
+	for _, in := range w.Master.Replicas() {
+		i := w.Seen(in.Addr).Info
+		outside := fence != nil && !fence.Includes(in.Addr)
+		if outside && i != nil && i.ReplID == master.ReplID && i.Offset > most && w.mayJoinSyncSet(in) {
 			best, most = in.Addr, i.Offset
 		}
 	}

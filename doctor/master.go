@@ -183,7 +183,13 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker) {
 		f.Effect = effectNoWrites
 	}
 	if b.Code == failover.BlockCrossZone {
-		adviseOnCrossZone(f, w)
+		adviseOnManualFailover(f, w, w.Ready.ManualChoice)
+	}
+	if b.Code == failover.BlockUnverified && w.Ready.NeedsManualAppointment {
+		f.Effect = effectNoWrites
+		f.setAdvice("start the missing master. If it is permanently gone, promote " + m.Address.String() +
+			", which loses the writes that it has not received: " + strings.Join(
+			rep.expandCommands(m.Address, "{redis-cli} REPLICAOF NO ONE", configRewriteCommand), " && "))
 	}
 	if a := w.bestZeroPriorityReplica(); code == "no_promotable" && !a.IsZero() {
 		adviseOnPriority(f, rep, w, a)
@@ -226,8 +232,13 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 	}
 	for _, b := range blockers {
 		if b.Code == failover.BlockInProgress {
-			rep.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck",
+			stuck := rep.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck",
 				"master %s has still not been replaced: %s", m.Name, b.Detail)
+			if w.Ready.PromotionFailed {
+				stuck.setAdvice("fix the error on "+f.To.String()+". If it is NOPERM, grant the permission to "+
+					"sentineld's user, and persist it with ACL SAVE or CONFIG REWRITE. The failover then continues",
+					rep.withACLRules("replicaof", "slaveof").expand(f.To, "{redis-cli} ACL SETUSER {value}"))
+			}
 		}
 	}
 	what, code := "failover", "failover_open"

@@ -74,6 +74,15 @@ func reportNoMember(rep *reporter, w MasterView, causes []failover.Blocker) {
 		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, causeSuffix(causes))
 	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < UsualJoinTime &&
 		slices.ContainsFunc(m.Replicas(), w.mayJoinSyncSet)
+	if m.Options.SyncReplication == raftfsm.SyncStrict {
+		f.Advice += relaxStrictCommand(m)
+	}
+}
+
+// relaxStrictCommand ends the advice of sync_strict_no_member. Without --force, the command would report
+// an error, because no replica is in sync.
+func relaxStrictCommand(m *raftfsm.Master) string {
+	return ": sentinelctl set --force " + text.Args(m.Name) + " sync-replication=on"
 }
 
 // mayAcknowledge reports whether the master gets acknowledgements from a member. If the master's INFO
@@ -94,9 +103,10 @@ func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
 
 // reportStalledMembers reports a strict master whose last members have stopped acknowledging.
 func reportStalledMembers(rep *reporter, w MasterView, causes []failover.Blocker) {
-	rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member", "failover_blocked",
+	f := rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member", "failover_blocked",
 		"every member of the in-sync set of master %s has stopped acknowledging (%s), so its proxies release no "+
 			"replies (sync-replication strict)%s", w.Master.Name, joinMembers(w.Master), causeSuffix(causes))
+	f.Advice += relaxStrictCommand(w.Master)
 }
 
 // causeSuffix returns a colon and the most specific of the causes, or "" if there is none. The faults of

@@ -189,11 +189,3 @@ func checkHomeZone(rep *reporter, w MasterView) {
 			failover.FailbackCondition(m, w.Ready.MasterInDoubt))
 	}
 }
-
-// adviseOnCrossZone sets the advice of f for a group that has no master until an operator decides.
-func adviseOnCrossZone(f *Finding, w MasterView) {
-	m, remote := w.Master, w.Ready.ManualChoice.String()
-	f.setAdvice("if "+m.Address.String()+" can return soon with its data, wait for it. Otherwise make sure that it "+
-		"accepts no writes, and promote "+remote+". That permanently loses the writes that this replica is missing",
-		"sentinelctl failover "+text.Args(m.Name, "--force", "--to", remote))
-}

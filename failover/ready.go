@@ -80,6 +80,11 @@ type Readiness struct {
 	SlowMembers []SlowMember
 	// MasterInDoubt is the result of [observed.View.MasterInDoubt].
 	MasterInDoubt bool
+	// PromotionFailed is set if an attempt to promote the candidate of the open failover has failed.
+	PromotionFailed bool
+	// NeedsManualAppointment is set if the master of an unverified group has not been found, and only an
+	// operator may promote the monitored instance.
+	NeedsManualAppointment bool
 	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
 	// next is the step that the rules would choose.
@@ -124,7 +129,11 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 // unverified group, it does not check the replicas.
 func Ready(v observed.View) Readiness {
 	r := Readiness{Blockers: groupBlockers(v), Quorum: quorumCheckOf(v, v.Master.Options.Quorum)}
+	if f := v.Master.Failover; f != nil && !f.Switched {
+		r.PromotionFailed = v.Memory.Attempts.Failed[f.To] > 0
+	}
 	if v.Master.Unverified {
+		r.NeedsManualAppointment = needsManualAppointment(v)
 		return r
 	}
 	r.next, r.FailbackRejection, r.MasterInDoubt = predict(v), failbackRejection(v), v.MasterInDoubt()

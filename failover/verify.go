@@ -85,6 +85,15 @@ func appointFirstMaster(v observed.View) steps.Step {
 	return nil
 }
 
+// needsManualAppointment reports whether the search has found no master, and the monitored instance
+// responds but may not be promoted automatically.
+func needsManualAppointment(v observed.View) bool {
+	o, _ := v.Observe(v.Master.Address)
+	i, _ := v.Info(v.Master.Address)
+	return i != nil && !o.Down && !o.AuthRejected && !v.Memory.Search.NoMasterSince.IsZero() &&
+		candidates.ReappointObstacle(v, i) != ""
+}
+
 // unverifiedReason explains what an unverified group is waiting for.
 func unverifiedReason(v observed.View) string {
 	a := v.Master.Address
@@ -98,7 +107,7 @@ func unverifiedReason(v observed.View) string {
 		return text + fmt.Sprintf("%s does not respond: %s", a, o.DownReason())
 	case i == nil:
 		return text + fmt.Sprintf("%s has not responded yet", a)
-	case !v.Memory.Search.NoMasterSince.IsZero() && candidates.ReappointObstacle(v, i) != "":
+	case needsManualAppointment(v):
 		return text + fmt.Sprintf(
 			"%s; if the missing master is permanently gone, run REPLICAOF NO ONE and CONFIG REWRITE on %s",
 			v.Memory.Search.NotFoundReason, a)
