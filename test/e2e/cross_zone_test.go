@@ -36,7 +36,8 @@ func TestManualFailoverAcrossZones(t *testing.T) {
 	s.start("set", "m", "cross-zone-failover=manual").expectExit(0)
 	s.start("explain", "--without-zone", "a").expectExit(5, "cross-zone-failover is manual")
 	s.must(a.Kill())
-	f := s.waitFinding("master_down", "promoting "+c.At+" would lose")
+	s.waitFinding("master_down", "promoting "+c.At+" would lose")
+	command := s.printedCommand("sentinelctl failover")
 	s.waitDetached(s.Servers[1:]...)
 	s.must(a.Restart(ctx))
 	for _, v := range s.Servers[1:] {
@@ -44,7 +45,7 @@ func TestManualFailoverAcrossZones(t *testing.T) {
 	}
 	s.checkSwitchCount(0)
 
-	s.runAndConfirm(f.GetCommands()[0], "replaces the data of the current master")
+	s.runAndConfirm(command, "replaces the data of the current master")
 	s.waitSettled(c)
 	if keys, err := a.Client.DBSize(ctx).Result(); keys != quarantinedKeys {
 		t.Errorf("the former master has %d keys, %v; want %d", keys, err, quarantinedKeys)
@@ -68,9 +69,9 @@ func TestDetachedMembersAfterAOFRestart(t *testing.T) {
 	s.start("reset", "m").expectExit(0)
 	s.must(master.Start(t.Context()))
 
-	f := s.waitFinding("sync_master_restarted", "rules out an automatic failover")
+	s.waitFinding("sync_master_restarted", "rules out an automatic failover")
 	s.checkSwitchCount(0)
-	command := f.GetCommands()[0]
+	command := s.printedCommand("sentinelctl failover")
 	promoted := s.Servers[slices.IndexFunc(s.Servers, func(v *server) bool { return strings.HasSuffix(command, v.At) })]
 	s.runAndConfirm(command, "")
 	s.finish(w, promoted)

@@ -19,7 +19,6 @@ func TestIncidentFitsScreen(t *testing.T) {
 		"hung master":            func(l *testLab) { screenOfDeadMaster(l, 2, (*server).Freeze) },
 		"paused":                 screenOfPausedMaster,
 		"dead node":              screenOfDeadNode,
-		"held":                   func(l *testLab) { screenOfHeldGroup(l, 1) },
 		"held with two replicas": func(l *testLab) { screenOfHeldGroup(l, 2) },
 		"held, three replicas":   func(l *testLab) { screenOfHeldGroup(l, 3) },
 		"backup of a replica":    func(l *testLab) { screenOfBackup(l, 1, (*server).Kill) },
@@ -82,7 +81,8 @@ func screenOfDeadNode(l *testLab) {
 	s.statusFits("systemctl start sentineld", "sentinelctl set orders quorum=2")
 }
 
-func screenOfHeldGroup(l *testLab, replicas int) {
+// screenOfHeldGroup returns the group, which is still held. [waitOfHeldGroup] runs it with one replica.
+func screenOfHeldGroup(l *testLab, replicas int) *group {
 	s := l.newServers("orders", groupOptions{replicas: replicas, config: []string{"replica-priority 0"}})
 	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
 	s.fill(master)
@@ -104,6 +104,7 @@ func screenOfHeldGroup(l *testLab, replicas int) {
 	if out := s.statusFits("Any data that is not on that instance is lost"); !strings.Contains(out, adopt) {
 		l.t.Fatalf("want %q on one line", adopt)
 	}
+	return s
 }
 
 // statusFits checks that status and explain print at most 24 lines, and that status prints the

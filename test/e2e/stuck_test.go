@@ -10,7 +10,7 @@ import (
 )
 
 // TestStuckFailover checks that every node reports the reason if the only candidate rejects its
-// promotion, and that the failover succeeds after the fix.
+// promotion, and that the failover succeeds after the printed command.
 func TestStuckFailover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1})
@@ -34,6 +34,6 @@ func TestStuckFailover(t *testing.T) {
 		}
 		return nil
 	})
-	l.must(replica.Client.Do(t.Context(), "ACL", "SETUSER", "default", "+replicaof", "+slaveof").Err())
-	s.waitNewMaster(master)
+	s.paste(s.printedCommand("redis-cli"))
+	s.checkWritable(s.waitNewMaster(master))
 }

@@ -105,14 +105,12 @@ func (s *syncGroup) checkRestartWithoutMembers() {
 		s.must(v.Kill())
 	}
 	s.must(master.Start(s.t.Context()))
-	restarted := s.waitDoctorFinding("sync_master_restarted", "sentinelctl forget")
-	_, forget, _ := strings.Cut(restarted.GetAdvice(), "from disk: ")
-	forget, _, _ = strings.Cut(forget, ". ")
-	s.runCommands(&sentinelv1.Finding{Commands: []string{forget}})
+	s.waitDoctorFinding("sync_master_restarted", "sentinelctl forget")
+	s.paste(s.printedCommand("sentinelctl forget"))
 
 	s.runCommands(s.waitDoctorFinding("sync_reset"))
-	s.runCommands(s.waitFinding("sync_strict_no_member", "release no replies"))
-	s.start("set", s.Name, "sync-replication=on", "--force").expectExit(0, "no replica is in sync")
+	s.runCommands(s.waitFinding("sync_strict_no_member", "release no replies", "without a second copy"))
+	s.paste(s.printedCommand("sentinelctl set"))
 	s.runCommands(s.waitFinding("sync_no_member", "continues alone"))
 	s.finish(s.writeThrough(s.proxies[0]), master)
 }
