@@ -190,7 +190,9 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	} else if a := w.bestReplicaOutsideFence(); !a.IsZero() {
 		instead = "promote a replica outside the fence, which permanently loses the writes that it is missing: " +
 			"sentinelctl failover " + text.Args(w.Master.Name, "--force", "--to", a.String())
-	} else if slices.ContainsFunc(w.blockers(), func(b failover.Blocker) bool { return b.Code == failover.BlockHistory }) {
+	} else if slices.ContainsFunc(w.blockers(), func(b failover.Blocker) bool {
+		return b.Code == failover.BlockHistory
+	}) {
 		instead = "promote a replica with sentinelctl failover --force --to"
 	}
 	const fixReplicas = ". Then fix each replica so that it can be promoted in the future"

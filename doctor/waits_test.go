@@ -46,7 +46,7 @@ func TestCommandsOfWaits(t *testing.T) {
 			[]func(*scene){unreachable, votes("r1", "n1"), drain("b"), drain("c")}, "sentinelctl zone undrain b",
 		},
 		"another node may lead": {[]func(*scene){unreachable, votes("r1", "n1"), drain("b")}, explain},
-		"the loss is above the limit": {[]func(*scene){blockedFor(time.Second, failover.BlockWaiting), dead, func(s *scene) {
+		"too much loss": {[]func(*scene){blockedFor(time.Second, failover.BlockWaiting), dead, func(s *scene) {
 			s.Await = &raftfsm.Await{Replica: at("r2")}
 		}}, force},
 		"the replica is outside the fence": {
