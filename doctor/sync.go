@@ -87,7 +87,7 @@ func relaxStrictCommand(m *raftfsm.Master) string {
 
 // mayAcknowledge reports whether the master gets acknowledgements from a member. If the master's INFO
 // does not list the member, that INFO may be old, so the member must also be down or disconnected to
-// count as stalled. During a failover, members are expected to reconnect.
+// count as stalled. Shortly after a switch, members are expected to reconnect.
 func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
 	if master := w.Seen(w.Master.Address).Info; master != nil {
 		for _, line := range master.Replicas {
@@ -97,7 +97,9 @@ func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
 		}
 	}
 	o := w.Seen(r.Addr)
-	disconnected := o.Info != nil && !o.Info.MasterLinkUp && w.Master.Failover == nil
+	f := w.Master.Failover
+	reconnecting := f != nil && (!f.Switched || elapsedSince(f.SwitchedAtMs, w.Now) < UsualJoinTime)
+	disconnected := o.Info != nil && !o.Info.MasterLinkUp && !reconnecting
 	return !o.Down && !disconnected
 }
 
