@@ -77,6 +77,10 @@ func compareRoles(v observed.View) steps.Step {
 		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || nothingToLose {
 			continue
 		}
+		// Reconciliation does not act on a stale INFO either, and replies may wait for a later rule.
+		if _, fresh := v.Info(a); !fresh && o.UnresponsiveFor(v.Now) >= cutOffAfter {
+			continue
+		}
 		// A hold would suspend the restart guard, and let the other replicas resync from an empty master.
 		if isRemoteRestartedAsMaster(v, a) && topology.EvidenceToQuarantine(v, a, o.Info, master) != nil {
 			continue

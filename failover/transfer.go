@@ -52,8 +52,7 @@ func newTransfer(v observed.View, to string, a raftfsm.Addr) steps.Step {
 	return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach %s %s", role, a)}
 }
 
-// cutOffAfter is how long a master whose writes depend on replicas may be unresponsive before the leader
-// asks whether the other voters reach it.
+// cutOffAfter is how long the leader waits for an unresponsive instance while clients may be waiting too.
 const cutOffAfter = time.Second
 
 // transferBeforeVote returns the next step toward a transfer if the master's writes depend on replicas, and
