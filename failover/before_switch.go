@@ -38,9 +38,9 @@ func continueFailover(v observed.View) steps.Step {
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: reason, TimedOut: failoverTimedOut(v)}
 	}
 	if f.Kind == raftfsm.KindAutomatic && m.IsODown() && confirmedVotes(v) < m.Options.Quorum {
-		return steps.Rest{
+		return firstOf(recheckOldVotes(v), steps.Rest{
 			Reason: "the down votes have not been confirmed since the leader was elected", For: votePollInterval(v),
-		}
+		})
 	}
 	if promoted {
 		return steps.Promote{Failover: f, AlreadyPromoted: true}

@@ -27,7 +27,7 @@ func beginIfDue(v observed.View) steps.Step {
 	}
 	if m.IsODown() {
 		if confirmedVotes(v) < m.Options.Quorum {
-			return nil
+			return recheckOldVotes(v)
 		}
 		step := planFailover(v, v.Memory.Master.DownSince,
 			fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -134,15 +135,27 @@ func TestHoldOnlyOnReadingsOfThisMaster(t *testing.T) {
 	is[steps.Hold](t, s.next())
 }
 
-// The votes predate this leadership, and the master responds to this node.
+// The votes predate this leadership, and the master responds to this node. They count only once the voters
+// have confirmed that they still get no replies.
 func TestOldVotesAgainstAMasterThatAnswers(t *testing.T) {
 	s := newScene(t, 1, "down-after-milliseconds", "30000")
 	s.down(addr(1), "b", "c")
 	s.newLeader()
-	for range 10 {
+	for range 2 {
 		is[steps.Prepare](t, s.next())
 		s.pass(time.Second)
 	}
+	reached := func(voters ...string) steps.Step {
+		s.pass(time.Second)
+		is[steps.CheckReach](t, s.next())
+		s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{addr(1): {At: s.now, Voters: voters}}
+		return s.next()
+	}
+	is[steps.Prepare](t, reached("a", "b"))
+	s.v.NotProbing = []string{"c"} // It has restarted, and has not probed the master yet.
+	is[steps.Prepare](t, reached("a"))
+	s.v.NotProbing = nil
+	is[steps.Begin](t, reached("a"))
 }
 
 // A master that has been unresponsive for half of down-after may soon be voted down, so the leader
