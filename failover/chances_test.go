@@ -51,10 +51,12 @@ func hasZones(c *cluster, _ eventArgs) bool { return c.st.ZonesConfigured() }
 
 func areDifferent(_ *cluster, w eventArgs) bool { return w.text[0] != w.text[1] }
 
-// canBeMonitored reports whether the group's options are valid for a new group with that instance.
-func canBeMonitored(c *cluster, w eventArgs) bool {
+func canBeMonitored(c *cluster, w eventArgs) bool { return c.canMonitor(w.redis(0)) }
+
+// canMonitor reports whether the group's options are valid for a new group with that instance.
+func (c *cluster) canMonitor(r *redis) bool {
 	m := c.master()
-	return m.Options.CrossZoneFailover != raftfsm.CrossZoneManual || m.ZoneOf(w.redis(0).addr) != ""
+	return m.Options.CrossZoneFailover != raftfsm.CrossZoneManual || m.ZoneOf(r.addr) != ""
 }
 
 func hasBackup(c *cluster, _ eventArgs) bool { return c.backup != nil }

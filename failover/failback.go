@@ -32,7 +32,8 @@ const (
 // sync for failback-after-milliseconds.
 func failBack(v observed.View) steps.Step {
 	m := v.Master
-	if len(v.Memory.Failback) == 0 || v.MasterInDoubt() || v.State.FailingBack() != "" || v.Now.Before(FailbackRetryAt(m)) {
+	if len(v.Memory.Failback) == 0 || v.MasterInDoubt() || v.State.FailingBack() != "" ||
+		v.Now.Before(FailbackRetryAt(m)) {
 		return nil
 	}
 	due := slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {

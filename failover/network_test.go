@@ -71,10 +71,11 @@ func (c *cluster) majorityReaches(r *redis) bool { return len(c.nodesReaching(r)
 // leaderCanReach reports whether the leader reaches an instance, or could hand over to a node that does. A
 // majority must reach the instance then, and the other node must reach everything that the leader reaches.
 func (c *cluster) leaderCanReach(r *redis) bool {
-	return c.reaches(c.leader, r) || c.majorityReaches(r) && slices.ContainsFunc(c.peersOf(c.leader), func(n *node) bool {
-		missed := func(other *redis) bool { return c.reaches(c.leader, other) && !c.reaches(n, other) }
-		return !c.st.Drained(n.id) && c.reaches(n, r) && !slices.ContainsFunc(c.servers, missed)
-	})
+	return c.reaches(c.leader, r) ||
+		c.majorityReaches(r) && slices.ContainsFunc(c.peersOf(c.leader), func(n *node) bool {
+			missed := func(other *redis) bool { return c.reaches(c.leader, other) && !c.reaches(n, other) }
+			return !c.st.Drained(n.id) && c.reaches(n, r) && !slices.ContainsFunc(c.servers, missed)
+		})
 }
 
 // canLead reports whether a node runs and is connected to a majority.

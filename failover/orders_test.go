@@ -108,7 +108,9 @@ func (c *cluster) reset() {
 }
 
 func (c *cluster) forget(a raftfsm.Addr) {
-	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: a.Proto()}}})
+	c.submit(
+		&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: a.Proto()}}},
+	)
 }
 
 func (c *cluster) drainNode(id string, end bool) {

@@ -90,7 +90,7 @@ func (c *cluster) progressProblem() string {
 	m := c.master()
 	head := c.server(m.Address)
 	serves := c.majorityReaches(head) && head.role == raftfsm.RoleMaster
-	if !c.hasLeader() || !serves && len(c.promotable()) == 0 {
+	if !c.hasLeader() || !serves && len(c.promotable()) == 0 && len(c.otherMasters()) < 2 {
 		return ""
 	}
 	switch {
@@ -188,9 +188,6 @@ func (c *cluster) stalledByFailedMember() bool {
 	return (m.Options.SyncReplication == raftfsm.SyncOn || hasWorkingMember) &&
 		slices.ContainsFunc(c.peersOf(c.leader), couldLead)
 }
-
-// barrierBytes is how much a proxy's barrier adds to the replication stream.
-const barrierBytes = 80
 
 // rememberMembers keeps [cluster.lastMembers] up to date. was is the group before the leader's last step.
 func (c *cluster) rememberMembers(was *raftfsm.Master) {

@@ -55,6 +55,9 @@ func (c *cluster) updateProxies() {
 	}
 }
 
+// barrierBytes is how much a proxy's barrier adds to the replication stream.
+const barrierBytes = 80
+
 // writeThrough sends a write through a proxy, and records it if the client gets a reply.
 func (c *cluster) writeThrough(name string) {
 	p := c.proxy(name)
@@ -65,6 +68,7 @@ func (c *cluster) writeThrough(name string) {
 		return
 	}
 	r.write(1, time.Time{})
+	r.offset += barrierBytes
 	c.replicate()
 	for _, required := range p.set.Replicas {
 		if replica := c.server(required.Listed); replica.of != r.addr || !replica.link || replica.id != r.id ||

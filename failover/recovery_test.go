@@ -177,8 +177,8 @@ func (c *cluster) healthProblem() string {
 		if r.up && in.Quarantine != nil && (r.role != raftfsm.RoleReplica || r.of != raftfsm.QuarantineAddr) {
 			return "a quarantined instance is not isolated"
 		}
-		// a reset makes the cluster forget it, and nothing shows whose keys a stranger has
-		stranger := !m.IsMember(in.Addr) && r.of == unusedAddr && r.keys > 0
+		// a reset makes the cluster forget it, and nothing shows which group a stranger belongs to
+		stranger := r.of == unusedAddr && (!m.IsMember(in.Addr) && r.keys > 0 || in.Unconfirmed && m.Restored)
 		if r.absent || stranger || in.Quarantine != nil || in.Maintenance != nil ||
 			in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) {
 			continue

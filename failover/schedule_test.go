@@ -161,10 +161,18 @@ func (c *cluster) scenario(s schedule) string {
 		c.logf("waiting: %s", c.wait)
 	}
 	log := strings.SplitAfter(c.named(c.log.String()), "\n")
-	return fmt.Sprintf("group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s",
-		strings.Join(s.options, " "), strings.Join(s.instances, "\n"),
-		max(c.now.Sub(c.playedUntil).Round(time.Second), time.Second), strings.Join(c.played, "\n"), strings.Join(log[:min(len(log), 40)], ""),
-		c.named(c.instances()))
+	return fmt.Sprintf(
+		"group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s",
+		strings.Join(s.options, " "),
+		strings.Join(s.instances, "\n"),
+		max(
+			c.now.Sub(c.playedUntil).Round(time.Second),
+			time.Second,
+		),
+		strings.Join(c.played, "\n"),
+		strings.Join(log[:min(len(log), 40)], ""),
+		c.named(c.instances()),
+	)
 }
 
 // shorten removes the events from a schedule that are not needed to reproduce its violation.
@@ -207,7 +215,7 @@ func (s schedule) shorten(kind string) schedule {
 			}
 		}
 	}
-	for i := len(s.options) - 1; i >= 0; i-- {
+	for i := range slices.Backward(s.options) {
 		without := s
 		without.options = slices.Delete(slices.Clone(s.options), i, i+1)
 		if fails(without) {

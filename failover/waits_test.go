@@ -24,12 +24,16 @@ type operatorWait struct {
 var operatorWaits = []operatorWait{
 	{"held", []string{"held"}, endHold},
 	{"paused", []string{"paused"}, endPause},
-	{"no quorum", []string{"master_down"}, correctQuorum},
+	{"no quorum", []string{"master_down", "failover_blocked", "sync_master_restarted"}, correctQuorum},
 	{"drained nodes", []string{"master_down"}, undrainNode},
 	{"master not found", []string{"master_down", "failover_blocked"}, nameMaster},
 	{"unreachable member", []string{"sync_master_restarted"}, giveUpMember},
 	{"promotion rejected", []string{"master_down", "failover_stuck", "failover_blocked"}, permitPromotion},
-	{"promotion needs an operator", []string{"master_down", "failover_blocked", "sync_master_restarted"}, forceFailover},
+	{
+		"promotion needs an operator",
+		[]string{"master_down", "failover_blocked", "sync_master_restarted"},
+		forceFailover,
+	},
 	{"strict without a second copy", []string{"sync_strict_no_member"}, relaxStrictMode},
 }
 
@@ -92,8 +96,12 @@ func correctQuorum(c *cluster) string {
 	reaching := len(c.nodesReaching(c.server(m.Address)))
 	against := len(c.peersOf(c.leader)) - reaching
 	votedDown := func(r *redis) bool { return len(c.peersOf(c.leader))-len(c.nodesReaching(r)) >= m.Options.Quorum }
+	head := c.server(m.Address)
+	needsSuccessor := against >= m.Options.Quorum || head.role != raftfsm.RoleMaster ||
+		m.Sync != nil && head.runID != m.Sync.MasterRunID
 	switch {
-	case against >= m.Options.Quorum && (reaching >= c.majority() || slices.ContainsFunc(c.promotable(), votedDown)):
+	case against >= m.Options.Quorum && reaching >= c.majority(),
+		needsSuccessor && slices.ContainsFunc(c.promotable(), votedDown):
 		return fmt.Sprint("an operator sets quorum to ", c.majority())
 	case reaching >= c.majority() || against >= m.Options.Quorum:
 		return ""
@@ -124,7 +132,7 @@ func nameMaster(c *cluster) string {
 		return ""
 	}
 	for _, r := range c.servers {
-		if r.role == raftfsm.RoleMaster && c.reaches(c.leader, r) {
+		if r.role == raftfsm.RoleMaster && c.reaches(c.leader, r) && c.canMonitor(r) {
 			return "an operator removes the group and monitors " + r.name
 		}
 	}
@@ -140,7 +148,8 @@ func nameMaster(c *cluster) string {
 func giveUpMember(c *cluster) string {
 	m := c.master()
 	head := c.server(m.Address)
-	if m.Sync == nil || head.runID == m.Sync.MasterRunID || !c.majorityReaches(head) || c.canPromoteAutomatically() {
+	if m.Sync == nil || head.runID == m.Sync.MasterRunID || !c.majorityReaches(head) || head.loads(c.now) ||
+		c.canPromoteAutomatically() {
 		return ""
 	}
 	for _, member := range m.Sync.Members() {
@@ -180,14 +189,17 @@ func permitPromotion(c *cluster) string {
 
 // forceFailover applies if the master has failed, and an option forbids the automatic promotion of every
 // replica: cross-zone-failover, fence, sync-replication or max-failover-loss-milliseconds. It also applies
-// if the replicas have resynced from a process of the master that no node has read.
+// if the replicas have resynced from a process of the master that no node has read, or if several of them
+// have become masters.
 func forceFailover(c *cluster) string {
 	m := c.master()
 	head := c.server(m.Address)
-	switch {
+	switch failed := !c.majorityReaches(head) || head.role != raftfsm.RoleMaster; {
 	case c.canPromoteAutomatically():
 		return ""
-	case !c.majorityReaches(head) || head.role != raftfsm.RoleMaster:
+	case failed && len(c.otherMasters()) > 1:
+		return c.forceBest(c.otherMasters())
+	case failed:
 		return c.forceBest(c.promotable())
 	case m.Sync != nil && head.runID != m.Sync.MasterRunID:
 		return c.forceBest(slices.DeleteFunc(slices.Clone(c.servers), func(r *redis) bool {
@@ -195,6 +207,17 @@ func forceFailover(c *cluster) string {
 		}))
 	}
 	return ""
+}
+
+// otherMasters returns the instances with keys and the master role that the leader reaches, except the
+// committed master.
+func (c *cluster) otherMasters() (out []*redis) {
+	for _, in := range c.master().Replicas() {
+		if r := c.server(in.Addr); r.role == raftfsm.RoleMaster && r.keys > 0 && c.reaches(c.leader, r) {
+			out = append(out, r)
+		}
+	}
+	return out
 }
 
 // forceBest returns the event that promotes the replica with the most writes, or "" if there is none.

@@ -46,7 +46,9 @@ func (c *cluster) loseZone(zone string) {
 }
 
 func (c *cluster) drainZone(zone string, end bool) {
-	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone, End: end}}})
+	c.submit(
+		&raftlogv1.Command{Op: &raftlogv1.Command_DrainZone{DrainZone: &raftlogv1.DrainZone{Zone: zone, End: end}}},
+	)
 }
 
 func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {
