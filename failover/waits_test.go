@@ -170,7 +170,8 @@ func giveUpMember(c *cluster) string {
 // hasReloaded reports whether the master has restarted once, and has loaded all of its data in a way that
 // the leader can check.
 func (c *cluster) hasReloaded(head *redis) bool {
-	sawOffset := c.leader.obs[head.addr].Start.Witnessed()
+	start := c.leader.obs[head.addr].Start
+	sawOffset := start != nil && start.Witnessed()
 	fromRDB := head.dump != nil && head.dump.offset == head.hadOffset && head.dump.id != "" &&
 		detector.IsRedis7OrLater(head.version) && sawOffset
 	return head.formerRunID == c.master().Sync.MasterRunID && head.keys > 0 && c.hasAcknowledgedWrites(head) &&
