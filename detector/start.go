@@ -172,8 +172,9 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 		next.Keys = raftfsm.KeyCount{Total: was.Keys, Expiring: was.Expiring}
 	}
 	next.LeastKeys = next.Keys.Total
-	// The instance has not synced since it restarted from an AOF.
-	if s.Estimated && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID {
+	// The instance has not synced since it restarted from an AOF. If it was connected at the first
+	// reading, it had synced before this node saw it, and the position that it reports is exact.
+	if s.Estimated && !s.Loaded.Linked && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID {
 		next.Parent, next.Estimated = s.Parent, true
 	}
 	return next
