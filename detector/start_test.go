@@ -19,7 +19,7 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 		parent    raftfsm.Position
 		estimated bool
 	}{
-		{name: "resynced before the first reading", linkUp: true, parent: raftfsm.Position{ReplID: current, Offset: 900}},
+		{name: "already resynced", linkUp: true, parent: raftfsm.Position{ReplID: current, Offset: 900}},
 		{name: "never connected", parent: raftfsm.Position{ReplID: before, Offset: 500}, estimated: true},
 	}
 	for _, tt := range tests {
@@ -28,7 +28,10 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 			var o Observation
 			for _, i := range []*Info{
 				{RunID: "old", Role: raftfsm.RoleMaster, ReplID: before, Offset: 500, Keys: 100},
-				{RunID: "new", Role: raftfsm.RoleReplica, ReplID: current, Offset: 800, Keys: 100, MasterLinkUp: tt.linkUp},
+				{
+					RunID: "new", Role: raftfsm.RoleReplica, ReplID: current, Offset: 800, Keys: 100,
+					MasterLinkUp: tt.linkUp,
+				},
 				{
 					RunID: "new", Role: raftfsm.RoleMaster, ReplID: promoted, Offset: 900, Keys: 100,
 					ReplID2: current, SecondOffset: 901,
