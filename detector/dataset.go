@@ -15,6 +15,8 @@ type Dataset struct {
 	AverageTTL time.Duration
 	// Size is the memory that the data uses, or 0 if it was not read.
 	Size int64
+	// Libraries counts the function libraries. It is known only if Size is.
+	Libraries int64
 	// Backlog is set if the instance had a replication backlog. An RDB file has a replication ID
 	// only then.
 	Backlog bool
@@ -27,10 +29,13 @@ type Dataset struct {
 func (i *Info) Dataset() Dataset {
 	return Dataset{
 		Position: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset},
-		Keys:     i.Keys, Expiring: i.Expiring, AverageTTL: i.AverageTTL, Size: i.Size,
+		Keys:     i.Keys, Expiring: i.Expiring, AverageTTL: i.AverageTTL, Size: i.Size, Libraries: i.Libraries,
 		Backlog: i.BacklogFrom > 0, Master: i.Role == raftfsm.RoleMaster, Linked: i.MasterLinkUp,
 	}
 }
+
+// HasData reports whether the instance has keys or function libraries.
+func (i *Info) HasData() bool { return i.Keys > 0 || i.Libraries > 0 }
 
 // A difference between two datasets is significant if it reaches both of these thresholds.
 const (

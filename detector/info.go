@@ -167,6 +167,8 @@ func (i *Info) setField(name, value []byte) {
 		i.Uptime = max(0, parseSeconds(value, 0))
 	case "used_memory_dataset":
 		i.Size = parseNumber(value, 0)
+	case "number_of_libraries":
+		i.Libraries = parseNumber(value, 0)
 	case "loading":
 		i.Loading = string(value) == "1"
 	case "loading_loaded_perc":

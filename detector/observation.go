@@ -234,6 +234,8 @@ type Info struct {
 	AverageTTL time.Duration
 	// Size is the approximate memory use of the data in bytes, or 0 if it was not read.
 	Size int64
+	// Libraries counts the function libraries. It is read together with Size.
+	Libraries int64
 
 	ReplID       string
 	ReplID2      string

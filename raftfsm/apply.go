@@ -268,6 +268,9 @@ func (d *draft) commit() {
 			m.clearReplacedFlags()
 		}
 		m.expireWaivers(before)
+		if d.s.level >= DataEvidenceLevel {
+			m.expireGuess()
+		}
 		d.reindexInstances(before, m)
 		d.recordChange(name)
 		entered = append(entered, m)

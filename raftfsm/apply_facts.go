@@ -42,7 +42,7 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
 	}
-	e.extendLineage(c.GetBranch())
+	e.extendLineage(c.GetBranch(), d.s.level)
 	d.updateODown(e)
 	return accept()
 }

@@ -186,7 +186,7 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.lastStepAtMs()})
 	d.suspendFailbackAfter(e, &f)
 	d.installMaster(e, from, to)
-	e.extendLineage(c.GetBranch())
+	e.extendLineage(c.GetBranch(), d.s.level)
 	return accept()
 }
 

@@ -173,8 +173,12 @@ const (
 	ZonesLevel = 12
 )
 
-// Level 13 added the record of detached replicas, and allows more automatic promotions.
+// Level 13 added the record of detached replicas and more evidence for quarantines, and allows more
+// automatic promotions.
 const (
+	// DataEvidenceLevel adds the size and the function libraries of a branch, two causes of a quarantine,
+	// and the end of a quarantine whose keys have expired. A guess then applies to every copy.
+	DataEvidenceLevel = 13
 	// DetachLevel adds the Detach command.
 	DetachLevel = 13
 	// quarantinedMemberLevel lets an automatic failover promote a quarantined member of the in-sync

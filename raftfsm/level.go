@@ -110,7 +110,18 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		if op.SwitchMaster.GetBranch() != nil {
 			return QuarantineLevel, "recording the replication history of a master"
 		}
-	case *raftlogv1.Command_Quarantine, *raftlogv1.Command_EndQuarantine, *raftlogv1.Command_Guess:
+	case *raftlogv1.Command_Quarantine:
+		q := op.Quarantine.GetEvidence()
+		if q.GetMayHaveExpired() || q.GetCause() == QuarantineRepaired || q.GetCause() == QuarantineMoreData {
+			return DataEvidenceLevel, "this evidence for a quarantine"
+		}
+		return QuarantineLevel, "quarantine"
+	case *raftlogv1.Command_EndQuarantine:
+		if op.EndQuarantine.GetReason() == EndKeysExpired {
+			return DataEvidenceLevel, "ending a quarantine whose keys have expired"
+		}
+		return QuarantineLevel, "quarantine"
+	case *raftlogv1.Command_Guess:
 		return QuarantineLevel, "quarantine"
 	case *raftlogv1.Command_Detach:
 		return DetachLevel, "recording a detached replica"

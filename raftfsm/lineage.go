@@ -30,6 +30,9 @@ type Branch struct {
 	Estimated bool
 	// Keys are the keys that the history began with.
 	Keys KeyCount
+	// Size is the memory use in bytes, or 0 if it is unknown, and Libraries is the number of function
+	// libraries that the history began with. Both are 0 below [DataEvidenceLevel].
+	Size, Libraries int64
 	// Dropped is the period of the parent's writes that the history is missing.
 	Dropped Dropped
 	// Failover is set if a failover began the history, as opposed to a restart or a manual
@@ -93,10 +96,13 @@ func (l Lineage) Last() Branch {
 
 // extendLineage appends p to the lineage, and drops the oldest branch beyond maxLineage. It ignores
 // p if p is nil, is already the last branch, or does not have the master's current replication ID.
-func (m *Master) extendLineage(p *raftlogv1.Branch) {
+func (m *Master) extendLineage(p *raftlogv1.Branch, level uint32) {
 	b := branchOf(p)
 	if b.ReplID == "" || b.ReplID != m.InstanceRef(m.Address).ReplID || b.ReplID == m.Lineage.Last().ReplID {
 		return
+	}
+	if level < DataEvidenceLevel { // nodes of earlier releases cannot store them
+		b.Size, b.Libraries = 0, 0
 	}
 	b.ReplID = m.InstanceRef(m.Address).ReplID // shares the memory of the string
 	kept := m.Lineage[max(0, len(m.Lineage)+1-maxLineage):]
@@ -109,7 +115,7 @@ func (b Branch) Proto() *raftlogv1.Branch {
 		ReplId: b.ReplID, Master: b.Master.Proto(), RunId: b.RunID,
 		ParentReplId: b.Parent.ReplID, ParentOffset: b.Parent.Offset, Estimated: b.Estimated,
 		Keys: b.Keys.Total, ExpiringKeys: b.Keys.Expiring, ExpiredPercent: b.Keys.ExpiredPercent,
-		DroppedMs: b.Dropped.Proto(), Failover: b.Failover,
+		DroppedMs: b.Dropped.Proto(), Failover: b.Failover, Size: b.Size, Libraries: b.Libraries,
 	}
 }
 
@@ -123,6 +129,6 @@ func branchOf(p *raftlogv1.Branch) Branch {
 		ReplID: p.GetReplId(), Master: AddrOf(p.GetMaster()), RunID: p.GetRunId(),
 		Parent: Position{ReplID: p.GetParentReplId(), Offset: p.GetParentOffset()}, Estimated: p.GetEstimated(),
 		Keys:    KeyCount{Total: p.GetKeys(), Expiring: p.GetExpiringKeys(), ExpiredPercent: p.GetExpiredPercent()},
-		Dropped: droppedOf(p.DroppedMs), Failover: p.GetFailover(),
+		Dropped: droppedOf(p.DroppedMs), Failover: p.GetFailover(), Size: p.GetSize(), Libraries: p.GetLibraries(),
 	}
 }

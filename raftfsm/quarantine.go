@@ -21,6 +21,9 @@ type Quarantine struct {
 	// Dropped is the period of writes that the failover dropped, if that is the cause and it is
 	// known.
 	Dropped time.Duration
+	// MayHaveExpired is set if key counts are the only evidence, and all surplus keys have a TTL. The
+	// quarantine then ends if a prompt count finds no more than MasterKeys live keys.
+	MayHaveExpired bool
 	// SinceMs is when the quarantine began, in Unix milliseconds on the leader's clock.
 	SinceMs int64
 }
@@ -35,6 +38,8 @@ const (
 	QuarantineEmptyMaster     = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_EMPTY_MASTER
 	QuarantineMasterRestarted = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_MASTER_RESTARTED
 	QuarantineGuessedMaster   = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER
+	QuarantineRepaired        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_REPAIRED
+	QuarantineMoreData        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_MORE_DATA
 )
 
 // QuarantineEnd is the reason why a quarantine ends.
@@ -46,6 +51,7 @@ const (
 	EndWritesSaved   = raftlogv1.QuarantineEnd_QUARANTINE_END_WRITES_SAVED
 	EndDataGone      = raftlogv1.QuarantineEnd_QUARANTINE_END_DATA_GONE
 	EndMasterHasData = raftlogv1.QuarantineEnd_QUARANTINE_END_MASTER_HAS_DATA
+	EndKeysExpired   = raftlogv1.QuarantineEnd_QUARANTINE_END_KEYS_EXPIRED
 )
 
 // Waiver is the permission to resync an instance although it has writes that the master never had.
@@ -84,14 +90,18 @@ func (q *Quarantine) Reason() string {
 		return "it is ahead of the restarted master, and could not be promoted (" + counts + ")"
 	case QuarantineGuessedMaster:
 		return "the master was chosen by key count, and this copy may be newer (" + counts + ")"
+	case QuarantineRepaired:
+		return "it is a former master, and its AOF has brought back keys that the master does not have (" + counts + ")"
+	case QuarantineMoreData:
+		return "it has function libraries that the master is missing, or far more data (" + counts + ")"
 	case raftlogv1.QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED:
 	}
 	return ""
 }
 
-// beginQuarantine marks a replica as a quarantined member, removes its waiver, and clears
-// [Master.Guessed]. An existing quarantine is kept unchanged. The command is refused if the
-// quarantine option is off, or while a failover is waiting for its switch.
+// beginQuarantine marks a replica as a quarantined member, and removes its waiver. An existing
+// quarantine is kept unchanged. The command is refused if the quarantine option is off, or while a
+// failover is waiting for its switch.
 func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -117,7 +127,9 @@ func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	in.Quarantine, in.Waiver, in.Member, in.Unconfirmed = q, WaiverNone, true, false
 	in.Detached = false
 	d.putInstance(e, in)
-	e.Guessed = false
+	if d.s.level < DataEvidenceLevel {
+		e.Guessed = false
+	}
 	d.emitOn(e, EventQuarantine, a, Event{Detail: q.Reason()})
 	return accept()
 }
@@ -131,6 +143,7 @@ var quarantineEnds = map[QuarantineEnd]struct {
 	EndWritesSaved:   {WaiverDiscarded, "its extra writes are saved in a file"},
 	EndDataGone:      {WaiverNone, "it no longer has the data"},
 	EndMasterHasData: {WaiverNone, "the master now has all of its data"},
+	EndKeysExpired:   {WaiverDiscarded, "its extra keys have expired"},
 }
 
 // endQuarantine ends the quarantine of a replica, and gives it the waiver for the command's reason.
@@ -241,6 +254,13 @@ func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
 	return accept()
 }
 
+// expireGuess clears [Master.Guessed] once no replica has an unexamined copy from before the guess.
+func (m *Master) expireGuess() {
+	m.Guessed = m.Guessed && slices.ContainsFunc(m.Instances, func(in Instance) bool {
+		return in.Addr != m.Address && in.SyncedReplID == "" && in.Quarantine == nil
+	})
+}
+
 // Proto returns q as the log stores it, or nil for no quarantine.
 func (q *Quarantine) Proto() *raftlogv1.QuarantineRecord {
 	if q == nil {
@@ -248,6 +268,7 @@ func (q *Quarantine) Proto() *raftlogv1.QuarantineRecord {
 	}
 	return &raftlogv1.QuarantineRecord{
 		Cause: q.Cause, Keys: q.Keys, MasterKeys: q.MasterKeys, DroppedMs: q.Dropped.Milliseconds(), SinceMs: q.SinceMs,
+		MayHaveExpired: q.MayHaveExpired,
 	}
 }
 
@@ -260,6 +281,6 @@ func quarantineOf(r *raftlogv1.QuarantineRecord) *Quarantine {
 	dropped := r.GetDroppedMs()
 	return &Quarantine{
 		Cause: r.GetCause(), Keys: r.GetKeys(), MasterKeys: r.GetMasterKeys(), Dropped: droppedOf(&dropped).Period,
-		SinceMs: r.GetSinceMs(),
+		SinceMs: r.GetSinceMs(), MayHaveExpired: r.GetMayHaveExpired(),
 	}
 }

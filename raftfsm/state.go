@@ -143,8 +143,8 @@ type Master struct {
 	FailbackSuspensions []*Pause
 	// Lineage records where the master's data came from.
 	Lineage Lineage
-	// Guessed is set when a master is chosen by key count alone. It is cleared when an instance of
-	// the group is quarantined.
+	// Guessed is set when a master is chosen by key count alone. It is cleared once every replica
+	// is quarantined or has been in sync; below [DataEvidenceLevel], by the first quarantine.
 	Guessed bool
 	// OwnLimits holds the write limits that instances had before the fence changed them, in address
 	// order. A former master's record is kept when it leaves the group, because it may come back

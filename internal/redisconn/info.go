@@ -33,8 +33,8 @@ var (
 //   - The instance has 1 to [fewKeys] keys, too few to indicate the amount of data.
 //   - The reading is the first on its connection or follows a reading during loading, so the
 //     process may have restarted.
-//   - The instance is a replica with keys, which may have to be compared with a restarted master
-//     immediately.
+//   - The instance is a replica, which may have to be compared with a restarted master immediately.
+//     Even without keys, it may have function libraries.
 var (
 	infoCommandsWithMemory = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
 	infoCommandWithMemory  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
@@ -113,7 +113,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	}
 	info.Text = detector.KeepText(text)
 	c.multiSectionInfo = detector.IsRedis7OrLater(info.Version)
-	c.skipMemoryInfo = !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys && info.Role != raftfsm.RoleReplica)
+	c.skipMemoryInfo = !info.Loading && info.Role != raftfsm.RoleReplica && (info.Keys <= 0 || info.Keys > fewKeys)
 	return info, nil
 }
 

@@ -444,6 +444,10 @@ const (
 	QuarantineCause_QUARANTINE_CAUSE_MASTER_RESTARTED QuarantineCause = 4
 	// The master was chosen by key count alone.
 	QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER QuarantineCause = 5
+	// Level 13. It is a former master that has loaded far more keys from its AOF than its successor had.
+	QuarantineCause_QUARANTINE_CAUSE_REPAIRED QuarantineCause = 6
+	// Level 13. It has function libraries that the master is missing, or ten times the master's memory use.
+	QuarantineCause_QUARANTINE_CAUSE_MORE_DATA QuarantineCause = 7
 )
 
 // Enum value maps for QuarantineCause.
@@ -455,6 +459,8 @@ var (
 		3: "QUARANTINE_CAUSE_EMPTY_MASTER",
 		4: "QUARANTINE_CAUSE_MASTER_RESTARTED",
 		5: "QUARANTINE_CAUSE_GUESSED_MASTER",
+		6: "QUARANTINE_CAUSE_REPAIRED",
+		7: "QUARANTINE_CAUSE_MORE_DATA",
 	}
 	QuarantineCause_value = map[string]int32{
 		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
@@ -463,6 +469,8 @@ var (
 		"QUARANTINE_CAUSE_EMPTY_MASTER":     3,
 		"QUARANTINE_CAUSE_MASTER_RESTARTED": 4,
 		"QUARANTINE_CAUSE_GUESSED_MASTER":   5,
+		"QUARANTINE_CAUSE_REPAIRED":         6,
+		"QUARANTINE_CAUSE_MORE_DATA":        7,
 	}
 )
 
@@ -506,6 +514,8 @@ const (
 	QuarantineEnd_QUARANTINE_END_DATA_GONE QuarantineEnd = 3
 	// A new master has all of its data.
 	QuarantineEnd_QUARANTINE_END_MASTER_HAS_DATA QuarantineEnd = 4
+	// Level 13. A count of its live keys shows that the keys for which it was kept have expired.
+	QuarantineEnd_QUARANTINE_END_KEYS_EXPIRED QuarantineEnd = 5
 )
 
 // Enum value maps for QuarantineEnd.
@@ -516,6 +526,7 @@ var (
 		2: "QUARANTINE_END_WRITES_SAVED",
 		3: "QUARANTINE_END_DATA_GONE",
 		4: "QUARANTINE_END_MASTER_HAS_DATA",
+		5: "QUARANTINE_END_KEYS_EXPIRED",
 	}
 	QuarantineEnd_value = map[string]int32{
 		"QUARANTINE_END_UNSPECIFIED":     0,
@@ -523,6 +534,7 @@ var (
 		"QUARANTINE_END_WRITES_SAVED":    2,
 		"QUARANTINE_END_DATA_GONE":       3,
 		"QUARANTINE_END_MASTER_HAS_DATA": 4,
+		"QUARANTINE_END_KEYS_EXPIRED":    5,
 	}
 )
 
@@ -4943,7 +4955,11 @@ type Branch struct {
 	// Milliseconds of the parent's writes that the history is missing: 0 for none, absent if that is unknown.
 	DroppedMs *int64 `protobuf:"varint,10,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
 	// A failover began the history, as opposed to a restart or a promotion by hand.
-	Failover      bool `protobuf:"varint,11,opt,name=failover,proto3" json:"failover,omitempty"`
+	Failover bool `protobuf:"varint,11,opt,name=failover,proto3" json:"failover,omitempty"`
+	// Level 13, and ignored below it: the memory use in bytes, or 0 if it is unknown, and the number of function libraries
+	// that the history began with.
+	Size          int64 `protobuf:"varint,12,opt,name=size,proto3" json:"size,omitempty"`
+	Libraries     int64 `protobuf:"varint,13,opt,name=libraries,proto3" json:"libraries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5055,6 +5071,20 @@ func (x *Branch) GetFailover() bool {
 	return false
 }
 
+func (x *Branch) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *Branch) GetLibraries() int64 {
+	if x != nil {
+		return x.Libraries
+	}
+	return 0
+}
+
 // QuarantineRecord is the evidence for a quarantine. Level 12.
 type QuarantineRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5065,9 +5095,11 @@ type QuarantineRecord struct {
 	// Milliseconds of writes that the failover dropped; 0 if that is unknown, and for the other causes.
 	DroppedMs int64 `protobuf:"varint,4,opt,name=dropped_ms,json=droppedMs,proto3" json:"dropped_ms,omitempty"`
 	// Unix milliseconds on the leader's clock. A command leaves it unset.
-	SinceMs       int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SinceMs int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	// Level 13. Key counts are the only evidence, and all surplus keys have a TTL.
+	MayHaveExpired bool `protobuf:"varint,6,opt,name=may_have_expired,json=mayHaveExpired,proto3" json:"may_have_expired,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QuarantineRecord) Reset() {
@@ -5133,6 +5165,13 @@ func (x *QuarantineRecord) GetSinceMs() int64 {
 		return x.SinceMs
 	}
 	return 0
+}
+
+func (x *QuarantineRecord) GetMayHaveExpired() bool {
+	if x != nil {
+		return x.MayHaveExpired
+	}
+	return false
 }
 
 // Quarantine keeps an instance from being resynced, because it has writes that the master never had. Level 12.
@@ -7873,7 +7912,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\areplica\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\areplica\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x19\n" +
 	"\buntil_ms\x18\x05 \x01(\x03R\auntilMs\x12\x19\n" +
-	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xff\x02\n" +
+	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xb1\x03\n" +
 	"\x06Branch\x12\x17\n" +
 	"\arepl_id\x18\x01 \x01(\tR\x06replId\x12+\n" +
 	"\x06master\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06master\x12\x15\n" +
@@ -7887,8 +7926,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"dropped_ms\x18\n" +
 	" \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x1a\n" +
-	"\bfailover\x18\v \x01(\bR\bfailoverB\r\n" +
-	"\v_dropped_ms\"\xb4\x01\n" +
+	"\bfailover\x18\v \x01(\bR\bfailover\x12\x12\n" +
+	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
+	"\tlibraries\x18\r \x01(\x03R\tlibrariesB\r\n" +
+	"\v_dropped_ms\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
@@ -7896,7 +7937,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"masterKeys\x12\x1d\n" +
 	"\n" +
 	"dropped_ms\x18\x04 \x01(\x03R\tdroppedMs\x12\x19\n" +
-	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"\xaf\x01\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12(\n" +
+	"\x10may_have_expired\x18\x06 \x01(\bR\x0emayHaveExpired\"\xaf\x01\n" +
 	"\n" +
 	"Quarantine\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
@@ -8192,20 +8234,23 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x1bCORRECTION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17CORRECTION_KIND_DEMOTED\x10\x01\x12\x1d\n" +
 	"\x19CORRECTION_KIND_REPOINTED\x10\x02\x12$\n" +
-	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xe7\x01\n" +
+	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xa6\x02\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
 	"\x1fQUARANTINE_CAUSE_DROPPED_WRITES\x10\x02\x12!\n" +
 	"\x1dQUARANTINE_CAUSE_EMPTY_MASTER\x10\x03\x12%\n" +
 	"!QUARANTINE_CAUSE_MASTER_RESTARTED\x10\x04\x12#\n" +
-	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05*\xb0\x01\n" +
+	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05\x12\x1d\n" +
+	"\x19QUARANTINE_CAUSE_REPAIRED\x10\x06\x12\x1e\n" +
+	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\a*\xd1\x01\n" +
 	"\rQuarantineEnd\x12\x1e\n" +
 	"\x1aQUARANTINE_END_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18QUARANTINE_END_DISCARDED\x10\x01\x12\x1f\n" +
 	"\x1bQUARANTINE_END_WRITES_SAVED\x10\x02\x12\x1c\n" +
 	"\x18QUARANTINE_END_DATA_GONE\x10\x03\x12\"\n" +
-	"\x1eQUARANTINE_END_MASTER_HAS_DATA\x10\x04*b\n" +
+	"\x1eQUARANTINE_END_MASTER_HAS_DATA\x10\x04\x12\x1f\n" +
+	"\x1bQUARANTINE_END_KEYS_EXPIRED\x10\x05*b\n" +
 	"\n" +
 	"Durability\x12\x1a\n" +
 	"\x16DURABILITY_UNSPECIFIED\x10\x00\x12\x19\n" +

@@ -208,6 +208,11 @@ const (
 	QuarantineCause_QUARANTINE_CAUSE_MASTER_RESTARTED QuarantineCause = 4
 	// The master was chosen by key count alone.
 	QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER QuarantineCause = 5
+	// The instance is a former master that has loaded far more keys from its AOF than its successor had. The file was probably
+	// repaired on purpose.
+	QuarantineCause_QUARANTINE_CAUSE_REPAIRED QuarantineCause = 6
+	// The instance has function libraries that the master is missing, or ten times the master's memory use.
+	QuarantineCause_QUARANTINE_CAUSE_MORE_DATA QuarantineCause = 7
 )
 
 // Enum value maps for QuarantineCause.
@@ -219,6 +224,8 @@ var (
 		3: "QUARANTINE_CAUSE_EMPTY_MASTER",
 		4: "QUARANTINE_CAUSE_MASTER_RESTARTED",
 		5: "QUARANTINE_CAUSE_GUESSED_MASTER",
+		6: "QUARANTINE_CAUSE_REPAIRED",
+		7: "QUARANTINE_CAUSE_MORE_DATA",
 	}
 	QuarantineCause_value = map[string]int32{
 		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
@@ -227,6 +234,8 @@ var (
 		"QUARANTINE_CAUSE_EMPTY_MASTER":     3,
 		"QUARANTINE_CAUSE_MASTER_RESTARTED": 4,
 		"QUARANTINE_CAUSE_GUESSED_MASTER":   5,
+		"QUARANTINE_CAUSE_REPAIRED":         6,
+		"QUARANTINE_CAUSE_MORE_DATA":        7,
 	}
 )
 
@@ -1876,14 +1885,16 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x17ZONE_SOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fZONE_SOURCE_MAP\x10\x01\x12\x18\n" +
 	"\x14ZONE_SOURCE_INSTANCE\x10\x02\x12\x14\n" +
-	"\x10ZONE_SOURCE_NODE\x10\x03*\xe7\x01\n" +
+	"\x10ZONE_SOURCE_NODE\x10\x03*\xa6\x02\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
 	"\x1fQUARANTINE_CAUSE_DROPPED_WRITES\x10\x02\x12!\n" +
 	"\x1dQUARANTINE_CAUSE_EMPTY_MASTER\x10\x03\x12%\n" +
 	"!QUARANTINE_CAUSE_MASTER_RESTARTED\x10\x04\x12#\n" +
-	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05\x12\x1d\n" +
+	"\x19QUARANTINE_CAUSE_REPAIRED\x10\x06\x12\x1e\n" +
+	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\aBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_master_proto_rawDescOnce sync.Once
