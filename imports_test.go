@@ -60,9 +60,12 @@ var allowed = map[string][]string{
 	"detector":            {"raftfsm"},
 	"failover/observed":   {"raftfsm", "detector"},
 	"failover/steps":      {"raftfsm"},
-	"failover/lineage":    {"raftfsm", "detector", "failover/observed"},
+	"failover/discard":    {"raftfsm", "detector"},
+	"failover/lineage":    {"raftfsm", "detector", "failover/observed", "failover/discard"},
 	"failover/candidates": {"raftfsm", "detector", "failover/observed", "failover/lineage"},
-	"failover/topology":   {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage"},
+	"failover/topology": {
+		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/discard",
+	},
 	"failover/fence": {
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/topology",
 	},
@@ -191,7 +194,7 @@ var allowed = map[string][]string{
 		"internal/terminal", "proto/sentinel/v1", "raftfsm",
 	},
 	"internal/ctl/pod": {
-		"internal/ctl/failback",
+		"internal/ctl/failback", "detector", "failover/discard", "raftfsm",
 		"internal/atomicfile", "internal/ctl/poll", "internal/dnscache", "internal/podsecret", "internal/redisargs",
 		"api/client", "internal/ctl/console", "internal/ctl/drain", "internal/ctl/exit", "internal/ctl/operation",
 		"internal/ctl/redislogin", "internal/ctl/render", "internal/ctl/session", "proto/sentinel/v1",

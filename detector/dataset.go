@@ -35,7 +35,21 @@ func (i *Info) Dataset() Dataset {
 }
 
 // HasData reports whether the instance has keys or function libraries.
-func (i *Info) HasData() bool { return i.Keys > 0 || i.Libraries > 0 }
+func (i *Info) HasData() bool { return i.Dataset().HasData() }
+
+// HasData reports whether there are keys or function libraries.
+func (d Dataset) HasData() bool { return d.Keys > 0 || d.Libraries > 0 }
+
+// Baseline is the amount of data that a [Dataset] is compared with.
+type Baseline struct {
+	Keys raftfsm.KeyCount
+	// Size is the memory use in bytes, and Libraries counts the function libraries. Both are unknown if
+	// Size is 0.
+	Size, Libraries int64
+}
+
+// IsMissingLibraries reports whether b is known to have fewer function libraries than d.
+func (b Baseline) IsMissingLibraries(d Dataset) bool { return b.Size > 0 && b.Libraries < d.Libraries }
 
 // A difference between two datasets is significant if it reaches both of these thresholds.
 const (
@@ -56,6 +70,28 @@ func (d Dataset) HasSignificantlyMore(other raftfsm.KeyCount) bool {
 	extra := d.Unexpired(other) - other.Total
 	return extra >= significantKeys && 100*extra >= significantPercent*other.Total
 }
+
+const (
+	// sizeSlack allows for the buffers and statistics that Redis counts as data.
+	sizeSlack = 1 << 20
+	// significantSizeFactor exceeds the factor of seven by which two copies of the same data can differ in size.
+	significantSizeFactor = 10
+)
+
+// Exceeds reports whether d has significantly more data than b: many more keys, any key if b has none, more
+// function libraries, or ten times the size. Twice the size is enough if b is missing a key too.
+func (d Dataset) Exceeds(b Baseline) bool {
+	keys := d.Unexpired(b.Keys)
+	size := d.Size
+	if keys < d.Keys { // the expired keys are assumed to be of average size
+		size = d.Size / d.Keys * keys
+	}
+	farLarger := b.Size > 0 && size > sizeSlack && size >= significantSizeFactor*b.Size
+	missesKeys := b.Keys.Total < keys && (b.Keys.Total == 0 || d.isTwiceAsLarge(b))
+	return d.HasSignificantlyMore(b.Keys) || missesKeys || farLarger || b.IsMissingLibraries(d)
+}
+
+func (d Dataset) isTwiceAsLarge(b Baseline) bool { return b.Size > 0 && 2*b.Size+sizeSlack < d.Size }
 
 // ttlSlack allows for the delay of Redis's average TTL, which is a moving average.
 const ttlSlack = 10 * time.Second

@@ -10,6 +10,13 @@ import (
 // whole seconds, and a replica notices on its own timer.
 const LinkSlack = 2 * time.Second
 
+// deadLinkSilence is how long a replica must have received nothing before its link counts as broken. An idle
+// master sends a PING every 10 s.
+const deadLinkSilence = 12 * time.Second
+
+// IsLinkSilent reports whether the link of a replica counts as broken, although Redis still reports it as up.
+func (i *Info) IsLinkSilent() bool { return i.MasterLastIO > deadLinkSilence }
+
 // Outage is the most recent period in which an instance did not serve, from the point of view of
 // this node. It spans restarts and loading. It is zero if the node never saw the instance serve.
 type Outage struct {

@@ -99,6 +99,9 @@ func (o Observation) Untouched() bool {
 	return i != nil && (i.Untouched || i.Changes > 0 && o.FirstReading == FirstReading{i.RunID, i.Changes})
 }
 
+// IsVolatile reports whether the instance is known to have neither an AOF nor save points.
+func (o Observation) IsVolatile() bool { return o.Info != nil && !o.Info.AOF && o.SavesNothing }
+
 // ReadSinceOutage reports whether there is an INFO from after the instance's last outage. An earlier
 // INFO may come from a process that has exited.
 func (o Observation) ReadSinceOutage() bool { return o.Info != nil && o.InfoAt.After(o.Outage.Last) }

@@ -25,6 +25,8 @@ type Start struct {
 	BeforeRunID string
 	// Crashed is set if this node saw the previous process exit, as opposed to losing contact.
 	Crashed bool
+	// Volatile is set if the previous process had neither an AOF nor save points.
+	Volatile bool
 
 	// Loaded is the first reading since At, and Source is where its data came from.
 	Loaded Dataset
@@ -97,9 +99,10 @@ func (o Observation) startOfNewProcess(i *Info) *Start {
 	switch {
 	case o.Start != nil && o.Start.At.IsZero(): // The previous process exited while it was loading.
 		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
-		s.BeforeRunID = o.Start.BeforeRunID
+		s.BeforeRunID, s.Volatile = o.Start.BeforeRunID, o.Start.Volatile
 	case o.Info != nil && !o.Info.Loading:
 		s.Before, s.BeforeAt, s.Exited, s.BeforeRunID = o.Info.Dataset(), o.InfoAt, o.InfoAt, o.Info.RunID
+		s.Volatile = o.IsVolatile()
 		if o.Outage.Since.After(s.Exited) {
 			s.Exited, s.Crashed = o.Outage.Since, o.Outage.Crash
 		}
@@ -135,6 +138,9 @@ func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 		s.Parent, s.Estimated = s.Before.Position, true
 	default:
 		s.Parent = i.parentPosition()
+	}
+	if s.Source == SourceUnproven && !s.Estimated && (s.Witnessed() || i.Uptime <= recentStartUptime) {
+		s.Keys, s.LeastKeys = raftfsm.KeyCount{}, 0 // It has probably started empty.
 	}
 	return &s
 }
@@ -188,22 +194,11 @@ func (i *Info) parentPosition() raftfsm.Position {
 	return raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 }
 
-// sizeSlack allows for the buffers and statistics that Redis counts as data.
-const sizeSlack = 1 << 20
-
-// HasLessDataThan reports whether the process started with significantly less data than d, judging
-// mainly by key counts. Because the same data can differ sevenfold in size, memory use counts only
-// if a key is missing too, or if clients may have created the keys again ([SourceUnproven]).
+// HasLessDataThan reports whether the process started with significantly less data than d. The limits are
+// lower if clients may have created the same keys again ([SourceUnproven]).
 func (s *Start) HasLessDataThan(d Dataset) bool {
-	keys := d.Unexpired(s.Keys)
-	smaller := s.Loaded.Size > 0 && 2*s.Loaded.Size+sizeSlack < d.Size
-	switch {
-	case d.HasSignificantlyMore(s.Keys), s.Keys.Total == 0 && keys > 0:
-		return true
-	case s.Source == SourceUnproven: // Clients may have created the same keys again.
-		return 2*s.Keys.Total < keys || smaller
-	}
-	return s.Keys.Total < keys && smaller
+	b := Baseline{Keys: s.Keys, Size: s.Loaded.Size, Libraries: s.Loaded.Libraries}
+	return d.Exceeds(b) || s.Source == SourceUnproven && (2*s.Keys.Total < d.Unexpired(s.Keys) || d.isTwiceAsLarge(b))
 }
 
 // Branch returns the branch that l needs in order to end in the instance's current history. The
@@ -217,13 +212,14 @@ func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	}
 	b := raftfsm.Branch{
 		ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys,
+		Size: s.Loaded.Size, Libraries: s.Loaded.Libraries,
 	}
 	b.Dropped.Known = s.Estimated && !s.Promoted
 	if last.RunID == i.RunID && !isValidReplID(i.ReplID2) {
 		// Redis changes its replication ID whenever it creates or frees the backlog. The data is
 		// the same.
 		b.Parent, b.Estimated = raftfsm.Position{ReplID: last.ReplID, Offset: raftfsm.EndOfHistory}, false
-		b.Keys, b.Dropped.Known = last.Keys, true
+		b.Keys, b.Size, b.Libraries, b.Dropped.Known = last.Keys, last.Size, last.Libraries, true
 	}
 	return b, true
 }

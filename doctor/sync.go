@@ -99,7 +99,7 @@ func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
 	o := w.Seen(r.Addr)
 	f := w.Master.Failover
 	reconnecting := f != nil && (!f.Switched || elapsedSince(f.SwitchedAtMs, w.Now) < UsualJoinTime)
-	disconnected := o.Info != nil && !o.Info.MasterLinkUp && !reconnecting
+	disconnected := o.Info != nil && (!o.Info.MasterLinkUp || o.Info.IsLinkSilent()) && !reconnecting
 	return !o.Down && !disconnected
 }
 

@@ -17,13 +17,19 @@ import (
 // continueFailover is the rule that drives an open failover or switchover up to the switch of the
 // master. It returns nil if none is open, or if it has already switched.
 func continueFailover(v observed.View) steps.Step {
-	m, f := v.Master, v.Master.Failover
+	f := v.Master.Failover
 	if f == nil || f.Switched {
 		return nil
 	}
 	if f.Kind == raftfsm.KindPlanned {
 		return continueSwitchover(v, f)
 	}
+	return quarantineIfDelayed(v, continueUnplanned(v, f))
+}
+
+// continueUnplanned returns the next step of an automatic or forced failover that has not switched yet.
+func continueUnplanned(v observed.View, f *raftfsm.Failover) steps.Step {
+	m := v.Master
 	candidate, _ := v.Info(f.To)
 	promoted := isCandidatePromoted(v, f) && !lineage.CandidateIsEmpty(v, f, candidate)
 	if f.LostRunID != "" &&

@@ -47,7 +47,7 @@ func beginIfDue(v observed.View) steps.Step {
 			For: lineage.ReplyTimeout, Urgent: true,
 		}
 	case l.RunID != "":
-		return planFailover(v, l.At, l.Reason, l.RunID)
+		return quarantineIfDelayed(v, planFailover(v, l.At, l.Reason, l.RunID))
 	}
 	return nil
 }

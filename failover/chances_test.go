@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -61,6 +62,18 @@ func (c *cluster) canMonitor(r *redis) bool {
 
 func hasBackup(c *cluster, _ eventArgs) bool { return c.backup != nil }
 
+func hasDataBackup(c *cluster, _ eventArgs) bool { return c.dataBackup != nil }
+
+func hasAOF(_ *cluster, w eventArgs) bool { return w.redis(0).aof }
+
+func masterExists(c *cluster, _ eventArgs) bool { return !c.server(c.master().Address).absent }
+
+// supportsFunctions reports whether an instance is a master, and all servers can load function libraries.
+func supportsFunctions(c *cluster, w eventArgs) bool {
+	return isMaster(c, w) &&
+		!slices.ContainsFunc(c.servers, func(r *redis) bool { return !detector.IsRedis7OrLater(r.version) })
+}
+
 // chances lists the events of the random schedules. In addition to the placeholders of [events], Z stands
 // for a zone, and O for an option with a value.
 var chances = withPatterns([]chance{
@@ -68,6 +81,9 @@ var chances = withPatterns([]chance{
 	{8, "I receives N writes", isMaster, nil},
 	{4, "I receives N writes with a TTL of T", isMaster, nil},
 	{2, "I receives N writes with a TTL of 1h", isMaster, nil},
+	{3, "I receives N writes with mixed TTLs", isMaster, nil},
+	{2, "I receives a large value", isMaster, nil},
+	{2, "I receives a function library", supportsFunctions, nil},
 	{3, "I receives N updates to existing keys", isMaster, nil},
 	{2, "I deletes most keys", isMaster, nil},
 	{2, "I frees its replication backlog", hasNoReplica, nil},
@@ -79,6 +95,11 @@ var chances = withPatterns([]chance{
 	{4, "I restarts", always, nil},
 	{2, "I restarts and loads its data for T", always, nil},
 	{3, "I restarts without its data", always, nil},
+	{2, "I restarts from an AOF without its last 1 writes", hasAOF, nil},
+	{2, "I restarts from an AOF without its last 3 writes", hasAOF, nil},
+	{4, "an operator backs up the data of I", isUp, nil},
+	{3, "I restarts from the backup of the data", hasDataBackup, nil},
+	{2, "the master restarts, and I responds only 1m later", masterExists, nil},
 	{2, "I restarts as a master", always, nil},
 	{2, "I restarts as a replica of I", isAnother, nil},
 	{2, "I restarts as a replica of an unused address", always, nil},

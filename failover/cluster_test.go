@@ -60,6 +60,9 @@ type cluster struct {
 	overruled bool
 	// lastMembers are the members that the in-sync set of a strict master had most recently.
 	lastMembers []raftfsm.SyncReplica
+	// dataBackup is an RDB file that an operator has copied, or nil.
+	dataBackup *data
+	ledger     ledger
 }
 
 // warmUp is how long a group is monitored before a scenario begins, so that it starts healthy.
@@ -220,6 +223,8 @@ func (c *cluster) hasLeader() bool { return !c.leaderless && 2*len(c.v.Reachable
 
 // replicate brings every replica up to date with its master.
 func (c *cluster) replicate() {
+	c.updateLedger()
+	defer c.checkResyncs()
 	for _, r := range c.servers {
 		r.severed = !c.instancesConnected(r, c.server(r.of))
 		r.hear(c.server(r.of), c.now)

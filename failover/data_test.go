@@ -14,6 +14,16 @@ type data struct {
 	// cluster sees neither: they are the truth that its decisions are checked against.
 	writes  []string
 	batches []batch
+	// libraries counts the function libraries.
+	libraries int64
+	// previous is the data before the last write, or nil.
+	previous *data
+	// volatile is the data of the previous process, if that had no persistence and this one has loaded an
+	// RDB file.
+	volatile *data
+	// unplacedAt is when the data last passed through a file without offsets, and emptyAt is when it
+	// began with an empty start.
+	unplacedAt, emptyAt time.Time
 
 	id, former        string
 	formerEnd, offset int64
@@ -24,13 +34,35 @@ type batch struct {
 	write   string
 	keys    int64
 	expires time.Time // zero if the keys have no TTL
+	bulk    int64     // the size of a large value in one of the keys
 }
 
 func (b batch) expired(now time.Time) bool { return !b.expires.IsZero() && !now.Before(b.expires) }
 
-// forget drops the data. If it has no keys, that loses none of its writes.
+// keySize is the memory use of a key without a large value, and emptySize that of an empty server.
+const keySize, emptySize = 60, 50_000
+
+func (d *data) size() int64 {
+	size := emptySize + keySize*d.keys
+	for _, b := range d.batches {
+		size += b.bulk
+	}
+	return size
+}
+
+// hasLiveData reports whether there is a function library, or a key that has not expired.
+func (d *data) hasLiveData(now time.Time) bool {
+	return d.libraries > 0 || slices.ContainsFunc(d.batches, func(b batch) bool { return b.keys > 0 && !b.expired(now) })
+}
+
+// writesUnknownTo returns the writes that the other data never had, oldest first.
+func (d *data) writesUnknownTo(other *data) []string {
+	return slices.DeleteFunc(slices.Clone(d.writes), func(w string) bool { return slices.Contains(other.writes, w) })
+}
+
+// forget drops the data. If it is empty, that loses none of its writes.
 func (d *data) forget() {
-	if d.keys > 0 {
+	if d.keys > 0 || d.libraries > 0 {
 		*d = data{}
 	}
 	d.offset = 0
@@ -38,7 +70,8 @@ func (d *data) forget() {
 
 // record adds a write, after which the keys are the given ones.
 func (d *data) record(write string, batches []batch) {
-	d.writes = append(slices.Clip(d.writes), write)
+	previous := *d
+	d.previous, d.writes = &previous, append(slices.Clip(d.writes), write)
 	d.setKeys(batches)
 }
 

@@ -89,9 +89,13 @@ func (c *cluster) perform(step steps.Step) {
 		c.end(step)
 	case steps.Adopt:
 		c.logf("%s is adopted as the master: %s", step.Address, step.Reason)
-		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
+		adopt := &raftlogv1.Adopt{
 			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: step.Reason,
-		}}})
+		}
+		if b, ok := lineage.AdoptedBranch(c.view(), step.Address); ok {
+			adopt.Branch = b.Proto()
+		}
+		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: adopt}})
 	case steps.Hold:
 		c.logf("the group is held until an operator decides: %s", step.Reason)
 		c.hold(step)
@@ -366,6 +370,7 @@ func (c *cluster) repoint(a steps.Follow) {
 		return
 	}
 	if order.Quarantine != nil {
+		c.checkQuarantine(r)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
 			Master: m.Name, Generation: m.Generation, Instance: a.Addr.Proto(), Evidence: order.Quarantine.Proto(),
 		}}})
@@ -449,25 +454,12 @@ func (c *cluster) lastEvent() (last raftfsm.Event) {
 // operator asked for it.
 func (c *cluster) lead(r, master *redis) {
 	in, _ := c.master().Instance(r.addr)
-	if in.Waiver == raftfsm.WaiverNone && topology.QuarantineEnabled(c.view()) && c.isLastBetterCopy(r, master) {
-		c.t.Fatalf("%s has the last copy of %d keys that %s never had, but is repointed to it", r.addr,
-			r.keysUnknownTo(&master.data, c.now), master.addr)
-	}
+	c.checkOverwrite(r, &r.data, master)
 	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
 		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) {
 		c.t.Fatalf("%s has %d keys, but is repointed to %s, which is empty", r.addr, r.keys, master.addr)
 	}
 	r.follow(master.addr)
-}
-
-// isLastBetterCopy reports whether r has significantly more keys than the master has and began
-// with, and neither the master nor any other instance ever had them.
-func (c *cluster) isLastBetterCopy(r, master *redis) bool {
-	had := max(master.keys, master.began)
-	extra := min(r.keysUnknownTo(&master.data, c.now), r.keys-had)
-	return extra >= 100 && 10*extra >= had && !slices.ContainsFunc(c.servers, func(other *redis) bool {
-		return other != r && (other.up || other.aof) && r.keysUnknownTo(&other.data, c.now) == 0
-	})
 }
 
 func (c *cluster) hasQuarantinedCopy(r *redis) bool {

@@ -28,6 +28,21 @@ func quarantine(v observed.View) steps.Step {
 // others are quarantined. With default settings, Redis 7 begins their resync after 5 s.
 const quarantineAfter = 2 * time.Second
 
+// quarantineIfDelayed returns step, which belongs to a due or open failover. If that step only waits, replicas
+// that have been able to resync from a serving master for [quarantineAfter] are quarantined first.
+func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
+	promote, promotes := step.(steps.Promote)
+	if !steps.OnlyWaits(step) && !(promotes && v.Memory.Follow.InBackoff(promote.Failover.To, v.Now)) {
+		return step
+	}
+	justReturned := func(a raftfsm.Addr) bool {
+		o, _ := v.Observe(a)
+		return v.Now.Sub(o.Start.At) < quarantineAfter || v.Now.Sub(o.Outage.Last) < quarantineAfter
+	}
+	overdue := func(a raftfsm.Addr) bool { return !justReturned(a) && !justReturned(v.Master.Address) }
+	return firstOf(topology.NextQuarantine(v, overdue), step)
+}
+
 // quarantineUnpromotable returns the step that quarantines a replica that has the data which a
 // restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless
 // priority 0 or cross-zone-failover rules out all that have the data. It returns nil if there is nothing to do yet.
@@ -50,19 +65,11 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 		return nil
 	}
 	return topology.NextQuarantine(v, func(a raftfsm.Addr) bool {
-		return mayHaveLostData(v, lost, a) && !slices.Contains(lost.Stale, a) &&
+		return !slices.Contains(lost.Stale, a) &&
 			slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
 				return c.Addr == a && !c.Chosen && c.Rejection != candidates.RejectOutranked
 			})
 	})
-}
-
-// mayHaveLostData reports whether the replica at a must be checked for data that a restarted master lost.
-// The rule [quarantine] is not reached while a failover is due, and the holders omit replicas that are in
-// maintenance mode or that return after [lineage.GuardWindow].
-func mayHaveLostData(v observed.View, lost lineage.RestartLoss, a raftfsm.Addr) bool {
-	outsideSyncSet := v.Master.Sync != nil && !v.Master.Sync.HasMember(a)
-	return slices.Contains(lost.Holders, a) || v.Master.NeedsManualFailover(a) || outsideSyncSet
 }
 
 // recordGuess returns the step that records a choice of the first master by key count. It returns

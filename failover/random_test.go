@@ -69,6 +69,12 @@ func random(seed uint64) schedule {
 	d.nodes = nodeIDs[:[]int{3, 3, 5}[d.IntN(3)]]
 	d.instances = []string{"A", "B", "C", "D"}[:2+d.IntN(3)]
 	s := schedule{options: d.options(), instances: d.instanceLines(), events: d.placement(), lasting: d.IntN(4) > 0}
+	if s.ordinary = d.IntN(10) == 0; s.ordinary {
+		for range 2 + d.IntN(8) {
+			s.events = append(s.events, blanks.ReplaceAllStringFunc(d.pick(ordinaryEvents...), d.fill))
+		}
+		return s
+	}
 	kinds := d.kindsOfEvents()
 	for range 4 + d.IntN(30) {
 		s.events = append(s.events, d.event(kinds))
@@ -147,11 +153,20 @@ var blanks = regexp.MustCompile(`\b[INOTWZn]\b`)
 // kindsOfEvents returns the [chances] that one schedule draws from. Most schedules get only a few of them.
 // Rare events then meet far more often, and the faults seldom pile up until no progress can be expected.
 func (d dice) kindsOfEvents() []chance {
+	if d.IntN(4) == 0 {
+		return slices.DeleteFunc(slices.Clone(chances), func(x chance) bool {
+			return !dataEvents.MatchString(x.event) && d.IntN(100) >= 4
+		})
+	}
 	percent := []int{8, 15, 30, 100}[d.IntN(4)]
 	return slices.DeleteFunc(slices.Clone(chances), func(x chance) bool {
 		return d.IntN(100) >= percent && !slices.Contains(commonEvents, x.event)
 	})
 }
+
+// dataEvents matches the events that make copies of the data differ. One schedule in four has few others.
+var dataEvents = regexp.MustCompile(`^T later|^I (receives|saves|starts|crashes|deletes|restarts($| from| without))|` +
+	`backs up|responds only|puts I into maintenance$|connect to its master`)
 
 // commonEvents are the events that every schedule may have.
 var commonEvents = []string{"T later", "I crashes", "I starts", "a client writes through proxy P"}
@@ -177,7 +192,7 @@ func (d dice) fill(blank string) string {
 	case "n":
 		return d.pick(d.nodes...)
 	case "N":
-		return d.pick("1", "20", "3000")
+		return d.pick("2", "20", "3000")
 	case "W":
 		return fmt.Sprintf("10.0.1.%d:6379", 1+d.IntN(9))
 	case "Z":

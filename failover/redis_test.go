@@ -61,6 +61,9 @@ type redis struct {
 	lists     []raftfsm.Addr
 	moves     string // master_failover_state
 
+	// overwritten is the data that a full resync has just replaced, until the cluster has checked it.
+	overwritten *data
+
 	// formerRunID and hadOffset describe its previous process.
 	formerRunID string
 	hadOffset   int64
@@ -103,15 +106,19 @@ func (r *redis) start(now time.Time) {
 	r.up, r.hangs, r.started, r.written, r.empty = true, false, now, 0, !r.aof && r.dump == nil
 	r.role, r.of, r.link, r.lost, r.heard, r.copyUntil = r.config.role, r.config.of, false, time.Time{},
 		time.Time{}, time.Time{}
+	had := r.data
+	r.volatile = nil
 	switch {
 	case r.aof: // it has all data, and no history
-		r.offset = 0
+		r.offset, r.unplacedAt = 0, now
 		r.begin("", -1)
 	case r.dump == nil:
 		r.forget()
 		r.begin("", -1)
 	default:
-		r.data = *r.dump
+		if r.data, r.volatile = *r.dump, nil; !r.saves {
+			r.volatile = &had
+		}
 		if r.role == raftfsm.RoleMaster {
 			r.expire(now)
 		}
@@ -121,8 +128,11 @@ func (r *redis) start(now time.Time) {
 			r.begin(r.id, r.offset+1)
 		default: // it does not report which history its data belongs to
 			r.begin("", -1)
-			r.offset = 0
+			r.offset, r.unplacedAt = 0, now
 		}
+	}
+	if len(r.writes) == 0 {
+		r.emptyAt = now
 	}
 	r.began, r.backlog = r.keys, r.role == raftfsm.RoleMaster && r.former != ""
 }
@@ -151,8 +161,38 @@ func (r *redis) command(bytes int64, keys func(write string) []batch) {
 
 // write creates keys, which expire at the given time unless that is zero.
 func (r *redis) write(n int64, expires time.Time) {
-	r.command(n, func(write string) []batch { return append(slices.Clip(r.batches), batch{write, n, expires}) })
+	r.command(n, func(write string) []batch {
+		return append(slices.Clip(r.batches), batch{write: write, keys: n, expires: expires})
+	})
 }
+
+// grow adds 20 MB to an existing key, or creates one.
+func (r *redis) grow() {
+	r.command(20, func(write string) []batch {
+		if r.keys == 0 {
+			return []batch{{write: write, keys: 1, bulk: 20 << 20}}
+		}
+		grown := slices.Clone(r.batches)
+		grown[0].bulk += 20 << 20
+		return grown
+	})
+}
+
+// loadLibrary is FUNCTION LOAD.
+func (r *redis) loadLibrary() {
+	r.update(20)
+	r.libraries++
+}
+
+// truncateAOF removes the last writes from the AOF, which takes effect at the next start.
+func (r *redis) truncateAOF(writes int64) {
+	for ; writes > 0 && r.previous != nil; writes-- {
+		r.data = *r.previous
+	}
+}
+
+// restore replaces the server's files with a backup, which takes effect at the next start.
+func (r *redis) restore(backup data) { r.data, r.dump = backup, &backup }
 
 // update changes existing keys.
 func (r *redis) update(n int64) { r.command(n, func(string) []batch { return r.batches }) }
@@ -250,6 +290,8 @@ func (r *redis) replicate(m *redis, now time.Time) {
 		r.take(m, now)
 	case serves && !r.copyUntil.IsZero():
 		if r.copying >= 0 && !now.Before(r.copyUntil) {
+			had := r.data
+			r.overwritten = &had
 			r.copyUntil, r.link, r.empty = time.Time{}, true, m.keys == 0
 			r.id, r.former, r.formerEnd = m.id, "", -1
 			r.take(m, now)
@@ -292,13 +334,15 @@ func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
 	r.keys, r.flushed, r.offset, r.heard = m.keys, m.flushed, m.offset, now
 	r.writes, r.batches, r.backlog, r.beyondBacklog = m.writes, m.batches, true, false
+	r.libraries, r.previous, r.unplacedAt, r.emptyAt, r.volatile = m.libraries, m.previous, m.unplacedAt, m.emptyAt, nil
 }
 
 // info returns the server's INFO.
 func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	i := &detector.Info{
 		Version: r.version, RunID: r.runID, Role: r.role, Uptime: now.Sub(r.started).Truncate(time.Second),
-		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys == 0, Untouched: r.written == 0,
+		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys+r.libraries == 0,
+		Untouched: r.written == 0, Size: r.size(), Libraries: r.libraries,
 		LoadedNothing: r.empty && detector.IsRedis7OrLater(r.version), Written: r.written, Keys: r.keys,
 		ReplID: r.id, ReplID2: r.former, SecondOffset: r.formerEnd, Offset: r.offset, Priority: r.priority,
 		MasterLinkDown: -1, MasterLastIO: -1,

@@ -32,7 +32,7 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 		return true
 	}
 	for _, in := range m.Instances {
-		if in.Maintenance != nil && (in.Role != raftfsm.RoleMaster || !m.IsMember(in.Addr)) {
+		if in.Maintenance != nil && !m.IsMember(in.Addr) {
 			continue
 		}
 		if in.Addr != m.Address && (in.Role != raftfsm.RoleReplica || in.ReplID != master.ReplID) {
@@ -65,7 +65,11 @@ func Next(v observed.View) steps.Step {
 // applyRules returns the step of the first rule that has one, or else the idle step.
 func applyRules(v observed.View) steps.Step {
 	for _, rule := range rules {
-		if step := rule(v); step != nil {
+		step := rule(v)
+		if _, appoints := step.(steps.Reappoint); appoints {
+			return firstOf(topology.QuarantineBeforeAppointment(v), step)
+		}
+		if step != nil {
 			return step
 		}
 	}
@@ -78,7 +82,7 @@ func applyRules(v observed.View) steps.Step {
 var rules = []func(observed.View) steps.Step{
 	// The other rules depend on whether the group is paused.
 	endPause,
-	// Until the switch, only the open failover reconfigures instances.
+	// Until the switch, only the open failover reconfigures instances. It may quarantine some.
 	continueFailover,
 	// A quarantined or detached instance keeps its data whatever happens to the master.
 	topology.MaintainIsolation,

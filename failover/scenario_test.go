@@ -173,6 +173,21 @@ var events = []event{
 		r.start(c.now)
 	}},
 	{form("I restarts without its data"), func(c *cluster, w eventArgs) { w.redis(0).lose().start(c.now) }},
+	{form("I restarts from an AOF without its last N writes"), func(c *cluster, w eventArgs) {
+		w.redis(0).truncateAOF(w.number(1))
+		w.redis(0).start(c.now)
+	}},
+	{form("an operator backs up the data of I"), func(c *cluster, w eventArgs) { c.backUpData(w.redis(0)) }},
+	{form("I restarts from the backup of the data"), func(c *cluster, w eventArgs) {
+		w.redis(0).restore(*c.dataBackup)
+		w.redis(0).start(c.now)
+	}},
+	{form("the master restarts, and I responds only T later"), func(c *cluster, w eventArgs) {
+		w.redis(0).cut = true
+		c.server(c.master().Address).start(c.now)
+		c.pass(w.duration(1))
+		w.redis(0).cut = false
+	}},
 	{form("I restarts at address W"), func(c *cluster, w eventArgs) { c.moves(w.redis(0), w.text[1]) }},
 	{form("I restarts as a master"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now)
@@ -195,6 +210,12 @@ var events = []event{
 		w.redis(0).write(w.number(1), c.now.Add(w.duration(2)))
 	}},
 	{form("I receives N updates to existing keys"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
+	{form("I receives N writes with mixed TTLs"), func(c *cluster, w eventArgs) {
+		w.redis(0).write(w.number(1), c.now.Add(2*time.Second))
+		w.redis(0).write(w.number(1)/10+1, c.now.Add(24*time.Hour))
+	}},
+	{form("I receives a large value"), func(_ *cluster, w eventArgs) { w.redis(0).grow() }},
+	{form("I receives a function library"), func(_ *cluster, w eventArgs) { w.redis(0).loadLibrary() }},
 	{form("I deletes most keys"), func(_ *cluster, w eventArgs) { w.redis(0).trim() }},
 	{form("I frees its replication backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
 	{form("I receives FLUSHALL"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
@@ -513,7 +534,11 @@ func (c *cluster) instances() string {
 				b.WriteString(", link down")
 			}
 		}
-		fmt.Fprintf(&b, ", %d keys\n", r.keys)
+		fmt.Fprintf(&b, ", %d keys", r.keys)
+		if r.libraries > 0 {
+			b.WriteString(" and a function library")
+		}
+		b.WriteString("\n")
 	}
 	return b.String()
 }

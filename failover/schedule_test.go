@@ -71,6 +71,8 @@ type schedule struct {
 	events    []string
 	// lasting is set if the group must make progress before the faults are repaired.
 	lasting bool
+	// ordinary is set if the events must cause no quarantine.
+	ordinary bool
 }
 
 // violation is a broken invariant that a schedule has revealed.
@@ -114,9 +116,12 @@ func (s schedule) play() (c *cluster, f *violation) {
 		panic(err)
 	}
 	c = group(panicTB{}, args, strings.Join(s.instances, "\n"))
-	c.playedUntil = c.now
+	c.playedUntil, c.ledger.ordinary = c.now, s.ordinary
 	for _, line := range s.events {
-		if c.can(line) {
+		switch {
+		case s.ordinary:
+			c.playOrdinary(line)
+		case c.can(line):
 			c.perturb(line)
 		}
 	}

@@ -464,7 +464,12 @@ func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 	case d.s.level >= adoptRefusesDownLevel && d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
-	d.adoptMaster(d.edit(m.Name), to, truncateText(c.GetReason()))
+	e := d.edit(m.Name)
+	d.adoptMaster(e, to, truncateText(c.GetReason()))
+	// The replication ID of the branch may not be recorded for the instance yet.
+	if b := branchOf(c.GetBranch()); d.s.level >= DataEvidenceLevel && b.Master == to {
+		e.appendBranch(b, d.s.level)
+	}
 	return accept()
 }
 

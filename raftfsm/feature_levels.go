@@ -176,8 +176,9 @@ const (
 // Level 13 added the record of detached replicas and more evidence for quarantines, and allows more
 // automatic promotions.
 const (
-	// DataEvidenceLevel adds the size and the function libraries of a branch, two causes of a quarantine,
-	// and the end of a quarantine whose keys have expired. A guess then applies to every copy.
+	// DataEvidenceLevel adds the size and the function libraries of a branch, the branch of an adoption,
+	// two causes of a quarantine, and the end of a quarantine whose keys have expired. A guess then applies to
+	// every copy, and an open failover prevents only the quarantine of its candidate.
 	DataEvidenceLevel = 13
 	// DetachLevel adds the Detach command.
 	DetachLevel = 13

@@ -94,17 +94,24 @@ func (l Lineage) Last() Branch {
 	return l[len(l)-1]
 }
 
-// extendLineage appends p to the lineage, and drops the oldest branch beyond maxLineage. It ignores
-// p if p is nil, is already the last branch, or does not have the master's current replication ID.
+// extendLineage appends p to the lineage, unless p does not have the master's recorded replication ID.
 func (m *Master) extendLineage(p *raftlogv1.Branch, level uint32) {
-	b := branchOf(p)
-	if b.ReplID == "" || b.ReplID != m.InstanceRef(m.Address).ReplID || b.ReplID == m.Lineage.Last().ReplID {
+	b, master := branchOf(p), m.InstanceRef(m.Address)
+	if b.ReplID == master.ReplID {
+		b.ReplID = master.ReplID // shares the memory of the string
+		m.appendBranch(b, level)
+	}
+}
+
+// appendBranch appends b to the lineage, and drops the oldest branch beyond maxLineage. It ignores
+// b if b is zero, or is already the last branch.
+func (m *Master) appendBranch(b Branch, level uint32) {
+	if b.ReplID == "" || b.ReplID == m.Lineage.Last().ReplID {
 		return
 	}
 	if level < DataEvidenceLevel { // nodes of earlier releases cannot store them
 		b.Size, b.Libraries = 0, 0
 	}
-	b.ReplID = m.InstanceRef(m.Address).ReplID // shares the memory of the string
 	kept := m.Lineage[max(0, len(m.Lineage)+1-maxLineage):]
 	m.Lineage = slices.Concat(kept, Lineage{b})
 }

@@ -71,6 +71,13 @@ func (m *Master) Quarantined(a Addr) bool {
 	return in != nil && in.Quarantine != nil
 }
 
+// MayQuarantine reports whether the open failover of m, if any, allows a quarantine of the replica at a.
+// Until the switch, it forbids that for its candidate, and below [DataEvidenceLevel] for every replica.
+func (s *State) MayQuarantine(m *Master, a Addr) bool {
+	f := m.Failover
+	return f == nil || f.Switched || f.To != a && s.level >= DataEvidenceLevel
+}
+
 // Reason describes the evidence for operators, or returns "" for an unknown cause. The text is the
 // detail of an event, and so part of the state: rewording it needs a new feature level.
 func (q *Quarantine) Reason() string {
@@ -100,8 +107,8 @@ func (q *Quarantine) Reason() string {
 }
 
 // beginQuarantine marks a replica as a quarantined member, and removes its waiver. An existing
-// quarantine is kept unchanged. The command is refused if the quarantine option is off, or while a
-// failover is waiting for its switch.
+// quarantine is kept unchanged. The command is refused if the quarantine option is off, or
+// [State.MayQuarantine] is false.
 func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -114,7 +121,7 @@ func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 		return refuse(InvalidArgument, "master %s: a quarantine needs a known cause", m.Name)
 	case !member || a == m.Address:
 		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
-	case m.Failover != nil && !m.Failover.Switched:
+	case !d.s.MayQuarantine(m, a):
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	case !m.Options.Quarantine:
 		return refuse(InvalidArgument, "master %s has the quarantine option set to no", m.Name)
@@ -256,9 +263,10 @@ func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
 
 // expireGuess clears [Master.Guessed] once no replica has an unexamined copy from before the guess.
 func (m *Master) expireGuess() {
-	m.Guessed = m.Guessed && slices.ContainsFunc(m.Instances, func(in Instance) bool {
+	unexamined := func(in Instance) bool {
 		return in.Addr != m.Address && in.SyncedReplID == "" && in.Quarantine == nil
-	})
+	}
+	m.Guessed = m.Guessed && (m.Unverified || slices.ContainsFunc(m.Instances, unexamined))
 }
 
 // Proto returns q as the log stores it, or nil for no quarantine.

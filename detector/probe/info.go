@@ -87,6 +87,7 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 		if w.info != nil && w.info.Role != i.Role {
 			w.roleChangedAt = now
 		}
+		savedNothing := w.inspection != nil && w.inspection.savesNothing
 		if w.info == nil || w.info.RunID != i.RunID {
 			w.inspection = nil
 		}
@@ -99,7 +100,7 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 			w.syncedReplID = ""
 		}
 		w.start = detector.Observation{
-			Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage(),
+			Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage(), SavesNothing: savedNothing,
 		}.WithInfo(i, sent).Start
 		w.symptoms = w.symptoms.Next(w.info, i, now)
 		w.info, w.infoAt, w.infoPlan = i, sent, asked

@@ -21,7 +21,7 @@ import (
 func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why string) {
 	m := v.Master
 	master, _ := v.Observe(m.Address)
-	volatile := master.Info != nil && !master.Info.AOF && master.SavesNothing
+	volatile := master.IsVolatile()
 	if !m.IsODown() || !downByCrash(m) || volatile || isUpToDate(v, best) {
 		return time.Time{}, ""
 	}

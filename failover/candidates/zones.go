@@ -97,7 +97,7 @@ func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (co
 		return RejectZone, "it is in zone " + in.Zone + manual
 	}
 	for _, remote := range v.Replicas() {
-		if v.Master.NeedsManualFailover(remote.Addr) && hasSignificantlyLessData(v, in, o, remote) {
+		if v.Master.NeedsManualFailover(remote.Addr) && promotionLosesDataOf(v, in, o, remote) {
 			return RejectBehindRemote,
 				fmt.Sprintf("it has significantly less data than %s, which is in another zone%s", remote.Addr, manual)
 		}
@@ -105,36 +105,20 @@ func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (co
 	return "", ""
 }
 
-// hasSignificantlyLessData reports whether promoting the replica in, whose observation is o, would lose
-// significantly more than promoting other: many keys, or more than [ToleratedLag] of writes. If that
-// period is unknown, it is enough that the replica is behind and was not in sync.
-func hasSignificantlyLessData(
-	v observed.View,
-	in raftfsm.Instance,
-	o detector.Observation,
-	other raftfsm.Instance,
-) bool {
+// promotionLosesDataOf reports whether, after a promotion of the replica in with the observation o, the replica
+// other would have data that must be kept, and would have been the better choice.
+func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o detector.Observation, other raftfsm.Instance) bool {
 	seen, _ := v.Observe(other.Addr) // Its data still exists while it is unreachable.
-	info := seen.Info
 	masterServes := v.Predicted || !v.Master.IsODown() && v.RespondedRecently(v.Master.Address)
 	stillReplicating := masterServes && o.Info.MasterLinkUp && !IsLagging(v, o)
-	if info == nil || stillReplicating || lineage.HasAcknowledgedWrites(v, in.Addr, o.Info) {
+	if seen.Info == nil || stillReplicating || lineage.HasAcknowledgedWrites(v, in.Addr, o.Info) ||
+		lineage.Classify(v, other, seen.Info).Relation > lineage.Classify(v, in, o.Info).Relation {
 		return false
 	}
-	own, its := lineage.Classify(v, in, o.Info).Relation, lineage.Classify(v, other, info).Relation
-	sameHistory := info.History().SameHistory(o.Info.History())
-	switch {
-	case its > own, sameHistory && info.Offset <= o.Info.Offset:
-		return false
-	case its < own && own >= lineage.Superseded,
-		info.Dataset().HasSignificantlyMore(raftfsm.KeyCount{Total: o.Info.Keys}):
-		return true
-	}
-	ownMissing, known := MissingWrites(v, in.Addr)
-	if itsMissing, _ := MissingWrites(v, other.Addr); known {
-		return ownMissing-itsMissing > ToleratedLag
-	}
-	return (sameHistory || its < own) && !isUpToDate(v, in.Addr)
+	dropped := DroppedWrites(v, in.Addr)
+	missingOnBoth, _ := MissingWrites(v, other.Addr)
+	dropped.Period = max(dropped.Period-missingOnBoth, 0)
+	return lineage.MustKeep(lineage.AfterPromotion(v, in.Addr, dropped), other, seen.Info)
 }
 
 // SelectRemote chooses among the replicas that cross-zone-failover manual leaves to an operator.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -75,14 +76,7 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.Reappoint:
 		return d.reappoint(ctx, s, m, step)
 	case steps.Adopt:
-		d.e.o.Log.Warn("adopting master", "master", m.Name, "from", m.Address.String(), "to", step.Address.String(),
-			"reason", step.Reason)
-		d.e.passPoint(BeforeAdopt)
-		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
-			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: sanitize(step.Reason),
-		}}})
-		d.e.passPoint(AfterAdopt)
-		return err
+		return d.adopt(ctx, s, m, step)
 	case steps.Hold:
 		d.e.o.Log.Error("master held", "master", m.Name, "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
@@ -301,3 +295,19 @@ const maxText = 400
 func sanitize(s string) string { return text.Cut(strings.ToValidUTF8(s, "?"), maxText) }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+
+// adopt commits an instance that is already a master as the group's master, and sends nothing to Redis.
+func (d *duties) adopt(ctx context.Context, s *group, m *raftfsm.Master, step steps.Adopt) error {
+	d.e.o.Log.Warn("adopting master", "master", m.Name, "from", m.Address.String(), "to", step.Address.String(),
+		"reason", step.Reason)
+	c := &raftlogv1.Adopt{
+		Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: sanitize(step.Reason),
+	}
+	if b, ok := lineage.AdoptedBranch(d.viewOf(s, d.e.o.Cluster.State(), m), step.Address); ok {
+		c.Branch = b.Proto()
+	}
+	d.e.passPoint(BeforeAdopt)
+	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: c}})
+	d.e.passPoint(AfterAdopt)
+	return err
+}

@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"slices"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -52,27 +53,44 @@ func (l branches) ancestry() (branches []int) {
 	return branches
 }
 
-// departure returns the branch at which the master's ancestry left the history replID. It returns
-// false if replID is not the parent of any branch in that ancestry.
-func (l branches) departure(replID string) (raftfsm.Branch, bool) {
+// departure returns the index of the branch at which the master's ancestry left the history replID, or
+// -1 if replID is not the parent of any branch in that ancestry.
+func (l branches) departure(replID string) int {
 	for _, n := range l.ancestry() {
 		if observed.IsKnownID(replID) && l[n].Parent.ReplID == replID {
-			return l[n], true
+			return n
 		}
 	}
-	return raftfsm.Branch{}, false
+	return -1
 }
 
-// successor returns the branch of the master's ancestry that replaced the branch at index
-// abandoned. If the index is -1 (an unknown history) or there is no such branch, it returns the
-// newest branch.
-func (l branches) successor(abandoned int) raftfsm.Branch {
+// successor returns the index of the branch in the master's ancestry that replaced the branch at index
+// abandoned. If that index is -1 (an unknown history) or there is no such branch, it returns the
+// index of the newest branch.
+func (l branches) successor(abandoned int) int {
 	for _, n := range slices.Backward(l.ancestry()) {
 		if abandoned >= 0 && n > abandoned {
-			return l[n]
+			return n
 		}
 	}
-	return raftfsm.Lineage(l).Last()
+	return len(l) - 1
+}
+
+// at returns the branch at index n, or the zero value if n is negative.
+func (l branches) at(n int) raftfsm.Branch {
+	if n < 0 {
+		return raftfsm.Branch{}
+	}
+	return l[n]
+}
+
+// hasKnownStart reports whether offsets show which data the branch at index n began with. They do if its
+// parent is an earlier branch, or if a restart loaded it from an RDB file, however old. Any other parent
+// is the history of an import, or the one that Redis makes up when it loads an AOF.
+func (l branches) hasKnownStart(n int) bool {
+	b, previous := l.at(n), l.at(n-1)
+	restarted := b.Master == previous.Master && b.RunID != previous.RunID
+	return n >= 0 && (l[:n].includesID(b.Parent.ReplID) || restarted && b.Parent.Offset > 1)
 }
 
 // lastRecorded returns the newest history that the state records for an instance. The offset is not
@@ -106,4 +124,27 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	b.Master, b.Dropped, b.Failover = f.To, f.Dropped, true
 	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
 	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
+}
+
+// AdoptedBranch returns the branch that the instance at a began when it was promoted outside the cluster, with
+// the period of the committed master's writes that it is missing. It returns false if that period is unknown.
+func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
+	o, _ := v.Observe(a)
+	master, _ := v.Observe(v.Master.Address)
+	b, ok := o.Branch(v.Master.Lineage)
+	first, known := master.Writes.OldestMissingWrite(
+		detector.History{ReplID: b.Parent.ReplID, Offset: b.Parent.Offset}, v.Now)
+	if !ok || !known {
+		return raftfsm.Branch{}, false
+	}
+	failedAt := o.Start.At
+	if out := master.Outage; out.Since.Before(failedAt) && (out.Ongoing || out.Last.After(failedAt)) {
+		failedAt = out.Since
+	}
+	// The master may have taken writes after it was last read, so the period is never 0.
+	b.Dropped = raftfsm.Dropped{Known: true, Period: time.Millisecond}
+	if !first.IsZero() {
+		b.Dropped.Period = max(failedAt.Sub(first), time.Millisecond)
+	}
+	return b, true
 }

@@ -1,6 +1,8 @@
 package lineage
 
 import (
+	"slices"
+
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -22,12 +24,19 @@ type Comparison struct {
 	// LaterWrites is set if the instance may have more writes of Base's history, which arrived
 	// after its last reading.
 	LaterWrites bool
-	// Baseline is the key count to compare the instance with. It is normally what the master had
+	// Baseline is the amount of data to compare the instance with. It is normally what the master had
 	// when it left the history of the instance, so that later deletions and writes do not matter.
-	Baseline raftfsm.KeyCount
-	// Departure is the branch at which the master left Base's history; zero if there is none.
-	Departure raftfsm.Branch
+	Baseline detector.Baseline
 
+	// successor is the branch with which the master left the history of the instance, and predecessor is the
+	// branch before it. Both are zero if the master is still in that history.
+	successor, predecessor raftfsm.Branch
+	// reached is set if the instance is known to have all data up to Base, and masterPlaced if the
+	// position at which the successor began is known.
+	reached, masterPlaced bool
+	// announcedWrites is set if OwnWrites include those of a committed master. stray is set instead if the
+	// restart guard replaced that master.
+	announcedWrites, stray bool
 	// baseKeys is the key count of the instance at Base, or 0 if it is unknown.
 	baseKeys int64
 }
@@ -35,54 +44,111 @@ type Comparison struct {
 // OnlyBehind reports whether the master has, or once had, every write that the instance has.
 func (c Comparison) OnlyBehind() bool { return !c.Ahead && !c.OwnWrites && !c.LaterWrites }
 
+// Contains reports whether offsets prove that the instance of c has every write of the instance of d.
+func (c Comparison) Contains(d Comparison) bool {
+	return c.reached && d.Exact && !d.OwnWrites && c.Base.ReplID == d.Base.ReplID && c.Base.Offset >= d.Base.Offset
+}
+
 // Compare determines whether an instance may have writes that the committed master never had, and
-// which key count to compare the instance with. The master's INFO must have been read.
+// which amount of data to compare the instance with. The master's INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
-	c := compareWithAncestry(v, in, i)
-	if i.Role == raftfsm.RoleMaster { // unlike a replica, a master deletes its expired keys
-		c.Baseline.ExpiredPercent = 0
+	l := masterBranches(v)
+	o, _ := v.Observe(in.Addr)
+	s := o.WithInfo(i, o.InfoAt).Start
+	if mayHaveObsoleteFile(l, s, i) {
+		c := compareWithAncestry(v, l, s, lastReadPosition(v, in, i, s))
+		if !c.Ahead || c.successor.Failover && c.successor.Dropped.None() {
+			c.Ahead, c.Baseline.Keys.Total = false, max(c.Baseline.Keys.Total, s.LeastKeys)
+			return c
+		}
+	}
+	c := locatePosition(v, l, in, i, s)
+	c.reached = c.Exact || s.Estimated && c.Base == s.Parent
+	c = compareWithAncestry(v, l, s, c)
+	// The estimate of expired keys only explains the difference to a master that has reloaded its own data.
+	// Unlike a replica, another master deletes its expired keys.
+	if !c.successor.Estimated || i.Role == raftfsm.RoleMaster {
+		c.Baseline.Keys.ExpiredPercent = 0
 	}
 	return c
 }
 
-// compareWithAncestry locates the instance, and walks back through abandoned histories until it
-// reaches a history that the master's data descends from.
-func compareWithAncestry(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
-	l := masterBranches(v)
-	c := locatePosition(v, l, in, i)
+// compareWithAncestry completes c, the position of an instance with the start s. It walks back through
+// abandoned histories until it reaches a history that the master's data descends from.
+func compareWithAncestry(v observed.View, l branches, s *detector.Start, c Comparison) Comparison {
 	for end := len(l); ; {
 		if len(l) > 0 && c.Base.ReplID == l[len(l)-1].ReplID {
 			master, _ := v.Observe(v.Master.Address)
 			c.LaterWrites = false
-			return c.withBaseline(raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring})
+			c.Baseline.Keys = raftfsm.KeyCount{Total: max(master.Info.Keys, c.baseKeys), Expiring: master.Info.Expiring}
+			return c
 		}
-		if b, ok := l.departure(c.Base.ReplID); ok {
-			c.Ahead, c.Departure = !branchIncludes(b, c.Base), b
-			return c.withBaseline(b.Keys)
+		if n := l.departure(c.Base.ReplID); n >= 0 {
+			c.Ahead, c.stray, c.masterPlaced = !branchIncludes(l[n], c.Base), false, true
+			// At exactly the estimated position, the data of the instance is better evidence than the estimate.
+			c.LaterWrites = c.LaterWrites || l[n].Estimated && c.Exact && c.Base == l[n].Parent
+			return c.withSuccessor(l, n)
 		}
 		// The history was abandoned. Its writes are the instance's own, on top of its parent.
 		n := l.index(c.Base.ReplID, end)
+		c.stray = n >= 0 && wasReplacedByGuard(v, l[n])
 		if n < 0 || l[n].Estimated || l[n].Parent.ReplID == "" {
-			c.Ahead = true
-			return c.withBaseline(l.successor(n).Keys)
+			c.Ahead, c.masterPlaced = true, n >= 0 && l.hasKnownStart(l.successor(n))
+			return c.withSuccessor(l, l.successor(n))
 		}
-		c.OwnWrites = c.OwnWrites || c.Base.Offset < 0 || c.Base.Offset > l[n].Parent.Offset
+		if c.Base.Offset < 0 || c.Base.Offset > l[n].Parent.Offset {
+			c.OwnWrites, c.announcedWrites = true, c.announcedWrites || !c.stray
+		}
 		c.Base, c.baseKeys, end = l[n].Parent, l[n].Keys.Total, n
-		if o, _ := v.Observe(in.Addr); o.Start != nil && o.Start.RunID == l[n].RunID && o.Start.Witnessed() {
-			c.baseKeys = min(c.baseKeys, o.Start.LeastKeys)
+		if s.RunID == l[n].RunID && s.Witnessed() {
+			c.baseKeys = min(c.baseKeys, s.LeastKeys)
 		}
 	}
 }
 
-// withBaseline returns c with its baseline set to the master's key count. Unless c is Ahead, the
+// wasReplacedByGuard reports whether the restart guard has replaced the process that began a branch.
+func wasReplacedByGuard(v observed.View, b raftfsm.Branch) bool {
+	return slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
+		return f.Switched && f.LostRunID == b.RunID
+	})
+}
+
+// withSuccessor returns c with the branch at index n as its successor and baseline. Unless c is Ahead, the
 // baseline is at least c.baseKeys, so that only the keys that the instance has gained since Base
 // count as extra.
-func (c Comparison) withBaseline(master raftfsm.KeyCount) Comparison {
-	c.Baseline = master
+func (c Comparison) withSuccessor(l branches, n int) Comparison {
+	b := l.at(n)
+	c.successor, c.predecessor = b, l.at(n-1)
+	c.Baseline = detector.Baseline{Keys: b.Keys, Size: b.Size, Libraries: b.Libraries}
 	if !c.Ahead {
-		c.Baseline.Total = max(master.Total, c.baseKeys)
+		c.Baseline.Keys.Total = max(b.Keys.Total, c.baseKeys)
 	}
 	return c
+}
+
+// mayHaveObsoleteFile reports whether the instance has the data of an RDB file that its previous process did
+// not maintain, such as the file of an earlier full resync. The file must not be known to be newer than the
+// last reading of that process.
+func mayHaveObsoleteFile(l branches, s *detector.Start, i *detector.Info) bool {
+	file := s.Loaded.Position
+	if s.Loaded.Master {
+		file = s.Parent
+	}
+	newer := l.index(file.ReplID, len(l)) > l.index(s.Before.ReplID, len(l)) ||
+		file.ReplID == s.Before.ReplID && file.Offset > s.Before.Offset
+	loadedFile := !i.AOF && s.Source != detector.SourceNothing && !s.Loaded.Linked
+	return s.Volatile && loadedFile && isUnsynced(s, i) && l.includesID(s.Before.ReplID) && !newer
+}
+
+// isUnsynced reports whether the instance has not resynced since its restart or promotion.
+func isUnsynced(s *detector.Start, i *detector.Info) bool {
+	return i.Role != raftfsm.RoleReplica || i.ReplID == s.Loaded.ReplID
+}
+
+// lastReadPosition locates a restarted instance at this node's last reading of its previous process.
+func lastReadPosition(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
+	hasWritten := i.Role != raftfsm.RoleReplica && !v.NoWritesSinceStart(in.Addr, i)
+	return Comparison{Base: s.Before.Position, OwnWrites: hasWritten, baseKeys: s.LeastKeys}
 }
 
 // branchIncludes reports whether a branch began with all data up to a position in its parent
@@ -97,14 +163,11 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
-// locatePosition returns a partial [Comparison], without Ahead, Baseline or Departure, that locates
-// an instance in the histories of the group. It uses the best available evidence: the instance's
+// locatePosition returns a partial [Comparison], without Ahead or Baseline, that locates an instance
+// with the start s in the histories of the group. It uses the best available evidence: the instance's
 // replication IDs, then this node's last reading before a restart, then the state.
-func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) Comparison {
-	o, _ := v.Observe(in.Addr)
-	s := o.WithInfo(i, o.InfoAt).Start
-	replica := i.Role == raftfsm.RoleReplica
-	unsynced := !replica || i.ReplID == s.Loaded.ReplID // no resync since the restart or promotion
+func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
+	replica, unsynced := i.Role == raftfsm.RoleReplica, isUnsynced(s, i)
 	var ownStart int64
 	if s.Witnessed() && unsynced {
 		ownStart = s.LeastKeys
@@ -118,9 +181,7 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 		return Comparison{Base: base, Exact: true, OwnWrites: i.Offset > base.Offset, baseKeys: ownStart}
 	case l.includesID(s.Before.ReplID) && unsynced:
-		c := Comparison{
-			Base: s.Before.Position, OwnWrites: !replica && !v.NoWritesSinceStart(in.Addr, i), baseKeys: ownStart,
-		}
+		c := lastReadPosition(v, in, i, s)
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
 			c.Base.Offset = 0

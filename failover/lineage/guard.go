@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -96,7 +97,8 @@ func GuardEnabled(v observed.View) bool {
 
 // inGuardWindow reports whether the restart guard is enabled and may act now. It may act for
 // [GuardWindow] after a restarted master has loaded its data. There is no time limit while the
-// guard's failover is open, or if the master came back empty as a disconnected replica.
+// guard's failover is open, or if the master came back empty and accepts no writes: it is a disconnected
+// replica, or has too few replicas for min-replicas-to-write.
 func inGuardWindow(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
@@ -110,7 +112,9 @@ func inGuardWindow(v observed.View) bool {
 			(ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
 	}
 	o, _ := v.Observe(m.Address)
-	return ReplacesLossyMaster(v, m.Failover) || v.Now.Sub(o.Start.At) <= GuardWindow && wasRestarted(v)
+	rejectsWrites := master.LimitsWrites && master.GoodReplicas == 0 && CameBackEmpty(v, master)
+	return ReplacesLossyMaster(v, m.Failover) ||
+		(v.Now.Sub(o.Start.At) <= GuardWindow || rejectsWrites) && wasRestarted(v)
 }
 
 // wasRestarted reports whether the master's present history began with a restart, not with a
@@ -124,42 +128,26 @@ func wasRestarted(v observed.View) bool {
 	})
 }
 
-// hasDataLostByMaster reports whether an instance has data that the restarted master did not load. Offsets
-// decide if the master has them. Key counts decide only for an in-sync replica, because a replica
-// that was disconnected may have more keys only because it missed their deletion.
+// hasDataLostByMaster reports whether an instance has data that must be kept from the restarted master, and is
+// a better master. That takes an in-sync replica, an empty master or offsets, because a replica that was
+// disconnected may have more keys only because it missed their deletion.
 func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
-	start := master.Start
-	bothEmpty := i.Keys == 0 && start.Keys.Total == 0
-	if i.Loading || i.Keys < 0 || bothEmpty || hasResynced(v, i) {
+	if i.Loading || !i.HasData() && master.Start.Keys.Total == 0 || hasResynced(v, i) {
 		return false
 	}
 	if master.Info.Role != raftfsm.RoleMaster {
 		return i.Keys > master.Info.Keys
 	}
-	c := Compare(v, in, i)
-	switch {
-	case c.OnlyBehind() && !(start.Estimated && inSync && c.Base == start.Parent):
-		// at exactly that position, the replica's data is better evidence than the estimate
-		return false
-	case start.Source == detector.SourceNothing:
-		return i.Keys > 0
-	case start.Source == detector.SourceOffsets:
-		return inSync || isProvenAhead(v, in.Addr, c, start.Parent)
+	e := EvidenceOf(v, in, i, master.Info)
+	e.InSyncSet = false // see [withSyncRestart]
+	if !i.HasData() {   // The master has brought back keys that clients had deleted.
+		return inSync && e.Position == discard.Ahead
 	}
-	probablyEmpty := start.Source == detector.SourceUnproven &&
-		(!start.Witnessed() || start.HasLessDataThan(start.Before))
-	return (inSync || probablyEmpty) && start.HasLessDataThan(i.Dataset())
-}
-
-// isProvenAhead reports whether offsets show that an instance has all data up to position p. The
-// caller has established that the instance is not merely behind the master. A position that was
-// recorded before a restart counts only if the instance restarted with about as much data as it had
-// at that position.
-func isProvenAhead(v observed.View, a raftfsm.Addr, c Comparison, p raftfsm.Position) bool {
-	o, _ := v.Observe(a)
-	reached := c.Exact || o.Start.Estimated && c.Base == o.Start.Parent
-	return reached && c.Base.ReplID == p.ReplID && c.Base.Offset >= max(p.Offset, 0)
+	descends := Compare(v, in, i).Base.ReplID == master.Start.Parent.ReplID
+	startedEmpty := master.Start.Source == detector.SourceNothing ||
+		master.Start.Source == detector.SourceUnproven && master.Start.Keys.Total == 0
+	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)
 }
 
 // hasResynced reports whether a replica has the data of the master's new process. Redis changes its
@@ -215,6 +203,8 @@ func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 // describeLoss contrasts what a restarted master loaded with what the replica at address a has.
 func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info) string {
 	switch {
+	case master.Keys.Total >= replica.Keys && master.Loaded.Libraries < replica.Libraries:
+		return fmt.Sprintf("%d function libraries; %s has %d", master.Loaded.Libraries, a, replica.Libraries)
 	case master.Keys.Total < replica.Keys:
 		return fmt.Sprintf("%d keys; %s has %d", master.Keys.Total, a, replica.Keys)
 	case master.Source == detector.SourceOffsets:
@@ -285,7 +275,7 @@ func ResyncedAfterLoss(v observed.View, i *detector.Info) bool {
 // hides the offset during that time. The same applies to a member of the in-sync set, whose copy has
 // every acknowledged write.
 func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	hasData := i.Keys > 0 || i.Offset > 1
+	hasData := i.HasData() || i.Offset > 1
 	return i.SyncInProgress && hasData &&
 		(HasAcknowledgedWrites(v, in.Addr, i) || i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v))
 }
@@ -296,7 +286,7 @@ func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 // So is a member of the in-sync set that has kept its replication history.
 func CandidateIsEmpty(v observed.View, f *raftfsm.Failover, promoted *detector.Info) bool {
 	unchanged := candidateOffset(f) > 1 && promoted.SecondOffset-1 == candidateOffset(f)
-	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged && !HasAcknowledgedWrites(v, f.To, promoted)
+	return f.LostRunID != "" && !promoted.HasData() && !unchanged && !HasAcknowledgedWrites(v, f.To, promoted)
 }
 
 // InSync reports whether a replica was connected and responsive until a reference time, and has not

@@ -96,6 +96,5 @@ func ReturnedWithData(v observed.View, master *detector.Info) []raftfsm.Addr {
 func IsGoneWithoutData(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	exited := o.Down && o.Cause == raftfsm.CauseRefused
-	volatile := o.Info != nil && !o.Info.AOF && o.SavesNothing
-	return exited && volatile && !o.Writes.HasSavedRDB()
+	return exited && o.IsVolatile() && !o.Writes.HasSavedRDB()
 }

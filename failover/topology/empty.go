@@ -5,35 +5,18 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// wouldEmpty reports whether a resync from an empty master would erase keys that no client has
-// deleted. That is the case if the instance's data belongs to an unrelated history, or was written
-// after the two diverged.
-//
-// A master that was seen with keys was emptied by its clients, for example a cache that was flushed
-// while its old master was away. Its offset cannot show that, because PINGs and PUBLISH also raise
-// the offset.
-func wouldEmpty(v observed.View, i, master *detector.Info) bool {
-	if master.Keys != 0 || i.Keys <= 0 {
-		return false
-	}
-	its, own := i.History(), master.History()
-	parted, known := its.DivergenceOffset(own)
-	unused := v.Memory.Master.RunIDWithKeys != master.RunID
-	hasOwnWrites := known && i.Offset >= parted
-	return !its.Related(own) || hasOwnWrites && (its.PromotedFrom(master.ReplID) || unused)
-}
-
 // needsHold reports whether the group must be held so that a resync from an empty master does not
 // erase the instance. It is false if quarantine is enabled, or an operator has accepted the loss.
 func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) &&
-		!operatorChoseEmptyMaster(v, master)
+	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded &&
+		lineage.WouldEmpty(v, i, master) && !operatorChoseEmptyMaster(v, master)
 }
 
 // holdForEmpty returns the step that holds the group because a resync would erase the instance at
@@ -82,7 +65,7 @@ func EnforcingEmptyMaster(v observed.View) bool {
 	return master != nil && operatorChoseEmptyMaster(v, master) &&
 		slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 			i, _ := v.Info(in.Addr)
-			if i == nil || !v.Responds(in.Addr) || !wouldEmpty(v, i, master) {
+			if i == nil || !v.Responds(in.Addr) || !lineage.WouldEmpty(v, i, master) {
 				return false
 			}
 			_, wrong := NeedsRepoint(v, in.Addr, i, master)

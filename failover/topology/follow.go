@@ -144,7 +144,7 @@ func (r *Plan) planInstance(
 		return nil, false
 	}
 	// it waits for its own quarantine, or for that of a more complete copy
-	if hasUnprotectedData(v, in, i, master) {
+	if dataToKeep(v, in, i, master) != nil {
 		return nil, false
 	}
 	if needsHold(v, in, i, master) {
@@ -302,7 +302,7 @@ func NeedsRepoint(v observed.View, a raftfsm.Addr, i, master *detector.Info) (re
 	switch {
 	case exempt || Follows(v, a, i, master) || !mayRepoint(v, in, i):
 		return "", false
-	case hasUnprotectedData(v, in, i, master) || needsHold(v, in, i, master):
+	case dataToKeep(v, in, i, master) != nil || needsHold(v, in, i, master):
 		return "", false
 	case i.Loading, i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Master.Absence.RunID):
 		return "", false

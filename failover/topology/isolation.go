@@ -1,8 +1,6 @@
 package topology
 
 import (
-	"time"
-
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -13,10 +11,6 @@ import (
 // An isolated instance replicates from [raftfsm.QuarantineAddr], so that no resync replaces its data.
 // It is either quarantined, until an operator decides, or detached, until the group has a master again.
 // Both are committed before the REPLICAOF.
-
-// deadLinkSilence is how long a replica must have received nothing before its link counts as broken,
-// although it reports the link as up. An idle master sends a PING every 10 s.
-const deadLinkSilence = 12 * time.Second
 
 // MaintainIsolation returns the step that an isolated instance needs: another REPLICAOF if a restart
 // or an operator has reconfigured it, or the end of its isolation if there is nothing left to protect.
@@ -73,8 +67,8 @@ func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 	if !m.IsODown() || m.PausedOrHeld() || !fresh {
 		return false
 	}
-	disconnected := !i.MasterLinkUp || i.MasterLastIO > deadLinkSilence
-	return disconnected && i.Role == raftfsm.RoleReplica && i.Keys > 0 && !i.Loading && !i.SyncInProgress &&
+	disconnected := !i.MasterLinkUp || i.IsLinkSilent()
+	return disconnected && i.Role == raftfsm.RoleReplica && i.HasData() && !i.Loading && !i.SyncInProgress &&
 		m.IsMember(a) && lineage.NamesMaster(v, i)
 }
 

@@ -2,22 +2,17 @@ package topology
 
 import (
 	"slices"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A full resync cannot be undone, and the choice of a master can be wrong. So an instance with
-// significant data that the master never had is quarantined instead of resynced: it replicates from
+// An instance whose data [discard.Decide] keeps is quarantined instead of resynced: it replicates from
 // [raftfsm.QuarantineAddr] until an operator decides.
-
-// significantDrop is the period of dropped writes beyond which a copy of them is kept, whatever the
-// key counts are.
-const significantDrop = 10 * time.Second
 
 // QuarantineEnabled reports whether instances of the group may be quarantined.
 func QuarantineEnabled(v observed.View) bool {
@@ -33,18 +28,30 @@ func QuarantineEnabled(v observed.View) bool {
 // restarted master resyncs automatically. For the same reason, such a replica is quarantined even while
 // the master is in doubt.
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
-	m := v.Master
-	master, masterFresh := v.Info(m.Address)
-	if !QuarantineEnabled(v) || IsSuspended(m) || !isServing(master) {
+	if master, _ := v.Info(v.Master.Address); !isServing(master) {
 		return nil
 	}
 	inDoubt := v.MasterInDoubt()
+	return firstQuarantine(v, func(a raftfsm.Addr, i *detector.Info) bool {
+		return among(a) && (!inDoubt || resyncsAutomatically(v, a, i))
+	})
+}
+
+// QuarantineBeforeAppointment is [NextQuarantine] for a committed master that is about to be promoted again. Its
+// replicas resync as soon as it is a master.
+func QuarantineBeforeAppointment(v observed.View) steps.Step {
+	return firstQuarantine(v, func(a raftfsm.Addr, i *detector.Info) bool { return resyncsAutomatically(v, a, i) })
+}
+
+func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) bool) steps.Step {
+	m := v.Master
+	master, masterFresh := v.Info(m.Address)
+	if !QuarantineEnabled(v) || IsSuspended(m) || master == nil {
+		return nil
+	}
 	for _, in := range v.Replicas() {
 		i, fresh := v.Info(in.Addr)
-		if i == nil || !among(in.Addr) {
-			continue
-		}
-		if inDoubt && !lineage.TargetsMaster(m, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
+		if i == nil || !among(in.Addr, i) || !canQuarantine(v, in.Addr) {
 			continue
 		}
 		q := EvidenceToQuarantine(v, in.Addr, i, master)
@@ -65,138 +72,97 @@ func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	return nil
 }
 
+// canQuarantine reports whether neither a failed command nor an open failover delays a quarantine.
+func canQuarantine(v observed.View, a raftfsm.Addr) bool {
+	return !v.Memory.Follow.InBackoff(a, v.Now) && v.State.MayQuarantine(v.Master, a)
+}
+
 // EvidenceToQuarantine returns the evidence for quarantining an instance now, or nil if it needs no
-// quarantine. Of several copies of one diverged history, only the most complete one is quarantined.
-// With cross-zone-failover manual, every copy in another zone is.
+// quarantine. If another instance needs one too and contains its data, that instance goes first. A master
+// with the replica role is judged as if it had been promoted.
 func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.Info) *raftfsm.Quarantine {
 	in, member := v.Master.Instance(a)
-	if !member || !hasUnprotectedData(v, in, i, master) {
+	if !member {
 		return nil
 	}
-	if v.Master.NeedsManualFailover(a) {
-		return significantData(v, in, i, master)
+	if master.Role == raftfsm.RoleReplica {
+		v = lineage.AfterPromotion(v, v.Master.Address, raftfsm.Dropped{})
+		promoted, _ := v.Observe(v.Master.Address)
+		master = promoted.Info
 	}
-	own := copyOf(v, in, i)
-	for _, other := range v.Replicas() {
+	q := dataToKeep(v, in, i, master)
+	goesFirst := func(other raftfsm.Instance) bool {
 		o, fresh := v.Info(other.Addr)
-		if other.Addr == a || !fresh || v.Memory.Follow.InBackoff(other.Addr, v.Now) ||
-			significantData(v, other, o, master) == nil {
-			continue
-		}
-		if its := copyOf(v, other, o); its.contains(own) && (!own.contains(its) || other.Addr.Compare(a) < 0) {
-			return nil
-		}
+		return other.Addr != a && fresh && canQuarantine(v, other.Addr) &&
+			dataToKeep(v, other, o, master) != nil && replacesCopy(v, other, o, in, i) &&
+			(other.Addr.Compare(a) < 0 || !replacesCopy(v, in, i, other, o))
 	}
-	return significantData(v, in, i, master)
-}
-
-// hasUnprotectedData reports whether an instance has significant data that neither the master nor a
-// quarantined instance has. Such an instance must not be resynced. The result is false if
-// quarantine is disabled.
-func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	if significantData(v, in, i, master) == nil {
-		return false
-	}
-	return v.Master.NeedsManualFailover(in.Addr) ||
-		!slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
-			o, fresh := v.Info(kept.Addr)
-			return kept.Quarantine != nil && fresh && !o.Loading && copyOf(v, kept, o).contains(copyOf(v, in, i))
-		})
-}
-
-// significantData returns why the data of an instance is worth keeping, or nil if a resync may
-// discard the data or quarantine is disabled.
-func significantData(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
-	if !QuarantineEnabled(v) || !isAtRisk(v, in, i, master) {
-		return nil
-	}
-	c := lineage.Compare(v, in, i)
-	q := &raftfsm.Quarantine{Keys: i.Keys, MasterKeys: c.Baseline.Total}
-	switch {
-	case c.OnlyBehind():
-		return nil
-	case wouldEmpty(v, i, master) && i.Dataset().Unexpired(c.Baseline) > 0 && !operatorChoseEmptyMaster(v, master):
-		q.Cause, q.MasterKeys = raftfsm.QuarantineEmptyMaster, 0
-	case in.Waiver == raftfsm.WaiverMasterChosen:
-		return nil
-	case i.Dataset().HasSignificantlyMore(c.Baseline):
-		q.Cause = raftfsm.QuarantineMoreKeys
-	case hasDroppedWrites(c, i):
-		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, c.Departure.Dropped.Period
-	case (i.Priority == 0 || v.Master.NeedsManualFailover(in.Addr)) &&
-		slices.Contains(lineage.FindRestartLoss(v).Holders, in.Addr):
-		q.Cause = raftfsm.QuarantineMasterRestarted
-	case v.Master.Guessed && in.SyncedReplID == "":
-		q.Cause = raftfsm.QuarantineGuessedMaster
-	default:
+	if q == nil || slices.ContainsFunc(v.Replicas(), goesFirst) {
 		return nil
 	}
 	return q
 }
 
-// hasDroppedWrites reports whether an instance has writes from a significant period that a failover
-// dropped. If the leader did not see how long the promoted replica had been disconnected, as after
-// a power failure, the period counts as significant once offsets or keys show that the instance is
-// ahead. Keys show nothing for a replica whose position is unknown: it may have missed deletions.
-func hasDroppedWrites(c lineage.Comparison, i *detector.Info) bool {
-	switch dropped := c.Departure.Dropped; {
-	case !c.Ahead:
-		return false
-	case dropped.Known:
-		return dropped.Period > significantDrop
+// dataToKeep returns the evidence if an instance must not resync from the master. It returns nil if the
+// instance may, or is not going to.
+func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
+	if !QuarantineEnabled(v) || !facesResync(v, in, i, master) {
+		return nil
 	}
-	return c.Departure.Failover &&
-		(c.Exact || c.Base.Offset >= 0 && i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
-}
-
-// isAtRisk reports whether an instance of the group has keys, and is going to resync from the
-// master. A copy of a live master outside the group is not at risk, because that master has the
-// data.
-func isAtRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	switch {
-	case i.Keys <= 0 || i.Loading || i.History().SameHistory(master.History()):
-		return false
-	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded:
-		return false
-	case IgnoredForMaintenance(in, i) && !v.Master.NeedsManualFailover(in.Addr):
-		return false
-	case lineage.TargetsMaster(v.Master, i):
-		// If it is connected, it has resynced already, or has not noticed yet that the master
-		// restarted.
-		return !i.MasterLinkUp && (v.Master.IsMember(in.Addr) || v.Master.Guessed || mayRepoint(v, in, i))
+	e := lineage.EvidenceOf(v, in, i, master)
+	e.Waiver, e.MasterEmpty = in.Waiver, e.MasterEmpty && !operatorChoseEmptyMaster(v, master)
+	if isNewReplica(v, in, i) {
+		e.Waiver = raftfsm.WaiverDiscarded
 	}
 	_, outside := lineage.OutsideMaster(v, in.Addr, i)
-	return mayRepoint(v, in, i) && !(outside && i.MasterLinkUp)
+	e.SavedElsewhere = outside && i.MasterLinkUp ||
+		slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
+			o, fresh := v.Info(kept.Addr)
+			return kept.Quarantine != nil && fresh && !o.Loading && replacesCopy(v, kept, o, in, i)
+		})
+	return discard.Quarantine(e, v.State.FeatureLevel())
 }
 
-// dataCopy is the data of one instance, for the choice of the most complete copy.
-type dataCopy struct {
-	lineage.Comparison
-	info *detector.Info
-	// guessed is set if only key counts are known of the group's data.
-	guessed bool
-}
-
-func copyOf(v observed.View, in raftfsm.Instance, i *detector.Info) dataCopy {
-	return dataCopy{Comparison: lineage.Compare(v, in, i), info: i, guessed: v.Master.Guessed && in.SyncedReplID == ""}
-}
-
-// contains reports whether c is a copy of the same diverged history as d, and at least as complete.
-func (c dataCopy) contains(d dataCopy) bool {
+// facesResync reports whether an instance of the group is going to resync from the master, automatically or
+// because the cluster repoints it.
+func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	switch {
-	case c.info.Keys <= 0:
+	case in.Quarantine != nil || i.Loading || i.History().SameHistory(master.History()):
 		return false
-	case c.info.History().SameHistory(d.info.History()) && min(c.info.Offset, d.info.Offset) > 1:
-		return c.info.Offset >= d.info.Offset
-	case c.guessed && d.guessed:
-		return c.info.Keys >= d.info.Keys
-	case d.OwnWrites || c.Base.ReplID == "" || c.Base.ReplID != d.Base.ReplID:
-		return false
-	case c.Exact && d.Exact:
-		return c.Base.Offset >= d.Base.Offset
+	case lineage.TargetsMaster(v.Master, i):
+		// If it is connected, it has resynced already, or has not noticed yet that the master restarted.
+		return !i.MasterLinkUp && !(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
 	}
-	return c.info.Keys >= d.info.Keys &&
-		(c.LaterWrites || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
+	// Maintenance mode only stops the cluster from repointing an instance.
+	reconnects := resyncsAutomatically(v, in.Addr, i) || IsIsolated(i) && v.State.MayBeDetached(v.Master, in.Addr)
+	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
+}
+
+// resyncsAutomatically reports whether the replica at a connects to the master without a command, directly or
+// through another replica.
+func resyncsAutomatically(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	master, _ := v.Observe(v.Master.Address)
+	_, listed := observed.ReplicaLine(master.Info, a)
+	return i.Role == raftfsm.RoleReplica && (listed || lineage.NamesMaster(v, i) || lineage.FollowsReplica(v, i))
+}
+
+// isNewReplica reports whether an operator has attached a server to the master that was never part of the group.
+func isNewReplica(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	return lineage.TargetsMaster(v.Master, i) && !v.Master.IsMember(in.Addr) && !v.Master.Guessed &&
+		!mayRepoint(v, in, i)
+}
+
+// replacesCopy reports whether offsets prove that the instance kept, with the INFO k, has every write of the
+// instance in, with the INFO i. With cross-zone-failover manual, no copy replaces another, because each site must
+// be able to take over on its own.
+func replacesCopy(v observed.View, kept raftfsm.Instance, k *detector.Info, in raftfsm.Instance, i *detector.Info) bool {
+	switch {
+	case v.Master.Options.CrossZoneFailover == raftfsm.CrossZoneManual || !k.HasData():
+		return false
+	case k.History().SameHistory(i.History()) && min(k.Offset, i.Offset) > 1:
+		return k.Offset >= i.Offset
+	}
+	return lineage.Compare(v, kept, k).Contains(lineage.Compare(v, in, i))
 }
 
 // quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only
@@ -205,7 +171,7 @@ func (c dataCopy) contains(d dataCopy) bool {
 func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info) (raftfsm.QuarantineEnd, bool) {
 	master, fresh := v.Info(v.Master.Address)
 	switch {
-	case i.Keys == 0:
+	case i.Keys == 0 && !i.HasData():
 		return raftfsm.EndDataGone, true
 	case !fresh || master.Role != raftfsm.RoleMaster || master.Loading:
 		return 0, false

@@ -13,7 +13,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"google.golang.org/grpc"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/drain"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
@@ -25,6 +24,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 const (
@@ -67,7 +67,7 @@ type Hooks struct {
 // Ready is the startup probe of the pod at addr. It succeeds if the pod's Redis is a master, has
 // a replication link, or is quarantined.
 //
-// If the cluster does not know the pod, the master is up and [checkResyncSafe] passes, Ready sends
+// If the cluster does not know the pod, the master is up and [Hooks.checkDiscardable] passes, Ready sends
 // REPLICAOF to the pod, so that the nodes discover it through the master. That probe still fails.
 // Known pods are reconfigured only by the leader.
 func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
@@ -86,11 +86,11 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	if err := applyZone(ctx, own); err != nil {
 		h.Console.Noticef("warning: could not set the availability-zone of %s: %v", addr, err)
 	}
-	info := own.InfoMap(ctx)
-	if err := info.Err(); err != nil {
+	info, err := readInfo(ctx, own)
+	if err != nil {
 		return fmt.Errorf("%s: %w", addr, err)
 	}
-	if info.Item("Replication", "role") == "master" || info.Item("Replication", "master_link_status") == "up" {
+	if info.Role == raftfsm.RoleMaster || info.MasterLinkUp {
 		return nil
 	}
 	m, err := h.committedMaster(ctx, name)
@@ -102,7 +102,7 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 		return nil
 	}
 	if known == nil && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
-		if err := checkResyncSafe(addr, info.Val(), m); err != nil {
+		if err := h.checkDiscardable(ctx, addr, info, m.GetAddress()); err != nil {
 			return err
 		}
 		if err := own.Do(ctx, "REPLICAOF", m.GetAddress().GetHost(), m.GetAddress().GetPort()).Err(); err != nil {
@@ -113,37 +113,6 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 		addr, text.Args(name))
 }
 
-// checkResyncSafe returns a failed check if the pod's Redis is still loading, or if a resync would
-// delete significant data: the pod has at least 100 and at least 10% more keys than the master, or
-// has keys while the master has none. The leader cannot quarantine a pod that it does not know, so
-// the probe applies the quarantine limits itself.
-func checkResyncSafe(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
-	if info["Persistence"]["loading"] == "1" {
-		return exit.Checkf("%s is loading its data", addr)
-	}
-	var keys int64
-	for _, database := range info["Keyspace"] {
-		var n int64
-		if _, err := fmt.Sscanf(database, "keys=%d", &n); err == nil {
-			keys += n
-		}
-	}
-	masterKeys := render.InstanceAt(m, m.GetAddress()).GetObservation().GetKeys()
-	if more := keys - masterKeys; keys == 0 || masterKeys > 0 && (more < 100 || more < masterKeys/10) {
-		return nil
-	}
-	return exit.Checkf(
-		"%s has %s, and the master %s has %d. The cluster does not know this pod, so it is not resynced automatically. "+
-			"To discard its data, delete its volume, or run REPLICAOF %s %d on it",
-		addr,
-		text.Count(keys, "key"),
-		client.HostPort(m.GetAddress()),
-		masterKeys,
-		m.GetAddress().GetHost(),
-		m.GetAddress().GetPort(),
-	)
-}
-
 // dialRedis returns a client for the pod's own Redis, with the TLS settings of the nodes. It uses
 // the loopback address, because DNS may still return the address of the previous pod.
 func (h *Hooks) dialRedis(addr string) (*redis.Client, error) {
@@ -151,12 +120,18 @@ func (h *Hooks) dialRedis(addr string) (*redis.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	return h.dialPod(net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), self.GetHost())
+}
+
+// dialPod returns a client for the Redis of a pod of this group, which listens at addr and has a certificate
+// for host.
+func (h *Hooks) dialPod(addr, host string) (_ *redis.Client, err error) {
 	o := &redis.Options{
-		Addr: net.JoinHostPort("127.0.0.1", fmt.Sprint(self.GetPort())), Protocol: 2, DisableIdentity: true,
+		Addr: addr, Protocol: 2, DisableIdentity: true,
 		MaxRetries: -1, DialerRetries: 1, DialTimeout: redisTimeout, ReadTimeout: redisTimeout,
 		ContextTimeoutEnabled: true,
 	}
-	if o.TLSConfig, err = h.TLSConfig(self.GetHost()); err != nil {
+	if o.TLSConfig, err = h.TLSConfig(host); err != nil {
 		return nil, err
 	}
 	if o.Password, err = h.redisPassword(); err != nil {

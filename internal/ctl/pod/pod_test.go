@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -18,37 +17,6 @@ import (
 func masterAt(host string) *sentinelv1.Master {
 	at := &sentinelv1.Address{Host: host, Port: 6379}
 	return &sentinelv1.Master{Address: at, Instances: []*sentinelv1.Instance{{Address: at}}}
-}
-
-func TestProbeKeepsAVolumeWithMoreKeys(t *testing.T) {
-	for _, c := range []struct {
-		name       string
-		keyspace   map[string]string
-		loading    string
-		masterKeys *int64
-		resync     bool
-	}{
-		{"new pod", nil, "0", nil, true},
-		{"loading", nil, "1", new(int64(5)), false},
-		{"master not read", map[string]string{"db0": "keys=1,expires=0"}, "0", nil, false},
-		{"empty master", map[string]string{"db0": "keys=1,expires=0"}, "0", new(int64(0)), false},
-		{"99 more", map[string]string{"db0": "keys=104,expires=0"}, "0", new(int64(5)), true},
-		{
-			"100 more in two databases",
-			map[string]string{"db0": "keys=100,expires=0", "db3": "keys=5,expires=1"},
-			"0",
-			new(int64(5)), false,
-		},
-		{"under 10% more", map[string]string{"db0": "keys=10999,expires=0"}, "0", new(int64(10000)), true},
-	} {
-		m := masterAt("10.0.0.1")
-		render.InstanceAt(m, m.GetAddress()).Observation = &sentinelv1.Observation{Keys: c.masterKeys}
-		err := checkResyncSafe("pod:6379",
-			map[string]map[string]string{"Keyspace": c.keyspace, "Persistence": {"loading": c.loading}}, m)
-		if (err == nil) != c.resync {
-			t.Errorf("%s: got %v, want resync %t", c.name, err, c.resync)
-		}
-	}
 }
 
 // fakeCluster refuses every drain, and reports one switchover blocker.

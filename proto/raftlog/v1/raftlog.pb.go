@@ -4454,11 +4454,13 @@ func (x *EndFailover) GetLoss() *Loss {
 
 // Adopt commits a master that the set already has, where its lineage shows that it was promoted from this set.
 type Adopt struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Address       *Address               `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Master     string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Address    *Address               `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	Reason     string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Level 13, and ignored below it: the history that the instance has begun, with the writes that it is missing.
+	Branch        *Branch `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4519,6 +4521,13 @@ func (x *Adopt) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Adopt) GetBranch() *Branch {
+	if x != nil {
+		return x.Branch
+	}
+	return nil
 }
 
 // Correct tells on the record that an instance was made to follow the committed master, in no failover. Level 2.
@@ -7865,14 +7874,15 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x125\n" +
 	"\aoutcome\x18\x03 \x01(\x0e2\x1b.raftlog.v1.FailoverOutcomeR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12$\n" +
-	"\x04loss\x18\x05 \x01(\v2\x10.raftlog.v1.LossR\x04loss\"\x86\x01\n" +
+	"\x04loss\x18\x05 \x01(\v2\x10.raftlog.v1.LossR\x04loss\"\xb2\x01\n" +
 	"\x05Adopt\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12-\n" +
 	"\aaddress\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xd6\x02\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12*\n" +
+	"\x06branch\x18\x05 \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"\xd6\x02\n" +
 	"\aCorrect\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -8445,89 +8455,90 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	4,   // 82: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
 	51,  // 83: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
 	14,  // 84: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	14,  // 85: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 86: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	51,  // 87: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	55,  // 88: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	14,  // 89: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	57,  // 90: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	14,  // 91: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	14,  // 92: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	14,  // 93: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	14,  // 94: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	7,   // 95: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	14,  // 96: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	60,  // 97: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	14,  // 98: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 99: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	14,  // 100: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	14,  // 101: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	66,  // 102: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	14,  // 103: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	14,  // 104: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	70,  // 105: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	75,  // 106: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	15,  // 107: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	67,  // 108: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	69,  // 109: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	36,  // 110: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	37,  // 111: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	32,  // 112: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	79,  // 113: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	73,  // 114: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	81,  // 115: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	74,  // 116: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	75,  // 117: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	72,  // 118: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	18,  // 119: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	79,  // 120: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 121: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	14,  // 122: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	14,  // 123: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	14,  // 124: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	14,  // 125: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 126: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 127: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	14,  // 128: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 129: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	41,  // 130: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	79,  // 131: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 132: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	60,  // 133: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	10,  // 134: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 135: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	3,   // 136: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	14,  // 137: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	14,  // 138: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	76,  // 139: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	45,  // 140: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	46,  // 141: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 142: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	51,  // 143: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	55,  // 144: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	9,   // 145: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	14,  // 146: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	14,  // 147: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	15,  // 148: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	14,  // 149: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	77,  // 150: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	76,  // 151: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	78,  // 152: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	78,  // 153: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	79,  // 154: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	79,  // 155: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	80,  // 156: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	56,  // 157: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	57,  // 158: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	58,  // 159: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	59,  // 160: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	65,  // 161: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	79,  // 162: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	163, // [163:163] is the sub-list for method output_type
-	163, // [163:163] is the sub-list for method input_type
-	163, // [163:163] is the sub-list for extension type_name
-	163, // [163:163] is the sub-list for extension extendee
-	0,   // [0:163] is the sub-list for field type_name
+	59,  // 85: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
+	14,  // 86: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 87: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	51,  // 88: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	55,  // 89: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	14,  // 90: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	57,  // 91: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	14,  // 92: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	14,  // 93: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	14,  // 94: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	14,  // 95: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	7,   // 96: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	14,  // 97: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	60,  // 98: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	14,  // 99: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 100: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	14,  // 101: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	14,  // 102: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	66,  // 103: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	14,  // 104: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	14,  // 105: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	70,  // 106: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	75,  // 107: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	15,  // 108: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	67,  // 109: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	69,  // 110: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	36,  // 111: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	37,  // 112: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	32,  // 113: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	79,  // 114: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	73,  // 115: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	81,  // 116: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	74,  // 117: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	75,  // 118: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	72,  // 119: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	18,  // 120: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	79,  // 121: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 122: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	14,  // 123: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	14,  // 124: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	14,  // 125: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	14,  // 126: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 127: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 128: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	14,  // 129: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 130: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	41,  // 131: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	79,  // 132: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 133: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	60,  // 134: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	10,  // 135: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 136: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	3,   // 137: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	14,  // 138: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	14,  // 139: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	76,  // 140: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	45,  // 141: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	46,  // 142: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 143: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	51,  // 144: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	55,  // 145: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	9,   // 146: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	14,  // 147: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	14,  // 148: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	15,  // 149: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	14,  // 150: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	77,  // 151: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	76,  // 152: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	78,  // 153: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	78,  // 154: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	79,  // 155: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	79,  // 156: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	80,  // 157: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	56,  // 158: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	57,  // 159: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	58,  // 160: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	59,  // 161: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	65,  // 162: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	79,  // 163: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	164, // [164:164] is the sub-list for method output_type
+	164, // [164:164] is the sub-list for method input_type
+	164, // [164:164] is the sub-list for extension type_name
+	164, // [164:164] is the sub-list for extension extendee
+	0,   // [0:164] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }

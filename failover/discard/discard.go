@@ -1,0 +1,142 @@
+// Package discard decides whether an instance may lose its data in a resync from the master. A full
+// resync cannot be undone, and the choice of a master can be wrong, so the data is kept unless a [Reason]
+// to discard it applies. Package lineage gathers the evidence.
+package discard
+
+import (
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// LongestTail is the longest period of writes before a master's failure that a failover may discard.
+const LongestTail = 10 * time.Second
+
+// Evidence is everything that the decision depends on. The instance's zone, priority and maintenance mode
+// are deliberately not part of it.
+type Evidence struct {
+	Data     detector.Dataset
+	Position Position
+	// Baseline is what the master had when its data diverged from the instance's.
+	Baseline detector.Baseline
+	// Takeover is how the master's data came to diverge, and Dropped is the period of writes that a
+	// failover or an adoption dropped.
+	Takeover Takeover
+	Dropped  raftfsm.Dropped
+
+	// MasterEmpty is set if the master has no keys now, and no client has deleted those of the instance.
+	MasterEmpty bool
+	// Guessed is set if the master was chosen by key count, and the instance has not synced since.
+	Guessed bool
+	// InSyncSet is set if the instance has every write that synchronous mode has acknowledged.
+	InSyncSet bool
+	// KeysFromAOF counts the keys that the instance has loaded from its AOF, if it is the master that a
+	// failover or an adoption replaced. SuccessorKeys is then the key count at its successor's promotion.
+	KeysFromAOF, SuccessorKeys int64
+	// SavedElsewhere is set if a quarantined instance, or a live server outside the group, has the data.
+	SavedElsewhere bool
+	// Waiver is the operator's decision about the instance. Writes that keep-lost-writes has saved count as
+	// discarded.
+	Waiver raftfsm.Waiver
+}
+
+// Position is what replication offsets show about the writes of an instance.
+type Position uint8
+
+const (
+	// Unknown means that the position of the instance or of the master is unknown.
+	Unknown Position = iota
+	// Behind means that the master's data descends from all writes of the instance.
+	Behind
+	// Stray means that the instance may have extra writes, but only such as were made on an instance that was
+	// not announced as the master, or on a restarted master that the restart guard then replaced.
+	Stray
+	// Ahead means that the instance has writes of an announced master, which the present master never had.
+	Ahead
+)
+
+// Takeover is the event with which the master's data left the history of an instance.
+type Takeover uint8
+
+const (
+	// Restart is a restart of the master, or any event that the cluster did not witness.
+	Restart Takeover = iota
+	// Failover is a promotion by the cluster.
+	Failover
+	// Adoption is a promotion by an operator or another tool.
+	Adoption
+)
+
+// Reason is why the data of an instance may be discarded.
+type Reason uint8
+
+// The reasons. docs/concepts/overwriting-data.md explains them to operators.
+const (
+	// None means that the data must be kept.
+	None Reason = iota
+	NothingToLose
+	AcceptedTail
+	SavedElsewhere
+	NoSignOfDifference
+	OperatorDecided
+)
+
+// Decide returns the first reason that allows a resync to discard the data of an instance, or [None].
+func Decide(e Evidence) Reason {
+	switch {
+	case e.Waiver == raftfsm.WaiverDiscarded, e.Waiver == raftfsm.WaiverMasterChosen && !e.wouldBeEmptied():
+		return OperatorDecided
+	case e.wasRepaired():
+		return None
+	case !e.Data.HasData() || e.Position == Behind:
+		return NothingToLose
+	case e.SavedElsewhere:
+		return SavedElsewhere
+	case e.Guessed || e.wouldBeEmptied(): // only proof counts
+		return None
+	case e.isAcceptedTail():
+		return AcceptedTail
+	case e.showsNoDifference():
+		return NoSignOfDifference
+	}
+	return None
+}
+
+// A former master's AOF counts as repaired if it has at least repairedKeys keys, and repairedFactor times as
+// many as the successor had.
+const repairedKeys, repairedFactor = 100, 10
+
+// wasRepaired reports whether an operator has probably removed a command such as FLUSHALL from the AOF.
+// Offsets cannot show that, because the master descends from all the writes that are left in the file.
+func (e Evidence) wasRepaired() bool {
+	return e.KeysFromAOF >= repairedKeys && e.KeysFromAOF >= repairedFactor*e.SuccessorKeys
+}
+
+func (e Evidence) wouldBeEmptied() bool {
+	return e.MasterEmpty && e.Data.Unexpired(e.Baseline.Keys) > 0
+}
+
+// isAcceptedTail reports whether the extra writes are those that asynchronous replication is expected to lose.
+func (e Evidence) isAcceptedTail() bool {
+	shortTail := e.Takeover != Restart && !e.droppedLongPeriod() && !e.droppedUnknownPeriod()
+	return (e.Position == Stray || shortTail) && !e.Data.HasSignificantlyMore(e.Baseline.Keys)
+}
+
+// showsNoDifference reports whether no offsets are available, and nothing else suggests that the master is
+// missing data.
+func (e Evidence) showsNoDifference() bool {
+	return e.Position == Unknown && !e.InSyncSet && !e.hasDroppedWrites() && !e.Data.Exceeds(e.Baseline)
+}
+
+func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped.Period > LongestTail }
+
+// droppedUnknownPeriod reports whether the leader did not see how long the promoted replica had been
+// disconnected, as after a power failure. Whoever promotes a replica manually accepts that.
+func (e Evidence) droppedUnknownPeriod() bool { return e.Takeover == Failover && !e.Dropped.Known }
+
+// hasDroppedWrites reports whether the instance may have writes from more than [LongestTail] before a failure.
+func (e Evidence) hasDroppedWrites() bool {
+	hasExtra := e.Position == Ahead || e.Data.Unexpired(e.Baseline.Keys) > e.Baseline.Keys.Total
+	return e.droppedLongPeriod() || e.droppedUnknownPeriod() && hasExtra
+}

@@ -1,0 +1,44 @@
+package discard
+
+import "github.com/raftsentinel/raftsentinel/raftfsm"
+
+// Quarantine returns the record for an instance whose data [Decide] keeps, and nil for any other. The record
+// names the strongest evidence that the cluster's feature level can store.
+func Quarantine(e Evidence, level uint32) *raftfsm.Quarantine {
+	if Decide(e) != None {
+		return nil
+	}
+	q := &raftfsm.Quarantine{Keys: e.Data.Keys, MasterKeys: e.Baseline.Keys.Total}
+	extended := level >= raftfsm.DataEvidenceLevel
+	q.MayHaveExpired = extended && e.surplusMayHaveExpired()
+	switch {
+	case extended && e.wasRepaired():
+		q.Cause, q.MasterKeys = raftfsm.QuarantineRepaired, e.SuccessorKeys
+	case e.wouldBeEmptied():
+		q.Cause, q.MasterKeys = raftfsm.QuarantineEmptyMaster, 0
+	case e.Data.HasSignificantlyMore(e.Baseline.Keys):
+		q.Cause = raftfsm.QuarantineMoreKeys
+	case e.hasDroppedWrites():
+		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, e.Dropped.Period
+	case e.Guessed:
+		q.Cause = raftfsm.QuarantineGuessedMaster
+	case e.Position == Ahead || e.InSyncSet:
+		q.Cause = raftfsm.QuarantineMasterRestarted
+	case extended && e.Data.Keys <= e.Baseline.Keys.Total:
+		q.Cause = raftfsm.QuarantineMoreData
+	default:
+		q.Cause = raftfsm.QuarantineMoreKeys
+	}
+	return q
+}
+
+// surplusMayHaveExpired reports whether the instance has more keys than the baseline, all of the surplus has
+// a TTL, and the data could be discarded if those keys had expired.
+func (e Evidence) surplusMayHaveExpired() bool {
+	base := e.Baseline.Keys
+	if e.Data.Keys <= base.Total || e.Data.Keys-e.Data.Expiring > base.Total-base.Expiring {
+		return false
+	}
+	e.Baseline.Keys.ExpiredPercent = 100
+	return Decide(e) != None
+}

@@ -1,0 +1,114 @@
+package lineage
+
+import (
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// EvidenceOf gathers what replication histories and key counts show about the data of an instance with the
+// INFO i, for a resync from the committed master with the INFO master. It leaves out the decisions of
+// operators, and the copies that other instances have.
+func EvidenceOf(v observed.View, in raftfsm.Instance, i, master *detector.Info) discard.Evidence {
+	c := Compare(v, in, i)
+	e := discard.Evidence{
+		Data: i.Dataset(), Position: c.position(i), Baseline: c.Baseline, Takeover: c.takeover(),
+		MasterEmpty: WouldEmpty(v, i, master), Guessed: v.Master.Guessed && in.SyncedReplID == "",
+		InSyncSet: HasAcknowledgedWrites(v, in.Addr, i),
+	}
+	if e.Takeover != discard.Restart {
+		e.Dropped = c.successor.Dropped
+	}
+	o, _ := v.Observe(in.Addr)
+	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && !s.Promoted && e.Takeover != discard.Restart &&
+		c.predecessor.Master == in.Addr {
+		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
+	}
+	return e
+}
+
+// MustKeep reports whether the data of an instance would be kept from a resync, if no operator decided
+// otherwise and no other instance had a copy. The master's INFO must have been read.
+func MustKeep(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	master, _ := v.Observe(v.Master.Address)
+	return discard.Decide(EvidenceOf(v, in, i, master.Info)) == discard.None
+}
+
+// position summarizes the comparison of an instance with the INFO i.
+func (c Comparison) position(i *detector.Info) discard.Position {
+	// The master is only estimated to have all data up to its last reading, which did not count libraries.
+	estimated := c.successor.Estimated && c.takeover() == discard.Restart
+	switch {
+	case estimated && (c.Ahead || c.Baseline.IsMissingLibraries(i.Dataset())):
+		return discard.Unknown
+	case c.OnlyBehind():
+		return discard.Behind
+	case c.Ahead && !c.stray || c.announcedWrites:
+		if c.reached && c.masterPlaced {
+			return discard.Ahead
+		}
+		return discard.Unknown
+	case c.LaterWrites:
+		return discard.Unknown
+	}
+	return discard.Stray
+}
+
+func (c Comparison) takeover() discard.Takeover {
+	switch {
+	case c.successor.Failover:
+		return discard.Failover
+	case c.predecessor.ReplID != "" && c.predecessor.Master != c.successor.Master:
+		return discard.Adoption
+	}
+	return discard.Restart
+}
+
+// WouldEmpty reports whether a resync from an empty master would erase keys that no client has
+// deleted. That is the case if the instance's data belongs to an unrelated history, or was written
+// after the two diverged.
+//
+// A master that was seen with keys was emptied by its clients, for example a cache that was flushed
+// while its old master was away. Its offset cannot show that, because PINGs and PUBLISH also raise
+// the offset.
+func WouldEmpty(v observed.View, i, master *detector.Info) bool {
+	if master.Keys != 0 || i.Keys <= 0 {
+		return false
+	}
+	its, own := i.History(), master.History()
+	parted, known := its.DivergenceOffset(own)
+	unused := v.Memory.Master.RunIDWithKeys != master.RunID
+	hasOwnWrites := known && i.Offset >= parted
+	return !its.Related(own) || hasOwnWrites && (its.PromotedFrom(master.ReplID) || unused)
+}
+
+// AfterPromotion returns the view as it would be just after the promotion of the instance at a, whose INFO must
+// have been read. Unless that instance is the committed master, the promotion is a failover that drops the
+// given period of writes.
+func AfterPromotion(v observed.View, a raftfsm.Addr, dropped raftfsm.Dropped) observed.View {
+	o, _ := v.Observe(a)
+	i := *o.Info
+	i.Role, i.ReplID, i.ReplID2, i.SecondOffset = raftfsm.RoleMaster, "promoted", i.ReplID, i.Offset+1
+	i.MasterLinkUp, i.SyncInProgress = false, false
+	o = o.WithInfo(&i, o.InfoAt)
+
+	m := *v.Master
+	m.Lineage = raftfsm.Lineage(masterBranches(v))
+	if b, missing := o.Branch(m.Lineage); missing && a != m.Address {
+		b.Failover, b.Dropped = true, dropped
+		m.Lineage = append(slices.Clip(m.Lineage), b)
+	}
+	m.Address = a
+	after := v
+	after.Master = &m
+	after.Observe = func(other raftfsm.Addr) (detector.Observation, bool) {
+		if other == a {
+			return o, true
+		}
+		return v.Observe(other)
+	}
+	return after
+}

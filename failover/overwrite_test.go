@@ -1,0 +1,174 @@
+package failover_test
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// The checks in this file compare each full resync and each quarantine with what really happened to the
+// data. They never ask package discard, whose mistakes they are meant to find.
+
+// longestTail is how long before its master's failure a write may have been made, if a failover is to
+// discard it. It is 10 s, plus the interval at which the nodes read a master.
+const longestTail = 20 * time.Second
+
+// ledger records the origin of every write, and the changes of the master.
+type ledger struct {
+	writes map[string]origin
+	// master is the committed master, and servedAt is when its process last served a majority.
+	master       *redis
+	servedAt     time.Time
+	replacements []replacement
+	// exposures has an entry for each replica that a leader could isolate now.
+	exposures map[*redis]exposure
+	// ordinary is set if no quarantine is allowed.
+	ordinary bool
+}
+
+// origin is where and when a write was made.
+type origin struct {
+	by *redis
+	at time.Time
+	// announced is set if the instance was the committed master.
+	announced bool
+}
+
+// replacement is a failover or an adoption.
+type replacement struct {
+	of           *redis
+	failedAt, at time.Time
+}
+
+// exposure is a period in which one leader could read a replica and its master, and neither of them changed.
+type exposure struct {
+	leader     *node
+	generation uint64
+	turns      [2]int
+	since      time.Time
+}
+
+// updateLedger records what has happened since the last round of replication.
+func (c *cluster) updateLedger() {
+	l, m := &c.ledger, c.master()
+	head := c.server(m.Address)
+	if l.master != nil && l.master != head {
+		l.replacements = append(l.replacements, replacement{l.master, l.servedAt, c.now})
+	}
+	if l.master != head || head.role == raftfsm.RoleMaster && c.majorityReaches(head) {
+		l.master, l.servedAt = head, c.now
+	}
+	if l.writes == nil {
+		l.writes, l.exposures = map[string]origin{}, map[*redis]exposure{}
+	}
+	for _, r := range c.servers {
+		for _, w := range slices.Backward(r.writes) {
+			if _, known := l.writes[w]; known {
+				break
+			}
+			l.writes[w] = origin{by: r, at: c.now, announced: r == head}
+		}
+		was, is := l.exposures[r], exposure{c.leader, m.Generation, [2]int{r.turns, head.turns}, c.now}
+		switch {
+		case !c.couldIsolate(r, head):
+			delete(l.exposures, r)
+		case was.leader != is.leader || was.generation != is.generation || was.turns != is.turns:
+			l.exposures[r] = is
+		}
+	}
+}
+
+// couldIsolate reports whether the leader can read a replica of the committed master and that master, and
+// may send commands to the replica.
+func (c *cluster) couldIsolate(r, head *redis) bool {
+	m := c.master()
+	in, _ := m.Instance(r.addr)
+	readable := func(r *redis) bool { return c.reaches(c.leader, r) && !r.loads(c.now) }
+	isCandidate := m.Failover != nil && !m.Failover.Switched && m.Failover.To == r.addr
+	return r.role == raftfsm.RoleReplica && r.of == head.addr && !isCandidate && c.isKnownMember(in) && c.hasLeader() &&
+		!c.restless && !m.PausedOrHeld() && !m.Unverified && readable(r) && readable(head)
+}
+
+// checkResyncs checks the full resyncs that have just finished, if the leader could have prevented them.
+func (c *cluster) checkResyncs() {
+	for _, r := range c.servers {
+		had := r.overwritten
+		r.overwritten = nil
+		e, exposed := c.ledger.exposures[r]
+		if had != nil && exposed && c.now.Sub(e.since) > 2*detector.ProbePeriod(c.master().Options.DownAfter) {
+			c.checkOverwrite(r, had, c.server(r.of))
+		}
+	}
+}
+
+// checkOverwrite fails unless one of the documented reasons allows the instance r to lose the data had in a
+// resync from master.
+func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
+	in, _ := c.master().Instance(r.addr)
+	if in.Waiver != raftfsm.WaiverNone || !c.master().Options.Quarantine ||
+		c.st.FeatureLevel() < raftfsm.QuarantineLevel {
+		return
+	}
+	lost := c.onlyCopies(r, had, master)
+	isObsoleteFile := had.volatile != nil && c.isTail(had.volatile.writesUnknownTo(&master.data))
+	if len(lost) == 0 || !had.hasLiveData(c.now) || isObsoleteFile {
+		return
+	}
+	first := c.ledger.writes[lost[0]]
+	baseline := max(master.keys, master.began)
+	surplus := min(had.keysUnknownTo(&master.data, c.now), had.keys-baseline)
+	switch {
+	case surplus >= 100 && 10*surplus >= baseline:
+		c.t.Fatalf("%s has the last copy of %d keys that %s never had, but resyncs from it", r.addr, surplus, master.addr)
+	case c.isTail(lost):
+	case master.emptyAt.After(first.at):
+		c.t.Fatalf("%s has the last copy of some writes, but resyncs from %s, which started empty", r.addr, master.addr)
+	case !c.isPlaced(had, first.at) || !c.isPlaced(&master.data, first.at):
+	default:
+		c.t.Fatalf("offsets show that only %s has some writes, but it resyncs from %s", r.addr, master.addr)
+	}
+}
+
+// onlyCopies returns the writes in had, the data of r, that neither the master nor another instance has.
+func (c *cluster) onlyCopies(r *redis, had *data, master *redis) []string {
+	return slices.DeleteFunc(had.writesUnknownTo(&master.data), func(w string) bool {
+		return slices.ContainsFunc(c.servers, func(other *redis) bool {
+			return other != r && (other.up || other.aof) && slices.Contains(other.writes, w)
+		})
+	})
+}
+
+// isTail reports whether each write was made on an instance that was not the committed master, or on a
+// master that failed soon afterwards and was replaced.
+func (c *cluster) isTail(writes []string) bool {
+	return !slices.ContainsFunc(writes, func(w string) bool {
+		o := c.ledger.writes[w]
+		return o.announced && !slices.ContainsFunc(c.ledger.replacements, func(x replacement) bool {
+			return x.of == o.by && !x.at.Before(o.at) && x.failedAt.Sub(o.at) <= longestTail
+		})
+	})
+}
+
+// isPlaced reports whether the data has kept its offsets since the given time, and the state knows its
+// replication history.
+func (c *cluster) isPlaced(d *data, since time.Time) bool {
+	return d.unplacedAt.Before(since) && slices.ContainsFunc(c.master().Lineage, func(b raftfsm.Branch) bool {
+		return b.ReplID == d.id || b.ReplID == d.former
+	})
+}
+
+// checkQuarantine fails if r is about to be quarantined after ordinary events.
+func (c *cluster) checkQuarantine(r *redis) {
+	if c.ledger.ordinary {
+		c.t.Fatalf("%s is quarantined, although nothing unusual has happened", r.addr)
+	}
+}
+
+// backUpData copies an RDB file of an instance.
+func (c *cluster) backUpData(r *redis) {
+	copied := *r
+	copied.save()
+	c.dataBackup = copied.dump
+}
