@@ -50,7 +50,7 @@ func lostWritesCmd(a *app) *cobra.Command {
 }
 
 // copyCmd returns "lost-writes copy", which copies the keys that exist only on a replica to its
-// master. By default, a complete copy also ends the replica's quarantine.
+// master. By default, it also ends the replica's quarantine if the master then has all its data.
 func copyCmd(a *app) *cobra.Command {
 	var login redislogin.Flags
 	var yes, keep bool
@@ -63,9 +63,13 @@ keys that the master has just deleted. The command does not copy those keys. Aft
 command lists the keys whose values differ between the two instances.
 
 Copying from a quarantined replica can bring back keys that were deleted on the master, so the
-command asks for confirmation. After a complete copy, the quarantine ends and the replica resyncs.
-If a key has different values on the two instances, the resync overwrites the replica's value. To
-postpone the resync and review those keys, use --keep-quarantine.`,
+command asks for confirmation. If the master then has all of the replica's data, the quarantine ends
+and the replica resyncs. To postpone the resync, use --keep-quarantine.
+
+The replica stays quarantined if a key differs or cannot be compared, or if the replica has a
+function library that the master does not have. The command then lists those keys with their sizes
+on both instances, and prints the commands to run next. The exit code is still 0. In a script, check
+the field quarantine_ended of the JSON output.`,
 		Example: `  sentinelctl lost-writes copy mymaster 10.0.0.2:6379
 
   # Copy from a quarantined replica, and keep it quarantined

@@ -22,6 +22,7 @@ import (
 // realGroup is a group of real Redis servers, which a fake node reports as the master cache.
 type realGroup struct {
 	t        *testing.T
+	node     *cluster
 	endpoint string
 	servers  []*harness.Redis
 	// onPrompt, if set, runs before the first typed answer is read.
@@ -49,7 +50,7 @@ func newRealGroup(t *testing.T, replicas int) *realGroup {
 		o.ReplicaOf = g.servers[0].Addr()
 	}
 	m.Address, node.masters = m.Instances[0].GetAddress(), []*sentinelv1.Master{m}
-	g.endpoint = serveNode(t, node)
+	g.node, g.endpoint = node, serveNode(t, node)
 	return g
 }
 

@@ -21,6 +21,18 @@ func (c *cluster) DiscardQuarantine(
 		c.note(ctx, q, sentinelv1.Consistency_CONSISTENCY_UNSPECIFIED)
 }
 
+// discarded returns the instances whose quarantine the node was asked to end.
+func (c *cluster) discarded() (instances []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, asked := range c.asked {
+		if q, ok := asked.(*sentinelv1.DiscardQuarantineRequest); ok && !q.GetValidateOnly() {
+			instances = append(instances, client.HostPort(q.GetInstance()))
+		}
+	}
+	return instances
+}
+
 // withQuarantine returns the sample cluster, in which one replica of the first master is
 // quarantined.
 func withQuarantine() (fake *cluster, m *sentinelv1.Master, in *sentinelv1.Instance) {

@@ -31,15 +31,16 @@ type Copier struct {
 	Timeout time.Duration
 	// Yes skips the confirmation prompt.
 	Yes bool
-	// KeepQuarantine leaves a quarantined replica quarantined after a complete copy.
+	// KeepQuarantine leaves a quarantined replica quarantined even if the master has all its data.
 	KeepQuarantine bool
 }
 
 // Run copies the keys that exist only on the replica at the given address to the master called
 // name, and prints the keys whose values differ. It never overwrites a key.
 //
-// If the replica is quarantined, Run asks for confirmation first. After a complete copy, it ends
-// the quarantine unless KeepQuarantine is set, and the replica then resyncs.
+// If the replica is quarantined, Run asks for confirmation first. If the master has all of the
+// replica's data after the copy, Run ends the quarantine unless KeepQuarantine is set, and the
+// replica then resyncs.
 func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) error {
 	m, err := cp.Cluster.CommittedMaster(ctx, name)
 	if err != nil {
@@ -77,7 +78,14 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 		err = fmt.Errorf("%w. Increase --timeout, or save the replica's data and copy its RDB file: %s BGSAVE", err,
 			save)
 	}
-	lines, document := copyReport(&c, "differs; unchanged on both instances: ")
+	lines, document := copyReport(&c)
+	for _, k := range c.Differ {
+		lines = append(lines, "differs; unchanged on both instances: "+k.String())
+	}
+	if len(c.NotCompared) > 0 {
+		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+
+			text.JoinFirstFew(toStrings(c.NotCompared), ", "))
+	}
 	if len(c.Differ)+len(c.NotCompared) > 0 {
 		lines = append(
 			lines,
@@ -87,7 +95,7 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
 }
 
-// confirmQuarantineCopy explains which data a copy from a quarantined instance can destroy, and
+// confirmQuarantineCopy explains the effects of a copy from a quarantined instance, and
 // asks for confirmation. Unless KeepQuarantine is set, it first checks that the cluster would end
 // the quarantine.
 func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Master, at *sentinelv1.Address) error {
@@ -96,7 +104,8 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 		if err := quarantine.CheckDiscard(ctx, cp.API, m, at); err != nil {
 			return err
 		}
-		then = ", and then end its quarantine. If a key exists on both, the master's value stays and the quarantined value is permanently deleted"
+		then = ". If the master then has all of its data, the quarantine ends and the instance resyncs. " +
+			"If any key or function library differs, the instance stays quarantined"
 	}
 	cp.Console.Noticef(
 		"warning: %s is quarantined, so it has not received recent deletions. Keys that were deleted on the master will come back.",
@@ -107,8 +116,8 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 }
 
 // copyQuarantined copies the keys that only the quarantined instance has to the master, and prints
-// the result. If the copy is complete and KeepQuarantine is not set, it ends the quarantine, so the
-// instance resyncs and loses its own data.
+// the result. It ends the quarantine only if the master provably has all of the instance's data,
+// and KeepQuarantine is not set.
 func (cp *Copier) copyQuarantined(
 	ctx context.Context,
 	c *replay.Copy,
@@ -136,42 +145,29 @@ func (cp *Copier) copyQuarantined(
 	if err != nil {
 		err = fmt.Errorf("the copy is incomplete, so %s stays quarantined: %w", client.HostPort(at), err)
 	}
-	ends := err == nil && !cp.KeepQuarantine
+	ends := err == nil && c.MasterHasAllData() && !cp.KeepQuarantine
 	if ends {
 		_, err = cp.API.DiscardQuarantine(ctx, quarantine.DiscardRequest(m, at))
 		ends = err == nil
 	}
-	lines, document := copyReport(c, "differs; the master's value stays: ")
-	if ends {
+	lines, document := differenceReport(c)
+	switch {
+	case ends:
 		lines = append(lines, quarantine.EndedMessage(at))
-	} else if err == nil {
-		lines = append(
-			lines,
-			"the instance stays quarantined; to resync it: sentinelctl quarantine discard "+
-				text.Args(m.GetName())+" "+text.Shell(client.HostPort(at)),
-		)
+	case err != nil:
+	case c.MasterHasAllData():
+		lines = append(lines, "the instance stays quarantined; to resync it: "+discardCommand(m, at))
+	default:
+		lines = append(lines, cp.nextSteps(c, m, at)...)
 	}
 	document["quarantine_ended"] = ends
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
 }
 
-// copyReport returns the result of a copy as text and as JSON. differs is printed before each key
-// whose values differ.
-func copyReport(c *replay.Copy, differs string) (lines []string, document map[string]any) {
+// copyReport returns the part of the result that every copy has, as text and as JSON.
+func copyReport(c *replay.Copy) (lines []string, document map[string]any) {
 	lines = []string{
 		fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), c.Replica.Addr, c.Master.Addr),
-	}
-	for _, k := range c.Differ {
-		lines = append(lines, differs+k.String())
-	}
-	if len(c.NotCompared) > 0 {
-		lines = append(
-			lines,
-			"not compared (larger than 1 MiB, or modified during the comparison): "+text.JoinFirstFew(
-				toStrings(c.NotCompared),
-				", ",
-			),
-		)
 	}
 	return lines, map[string]any{
 		"copied": c.Copied, "differ": toStrings(c.Differ), "not_compared": toStrings(c.NotCompared),

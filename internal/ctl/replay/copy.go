@@ -32,6 +32,16 @@ type Copy struct {
 	// Differ lists the keys that have a different value on the replica. NotCompared lists the keys
 	// that were too large to compare, or that changed during the comparison.
 	Differ, NotCompared []Key
+
+	// The remaining results are set only for a detached replica.
+
+	// Identical counts the keys that the master already had with the same value.
+	Identical int
+	// Differences describes the keys in Differ and NotCompared, the largest on the replica first.
+	Differences []Difference
+	// MissingLibraries and DifferingLibraries name the replica's function libraries that the master
+	// does not have, or has with different code. Libraries are never copied.
+	MissingLibraries, DifferingLibraries []string
 }
 
 // Run copies the keys that are missing on the master without overwriting any, and then compares the
@@ -42,23 +52,10 @@ func (c *Copy) Run(ctx context.Context) error {
 	if err := c.awaitCatchUp(ctx); err != nil {
 		return err
 	}
-	if !c.Detached {
-		return c.copyAndCompare(ctx)
+	if c.Detached {
+		return c.runDetached(ctx)
 	}
-	// A detached replica is resynced afterwards, so success must mean that the master still has
-	// every key.
-	before, err := c.Master.Info(ctx, "stats")
-	if err != nil {
-		return err
-	}
-	if err := c.copyAndCompare(ctx); err != nil {
-		return err
-	}
-	after, err := c.Master.Info(ctx, "stats")
-	if err == nil && after["evicted_keys"] != before["evicted_keys"] {
-		return ErrEvicted
-	}
-	return cmp.Or(err, c.awaitCatchUp(ctx))
+	return c.copyAndCompare(ctx)
 }
 
 // copyAndCompare scans the replica twice: first to copy the missing keys, and then to compare
@@ -66,10 +63,10 @@ func (c *Copy) Run(ctx context.Context) error {
 func (c *Copy) copyAndCompare(ctx context.Context) error {
 	err := c.scan(ctx, func(keys []Key) error {
 		_, missing, err := c.Master.PartitionByExistence(ctx, keys)
-		if err != nil {
-			return err
+		if err == nil {
+			_, err = c.copyMissing(ctx, missing)
 		}
-		return c.copyMissing(ctx, missing)
+		return err
 	})
 	if err != nil {
 		return err
@@ -138,35 +135,40 @@ func (c *Copy) awaitCatchUp(ctx context.Context) error {
 		c.Wait, ErrNotInSync)
 }
 
-// copyMissing copies keys, which must be in one database, from the replica to the master, and adds
-// them to c.Copied. A key is copied only if it stays missing on the master while the replica
-// catches up and until the write. This avoids restoring a key whose deletion has not yet reached
-// the replica.
-func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
+// copyMissing copies keys, which must be in one database, from the replica to the master. It adds
+// them to c.Copied, and returns their names, which are valid only without an error. A key is copied
+// only if it stays missing on the master while the replica catches up and until the write. This
+// avoids restoring a key whose deletion has not yet reached the replica.
+func (c *Copy) copyMissing(ctx context.Context, keys []Key) (copied []string, err error) {
 	if len(keys) == 0 {
-		return nil
+		return nil, nil
 	}
 	if _, err := c.Master.sendPerKey(ctx, keys, "WATCH"); err != nil {
-		return err
+		return nil, err
 	}
 	_, missing, err := c.Master.PartitionByExistence(ctx, keys)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	commands, err := c.restoreCommands(ctx, missing)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	replies, err := c.Master.transact(ctx, commands)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// A client wrote to one of the keys. Bisect, so that only that key is skipped.
 	if half := len(keys) / 2; len(replies) < len(commands) && half > 0 {
-		return cmp.Or(c.copyMissing(ctx, keys[:half]), c.copyMissing(ctx, keys[half:]))
+		first, firstErr := c.copyMissing(ctx, keys[:half])
+		second, err := c.copyMissing(ctx, keys[half:])
+		return append(first, second...), cmp.Or(firstErr, err)
 	}
 	c.Copied += len(flatten(replies))
-	return c.Master.firstRefusal(commands, replies)
+	for i := range replies {
+		copied = append(copied, commands[i][1])
+	}
+	return copied, c.Master.firstRefusal(commands, replies)
 }
 
 // restoreCommands waits for the replica to catch up, and returns RESTORE commands that recreate the

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -53,26 +54,33 @@ func readValue(key string, ask func(...[]string) ([]any, error)) (value, error) 
 	if err != nil {
 		return value{}, err
 	}
-	v := value{kind: fmt.Sprint(replies[0])}
-	if replies, err = ask(readCommand(v.kind, key), []string{"PTTL", key}); err != nil {
+	kind := fmt.Sprint(replies[0])
+	if replies, err = ask(readCommand(kind, key), []string{"PTTL", key}); err != nil {
 		return value{}, err
 	}
+	v := parseValue(kind, replies[0])
 	v.ttl, _ = replies[1].(int64)
-	switch v.kind {
+	return v, nil
+}
+
+// parseValue converts the reply to a [readCommand] to a value without a TTL.
+func parseValue(kind string, reply any) value {
+	v := value{kind: kind}
+	switch kind {
 	case "hash", "zset":
-		v.members = slices.Collect(slices.Chunk(flatten(replies[0]), 2))
+		v.members = slices.Collect(slices.Chunk(flatten(reply), 2))
 	case "stream":
-		entries, _ := replies[0].([]any)
+		entries, _ := reply.([]any)
 		for _, entry := range entries {
 			v.members = append(v.members, flatten(entry))
 		}
 	default:
-		v.members = slices.Collect(slices.Chunk(flatten(replies[0]), 1))
+		v.members = slices.Collect(slices.Chunk(flatten(reply), 1))
 	}
-	if v.kind == "hash" || v.kind == "set" {
+	if kind == "hash" || kind == "set" {
 		slices.SortFunc(v.members, slices.Compare)
 	}
-	return v, nil
+	return v
 }
 
 // readKey returns the value of a key in the selected database.
@@ -82,7 +90,22 @@ func (s *Server) readKey(ctx context.Context, key string) (value, error) {
 
 // equal reports whether two values have the same type and members. It ignores the TTL.
 func (v value) equal(other value) bool {
-	return v.kind == other.kind && slices.EqualFunc(v.members, other.members, slices.Equal)
+	same := slices.Equal[[]string]
+	if v.kind == "zset" {
+		same = sameMemberAndScore
+	}
+	return v.kind == other.kind && slices.EqualFunc(v.members, other.members, same)
+}
+
+// sameMemberAndScore compares two entries of a sorted set. Scores are compared as numbers, because
+// Redis 7.2 prints 0.1 for the score that earlier versions print as 0.10000000000000001.
+func sameMemberAndScore(a, b []string) bool {
+	if len(a) != 2 || len(b) != 2 {
+		return false
+	}
+	x, errA := strconv.ParseFloat(a[1], 64)
+	y, errB := strconv.ParseFloat(b[1], 64)
+	return a[0] == b[0] && errA == nil && errB == nil && x == y
 }
 
 // describeAgainst describes v on one line. If v has more than three members, the description omits
