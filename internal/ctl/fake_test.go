@@ -64,6 +64,8 @@ type cluster struct {
 
 	mu    sync.Mutex
 	asked []proto.Message
+	// failDiscardOf is an instance whose discard passes validation, and then fails.
+	failDiscardOf string
 }
 
 func (c *cluster) serve(t *testing.T) string {

@@ -4,8 +4,12 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
@@ -17,6 +21,9 @@ func (c *cluster) DiscardQuarantine(
 	ctx context.Context,
 	q *sentinelv1.DiscardQuarantineRequest,
 ) (*sentinelv1.DiscardQuarantineResponse, error) {
+	if !q.GetValidateOnly() && client.HostPort(q.GetInstance()) == c.failDiscardOf {
+		return nil, status.Error(codes.FailedPrecondition, "the master is down")
+	}
 	return &sentinelv1.DiscardQuarantineResponse{Changed: true},
 		c.note(ctx, q, sentinelv1.Consistency_CONSISTENCY_UNSPECIFIED)
 }
@@ -81,6 +88,59 @@ func TestCommandsAskBeforeTheyEndAQuarantine(t *testing.T) {
 		if r := ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK {
 			t.Errorf("%v: got exit %d, %q; want 0", args, r.status, r.stderr)
 		}
+	}
+}
+
+// withTwoQuarantines returns the sample cluster, in which two replicas of the master cache are
+// quarantined, and the addresses of those replicas.
+func withTwoQuarantines() (fake *cluster, first, second string) {
+	fake, m, in := withQuarantine()
+	other := &sentinelv1.Instance{
+		Address: addr("10.0.0.99", 6379), Quarantine: &sentinelv1.Quarantine{},
+		Observation: &sentinelv1.Observation{Keys: new(int64(5))},
+	}
+	m.Instances = append(m.Instances, other)
+	return fake, client.HostPort(in.GetAddress()), client.HostPort(other.GetAddress())
+}
+
+func TestDiscardAll(t *testing.T) {
+	fake, first, second := withTwoQuarantines()
+	endpoint := fake.serve(t)
+	expect := func(line string, code int, want string) {
+		t.Helper()
+		r := ctl(t.Context(), t, endpoint, nil, strings.Split(line, " ")...)
+		if out := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.status != code || !strings.Contains(out, want) {
+			t.Errorf("%s: got exit %d, %q; want %d and %q", line, r.status, out, code, want)
+		}
+	}
+	expect("quarantine discard cache --all", exit.Usage, "resync "+first+" (1000 keys), "+second+" (5 keys) from")
+	expect("quarantine discard cache --yes", exit.Usage, "or use --all")
+	expect("quarantine discard cache "+first+" --all --yes", exit.Usage, "cannot be used with HOST:PORT")
+	expect("quarantine discard --all --yes", exit.Usage, "usage:")
+	expect("quarantine discard queue-with-a-longer-name --all", exit.OK, "has no quarantined instance")
+	expect("__complete quarantine discard cache ", exit.OK, second)
+	expect("__complete quarantine discard --all ", exit.OK, "cache")
+	r := ctl(t.Context(), t, endpoint, nil, "__complete", "quarantine", "discard", "cache", "--all", "")
+	if r.stdout != ":4\n" {
+		t.Errorf("got the completions %q after --all, want none", r.stdout)
+	}
+	if got := fake.discarded(); len(got) > 0 {
+		t.Fatalf("discarded %v without confirmation", got)
+	}
+	expect("quarantine discard cache --all --yes -o json", exit.OK,
+		`{ "changed": true, "discarded": [ "`+first+`", "`+second+`" ], "remaining": [] }`)
+	if got := fake.discarded(); !slices.Equal(got, []string{first, second}) {
+		t.Errorf("discarded %v, want %s and %s", got, first, second)
+	}
+}
+
+func TestDiscardAllReportsAPartialResult(t *testing.T) {
+	fake, first, second := withTwoQuarantines()
+	fake.failDiscardOf = second
+	r := ctl(t.Context(), t, fake.serve(t), nil, "quarantine", "discard", "cache", "--all", "--yes")
+	if r.status != exit.Refused || !strings.Contains(r.stdout, first+" has ended") ||
+		!strings.Contains(r.stdout, "remaining instances: "+second+"\n") {
+		t.Errorf("got exit %d, %q, %q; want a refusal that names both instances", r.status, r.stdout, r.stderr)
 	}
 }
 
