@@ -25,15 +25,15 @@ func checkRecentFailovers(rep *reporter, w MasterView) {
 	if len(all) > 1 {
 		times = fmt.Sprintf(" %d times:", len(all))
 	}
-	rep.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times,
-		text.JoinFirstFew(each, ", "))
+	rep.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s%s", w.Master.Name, times,
+		text.JoinFirstFew(each, ", "), restoreHint(w.Master, all))
 }
 
-// describeFailoverCause describes the fault of the former master: a restart with missing data, or
+// describeFailoverCause describes the fault of the former master: a restart, or
 // else the cause of the first down vote, or else the failover's original reason.
 func describeFailoverCause(f *raftfsm.Failover) string {
 	if f.LostRunID != "" {
-		return "it restarted with missing data"
+		return describeRestart(f)
 	}
 	for _, vote := range f.Votes {
 		switch vote.Cause {
