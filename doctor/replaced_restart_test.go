@@ -19,7 +19,8 @@ func TestReplacedRestartExplainsHowToRestore(t *testing.T) {
 		{"an hour later", raftfsm.Failover{LostRunID: "a"}, 61 * time.Minute, false, false},
 		{"a crash", raftfsm.Failover{}, time.Minute, false, false},
 		{
-			"synchronous mode", raftfsm.Failover{LostRunID: "a", Durability: raftfsm.DurabilityGuaranteed},
+			"synchronous mode",
+			raftfsm.Failover{LostRunID: "a", Durability: raftfsm.DurabilityGuaranteed},
 			time.Minute, false, true,
 		},
 	} {

@@ -61,7 +61,7 @@ after the list was printed stays quarantined.`,
 			case all:
 				return discardAllQuarantined(cmd.Context(), a, args[0], yes)
 			case len(args) == 1:
-				return exit.Usagef("specify the quarantined instance as HOST:PORT after the master's name, or use --all")
+				return exit.Usagef("specify the instance as HOST:PORT after the master's name, or use --all")
 			}
 			at, err := session.ParseAddress(args[1])
 			if err != nil {

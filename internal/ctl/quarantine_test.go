@@ -109,7 +109,8 @@ func TestDiscardAll(t *testing.T) {
 	expect := func(line string, code int, want string) {
 		t.Helper()
 		r := ctl(t.Context(), t, endpoint, nil, strings.Split(line, " ")...)
-		if out := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.status != code || !strings.Contains(out, want) {
+		out := strings.Join(strings.Fields(r.stdout+r.stderr), " ")
+		if r.status != code || !strings.Contains(out, want) {
 			t.Errorf("%s: got exit %d, %q; want %d and %q", line, r.status, out, code, want)
 		}
 	}

@@ -101,7 +101,6 @@ func describeSize(s replay.KeySize, withTTL bool) string {
 func (cp *Copier) nextSteps(c *replay.Copy, m *sentinelv1.Master, at *sentinelv1.Address) []string {
 	instance, cli := client.HostPort(at), cp.Redis.CLICommand(m, at)
 	lines := []string{
-		"",
 		instance + " stays quarantined, because a resync would delete its version of the data listed above.",
 		"To save its data to an RDB file before you decide:",
 		"  " + cli + " BGSAVE",
