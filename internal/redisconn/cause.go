@@ -96,3 +96,22 @@ func CauseOf(err error) raftfsm.Cause {
 	}
 	return raftfsm.CauseError
 }
+
+// IsDenied reports whether an instance rejected a command for lack of ACL permissions.
+func IsDenied(err error) bool {
+	reply, ok := errors.AsType[ReplyError](err)
+	return ok && reply.isNoPerm()
+}
+
+// IsUnknownCommand reports whether an instance rejected a command because it is renamed or disabled.
+func IsUnknownCommand(err error) bool {
+	reply, ok := errors.AsType[ReplyError](err)
+	return ok && reply.isUnknown()
+}
+
+// IsMasterDown reports whether a disconnected replica rejected a command because of
+// replica-serve-stale-data no.
+func IsMasterDown(err error) bool {
+	reply, ok := errors.AsType[ReplyError](err)
+	return ok && strings.HasPrefix(reply.Text, "MASTERDOWN")
+}
