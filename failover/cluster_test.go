@@ -275,6 +275,7 @@ func (c *cluster) step() bool {
 		}
 	}
 	c.v.TransferredAt = c.leader.transferredAt
+	c.countLiveKeys()
 	step := c.next()
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}

@@ -78,6 +78,8 @@ type Readiness struct {
 	FailbackRejection string
 	// SlowMembers lists the members of the in-sync set that stall repeatedly.
 	SlowMembers []SlowMember
+	// FailedCounts lists the failed counts of the live keys of quarantined instances.
+	FailedCounts []observed.Count
 	// MasterInDoubt is the result of [observed.View.MasterInDoubt].
 	MasterInDoubt bool
 	// PromotionFailed is set if an attempt to promote the candidate of the open failover has failed.
@@ -129,6 +131,7 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 // unverified group, it does not check the replicas.
 func Ready(v observed.View) Readiness {
 	r := Readiness{Blockers: groupBlockers(v), Quorum: quorumCheckOf(v, v.Master.Options.Quorum)}
+	r.FailedCounts = failedCounts(v)
 	if f := v.Master.Failover; f != nil && !f.Switched {
 		r.PromotionFailed = v.Memory.Attempts.Failed[f.To] > 0
 	}

@@ -74,6 +74,7 @@ type redis struct {
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
 	denied                   []string
+	deniesScan               bool
 }
 
 type conf struct {

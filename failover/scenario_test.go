@@ -257,6 +257,12 @@ var events = []event{
 	{form("I denies the nodes the ACL permission for REPLICAOF"), func(_ *cluster, w eventArgs) {
 		w.redis(0).denied = []string{"replicaof"}
 	}},
+	{form("I denies the nodes the ACL permission for SCAN"), func(_ *cluster, w eventArgs) {
+		w.redis(0).deniesScan = true
+	}},
+	{form("I grants the nodes the ACL permission for SCAN"), func(_ *cluster, w eventArgs) {
+		w.redis(0).deniesScan = false
+	}},
 
 	{form("a client writes through proxy W"), func(c *cluster, w eventArgs) { c.writeThrough(w.text[0]) }},
 	{form("proxy W is disconnected from the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = true }},

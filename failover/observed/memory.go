@@ -19,6 +19,8 @@ type Memory struct {
 	Open   OpenFailover
 	// Reach holds the last reachability check of each instance. The executor records it.
 	Reach map[raftfsm.Addr]Reach
+	// Counts holds the last count of each quarantined instance's live keys. The executor records it.
+	Counts map[raftfsm.Addr]Count
 
 	// Each remaining field belongs to the rules named next to it. The executor records the results
 	// of those rules' steps in the field.

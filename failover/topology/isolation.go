@@ -31,6 +31,8 @@ func MaintainIsolation(v observed.View) steps.Step {
 			}
 		}
 		switch {
+		case keysHaveExpired(v, in):
+			return steps.EndQuarantine{Instance: in.Addr, Reason: raftfsm.EndKeysExpired}
 		case in.Isolated() && NeedsIsolation(v, in.Addr):
 			return steps.Isolate{Instance: in.Addr}
 		case !masterServes:
