@@ -27,6 +27,9 @@ type duties struct {
 	workers   sync.WaitGroup
 	// lastFailback is the group that last proposed a failback, or nil.
 	lastFailback *group
+	// countSlots has one element for each running count of live keys, and counted receives each finished count.
+	countSlots chan struct{}
+	counted    chan *countJob
 }
 
 // Duties does the leader's work in the given term until ctx is done. It returns the cause of ctx
@@ -36,6 +39,7 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	d := &duties{
 		e: e, term: term, startIndex: e.o.Cluster.State().Index(), groups: map[string]*group{},
 		due: dueGroups{masterless: map[string]bool{}, others: map[string]bool{}}, done: make(chan *group),
+		countSlots: make(chan struct{}, maxCounts), counted: make(chan *countJob),
 	}
 	e.resetOrders(true)
 	defer e.resetOrders(false)
@@ -71,6 +75,8 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 		case <-seen:
 		case s := <-d.done:
 			d.workerDone(s)
+		case job := <-d.counted:
+			d.countDone(job)
 		case <-timer.C:
 		case <-tick.C:
 			d.markAllDue(e.o.Cluster.State())
@@ -186,6 +192,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	if _, ok := st.Master(name); !ok {
 		if s != nil {
 			s.closeConns()
+			s.stopCounts()
 		}
 		d.e.forgetInputs(name)
 		delete(d.groups, name)
@@ -195,7 +202,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 		s = newGroup(name)
 		d.groups[name] = s
 	}
-	if step := d.decide(s); step != nil {
+	if step := d.decide(ctx, s); step != nil {
 		d.startWorker(ctx, s, step)
 	} else {
 		d.agenda.add(s)

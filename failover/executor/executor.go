@@ -102,6 +102,9 @@ type Conn interface {
 	KillAll(ctx context.Context) (int, error)
 	MarkDatabase(ctx context.Context, database int) error
 	ReadWrites(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error)
+	Databases(ctx context.Context) ([]int, error)
+	Select(ctx context.Context, database int) error
+	ScanCount(ctx context.Context, cursor uint64, batch int) (next uint64, keys int64, err error)
 	Close() error
 }
 

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,6 +47,7 @@ type group struct {
 	// was proposed.
 	begunEpoch uint64
 	begunAt    time.Time
+	counts     groupCounts
 
 	mu    sync.Mutex
 	conns map[raftfsm.Addr]Conn
@@ -75,8 +77,9 @@ func newGroup(name string) *group {
 
 // decide updates the group's memory and wakeAt, and returns the next step for a worker. It returns
 // nil if no worker is needed: the step only waits or requests INFO, which decide does itself, or
-// the group is backing off after a failure or is no longer monitored.
-func (d *duties) decide(s *group) steps.Step {
+// the group is backing off after a failure or is no longer monitored. It also starts and stops the
+// group's counts of live keys.
+func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 	now := time.Now()
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
@@ -90,12 +93,14 @@ func (d *duties) decide(s *group) steps.Step {
 		s.wakeAt = s.notBefore
 		return nil
 	}
+	s.memory.Counts = s.counts.results
 	v := d.viewOf(s, st, m)
 	s.memory = failover.Remember(v)
 	v.Memory = s.memory
 	d.e.saveInputs(s.name, v, d.observer(s))
 	s.clearCorrected(v)
 	defer d.watchAcks(s, m)
+	defer d.maintainCounts(ctx, s, v)
 	step := failover.Next(v)
 	switch step := step.(type) {
 	case steps.Rest:
@@ -141,6 +146,7 @@ func (d *duties) decide(s *group) steps.Step {
 func (s *group) pruneRemoved(m *raftfsm.Master) {
 	s.refreshedAt, s.repointFailures, s.redialAt = withoutRemoved(m, s.refreshedAt),
 		withoutRemoved(m, s.repointFailures), withoutRemoved(m, s.redialAt)
+	s.counts.results = withoutRemoved(m, s.counts.results)
 	mem := &s.memory
 	mem.Reach = withoutRemoved(m, mem.Reach)
 	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = withoutRemoved(m,

@@ -55,6 +55,7 @@ var commands = map[string]command{
 	"publish":   {arity: 3, loading: true, stale: true, run: (*client).publish},
 	"replicaof": {arity: 3, stale: true, run: (*client).replicaOf},
 	"role":      {arity: 1, loading: true, stale: true, run: (*client).role},
+	"scan":      {arity: 4, run: (*client).scan},
 	"script":    {arity: -2, stale: true, busy: true, subs: true, run: (*client).killScript},
 	"slaveof":   {arity: 3, stale: true, run: (*client).replicaOf},
 	"subscribe": {arity: -2, loading: true, stale: true, run: (*client).subscribe},

@@ -53,7 +53,8 @@ func (c *client) info(args []string) string {
 	if wants("keyspace") {
 		b.section("Keyspace")
 		if i.keys > 0 {
-			b.field("db0", "keys="+strconv.FormatInt(i.keys, 10)+",expires=0,avg_ttl=0")
+			b.field("db0", "keys="+strconv.FormatInt(i.keys, 10)+
+				",expires="+strconv.FormatInt(i.expiringKeys(), 10)+",avg_ttl=0")
 		}
 	}
 	return bulk(b.String())

@@ -36,6 +36,7 @@ type Instance struct {
 	unannounced  bool
 	announced    raftfsm.Addr // replica-announce-ip and -port; zero means addr
 	noStale      bool
+	liveKeys     *int64 // set by SetLiveKeys; nil if no key has a TTL
 	loading      bool
 	saving       bool
 	aof          bool
