@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -22,7 +23,49 @@ func quarantineCases() []findingCase {
 	saved := quarantined(detector.Info{HasRDB: true})
 	noCandidate := func(s *scene) { s.ready.Blockers = []failover.Blocker{{Code: failover.BlockNoGoodReplica}} }
 	another := func(s *scene) { s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")}) }
+	countFails := func(why observed.CountFailure) func(*scene) {
+		return func(s *scene) {
+			s.ready.FailedCounts = []observed.Count{
+				{CountRequest: observed.CountRequest{Instance: at("r2")}, Failure: why, Detail: "timeout"},
+			}
+		}
+	}
+	repaired := func(s *scene) { s.Instances[1].Quarantine.Cause = raftfsm.QuarantineRepaired }
 	return []findingCase{
+		{
+			"a count times out", masterFindings(saved, countFails(observed.CountFailed)), "quarantined/",
+			"Its live keys cannot be counted (timeout)",
+		},
+		{
+			"a count gets MASTERDOWN", masterFindings(saved, countFails(observed.CountMasterDown)), "quarantined/",
+			"redis-cli -h r2 -p 6379 CONFIG SET replica-serve-stale-data yes",
+		},
+		{
+			"a count is denied", masterFindings(saved, countFails(observed.CountDenied)), "quarantined/",
+			"redis-cli -h r2 -p 6379 ACL SETUSER default +scan +select",
+		},
+		{
+			"SCAN is renamed", masterFindings(saved, countFails(observed.CountUnknownCommand)), "quarantined/",
+			"sentinelctl set m 'rename-command=COMMAND NEWNAME'",
+		},
+		{
+			"the advice about a repaired AOF", masterFindings(saved, repaired), "quarantined/",
+			"; if you restored this instance's data on purpose, make it the master",
+		},
+		{
+			"the commands for a repaired AOF", masterFindings(saved, repaired), "quarantined/",
+			"sentinelctl failover m --force --to r2:6379; sentinelctl lost-writes copy m r2:6379; sentinelctl quarantine",
+		},
+		{
+			"two quarantined instances",
+			masterFindings(saved, another, func(s *scene) { s.Instances[2].Quarantine = s.Instances[1].Quarantine }),
+			"quarantined/ quarantined/", "all 2 quarantined instances, run sentinelctl quarantine discard m --all",
+		},
+		{
+			"only function libraries, in memory",
+			masterFindings(quarantined(detector.Info{Libraries: 1}), func(s *scene) { s.replica.Info.Keys = 0 }),
+			"quarantined/", "This copy exists only in memory",
+		},
 		{
 			"quarantined and saved", masterFindings(saved, another), "quarantined/",
 			"(key count 1000, master 7); choose one",
