@@ -41,8 +41,9 @@ var masterEntries = map[string]Entry{
 		Severity: Problem,
 		Effect:   effectLostWrites,
 		Condition: "An instance has significant data that the master never had. A resync would delete that data, so " +
-			"the cluster has isolated the instance instead. The quarantine ends automatically if all of the instance's " +
-			"keys expire. If the leader cannot count the live keys, the finding gives the reason and the fix.",
+			"the cluster has isolated the instance instead. The quarantine ends automatically if all of the " +
+			"instance's keys expire. If the leader cannot count the live keys, the finding gives the reason and " +
+			"the fix.",
 		Why: "the master is missing data that this instance has. The instance gets no client traffic. " +
 			"It is not promoted automatically unless it is a member of the in-sync set",
 		Advice: "choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. " +

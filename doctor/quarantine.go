@@ -35,8 +35,8 @@ func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 		f.setAdvice(repairedAdvice, f.Commands[1], f.Commands[0], f.Commands[2])
 	}
 	if n := countQuarantined(m); n > 1 {
-		f.Advice += fmt.Sprintf(". To discard the data of all %d quarantined instances, run sentinelctl quarantine discard %s",
-			n, text.Args(m.Name, "--all"))
+		f.Advice += fmt.Sprintf(". To discard the data of all %d quarantined instances, run ", n) +
+			"sentinelctl quarantine discard " + text.Args(m.Name, "--all")
 	}
 	facts := ""
 	if i := w.Seen(m.Address).Info; i != nil && i.Keys >= 0 && i.Keys != in.Quarantine.MasterKeys {

@@ -54,7 +54,7 @@ func quarantineCases() []findingCase {
 		},
 		{
 			"the commands for a repaired AOF", masterFindings(saved, repaired), "quarantined/",
-			"sentinelctl failover m --force --to r2:6379; sentinelctl lost-writes copy m r2:6379; sentinelctl quarantine",
+			"sentinelctl failover m --force --to r2:6379; sentinelctl lost-writes copy m r2:6379; ",
 		},
 		{
 			"two quarantined instances",

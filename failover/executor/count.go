@@ -15,7 +15,7 @@ const (
 	// maxCounts limits the counts of live keys that run concurrently on this node.
 	maxCounts = 4
 	// scanBatch is the COUNT of each SCAN, and scanPause is the pause before the next SCAN. A batch takes
-	// Redis about a millisecond.
+	// Redis one or two milliseconds.
 	scanBatch = 1000
 	scanPause = 2 * time.Millisecond
 	// scanTimeout limits each exchange of a count. It is generous, because nothing waits for a count.

@@ -97,7 +97,7 @@ func TestFirstCountMustBePrompt(t *testing.T) {
 			w.lead("a", nil)
 			w.quarantineOldMaster(all, 5, true)
 			if w.pass(time.Minute); w.endedByExpiry() != ends || w.scans() == 0 {
-				t.Errorf("after %v, want a scan, and the end of the quarantine to be %t:\n%s", delay, ends, w.describe())
+				t.Errorf("after %v, want a scan, and ended to be %t:\n%s", delay, ends, w.describe())
 			}
 		})
 	}

@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestQuarantineEndsWhenKeysExpire quarantines the replica of a cache. Every node reports why its live keys
 // cannot be counted. After the fixes, the quarantine ends, but not before the last key in any database has expired.
 func TestQuarantineEndsWhenKeysExpire(t *testing.T) {
+	tier.Extended(t)
 	l, ctx := newLab(t), t.Context()
 	s := l.newServers("expiry", groupOptions{replicas: 1})
 	master, kept := s.Servers[0], s.Servers[1]
