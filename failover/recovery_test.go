@@ -177,6 +177,9 @@ func (c *cluster) healthProblem() string {
 		if r.up && in.Quarantine != nil && (r.role != raftfsm.RoleReplica || r.of != raftfsm.QuarantineAddr) {
 			return "a quarantined instance is not isolated"
 		}
+		if r.up && in.Quarantine != nil && !r.hasLiveData(c.now) && !r.deniesScan {
+			return "an instance without live data is still quarantined"
+		}
 		// a reset makes the cluster forget it, and nothing shows which group a stranger belongs to
 		stranger := r.of == unusedAddr && (!m.IsMember(in.Addr) && r.keys > 0 || in.Unconfirmed && m.Restored)
 		if r.absent || stranger || in.Quarantine != nil || in.Maintenance != nil ||

@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // fillKeys is a script that creates ARGV[1] keys.
@@ -28,6 +29,9 @@ func TestProbeKeepsAVolumeWithMoreData(t *testing.T) {
 		}
 		c := redis.NewClient(&redis.Options{Addr: r.Addr()})
 		t.Cleanup(func() { _ = c.Close() })
+		if err := lab.Poll.Until(t.Context(), func() error { return c.Ping(t.Context()).Err() }); err != nil {
+			t.Fatal(err)
+		}
 		return c, &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(r.Port())}
 	}
 	master, masterAddr := start()
