@@ -54,4 +54,9 @@ func (c *cluster) playOrdinary(event string) {
 		}
 	}
 	c.pass(time.Minute)
+	for _, r := range c.servers {
+		if r.saves {
+			r.save() // A save point has been reached.
+		}
+	}
 }

@@ -70,6 +70,9 @@ func (c *cluster) updateLedger() {
 			}
 			l.writes[w] = origin{by: r, at: c.now, announced: r == head}
 		}
+		if i := c.obs[r.addr].Info; i != nil && i.RunID == r.runID && !i.Loading {
+			r.unread = false
+		}
 		was, is := l.exposures[r], exposure{c.leader, m.Generation, [2]int{r.turns, head.turns}, c.now}
 		switch {
 		case !c.couldIsolate(r, head):

@@ -61,6 +61,8 @@ type redis struct {
 	lists     []raftfsm.Addr
 	moves     string // master_failover_state
 
+	// unread is set until the leader has read the present process.
+	unread bool
 	// overwritten is the data that a full resync has just replaced, until the cluster has checked it.
 	overwritten *data
 
@@ -108,7 +110,7 @@ func (r *redis) start(now time.Time) {
 	r.role, r.of, r.link, r.lost, r.heard, r.copyUntil = r.config.role, r.config.of, false, time.Time{},
 		time.Time{}, time.Time{}
 	had := r.data
-	r.volatile = nil
+	r.volatile, r.unread = nil, true
 	switch {
 	case r.aof: // it has all data, and no history
 		r.offset, r.unplacedAt = 0, now
@@ -155,6 +157,9 @@ func (r *redis) renew(backlog bool) {
 // command applies a write of so many bytes, after which the keys are the given ones.
 func (r *redis) command(bytes int64, keys func(write string) []batch) {
 	r.commands++
+	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) {
+		r.emptyAt = time.Time{} // INFO can no longer show that it started empty
+	}
 	write := fmt.Sprint(r.name, r.commands)
 	r.record(write, keys(write))
 	r.offset, r.written = r.offset+bytes, r.written+bytes
@@ -193,7 +198,11 @@ func (r *redis) truncateAOF(writes int64) {
 }
 
 // restore replaces the server's files with a backup, which takes effect at the next start.
-func (r *redis) restore(backup data) { r.data, r.dump = backup, &backup }
+func (r *redis) restore(backup data) {
+	if r.dump = &backup; r.aof {
+		r.data = backup
+	}
+}
 
 // update changes existing keys.
 func (r *redis) update(n int64) { r.command(n, func(string) []batch { return r.batches }) }

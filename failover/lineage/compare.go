@@ -127,17 +127,12 @@ func (c Comparison) withSuccessor(l branches, n int) Comparison {
 }
 
 // mayHaveObsoleteFile reports whether the instance has the data of an RDB file that its previous process did
-// not maintain, such as the file of an earlier full resync. The file must not be known to be newer than the
-// last reading of that process.
+// not maintain, such as the file of a full resync long ago. If the file belongs to a history in the lineage, its
+// offset is better evidence.
 func mayHaveObsoleteFile(l branches, s *detector.Start, i *detector.Info) bool {
-	file := s.Loaded.Position
-	if s.Loaded.Master {
-		file = s.Parent
-	}
-	newer := l.index(file.ReplID, len(l)) > l.index(s.Before.ReplID, len(l)) ||
-		file.ReplID == s.Before.ReplID && file.Offset > s.Before.Offset
 	loadedFile := !i.AOF && s.Source != detector.SourceNothing && !s.Loaded.Linked
-	return s.Volatile && loadedFile && isUnsynced(s, i) && l.includesID(s.Before.ReplID) && !newer
+	placed := l.includesID(i.ReplID) || l.includesID(i.ReplID2)
+	return s.Volatile && loadedFile && !placed && isUnsynced(s, i) && l.includesID(s.Before.ReplID)
 }
 
 // isUnsynced reports whether the instance has not resynced since its restart or promotion.

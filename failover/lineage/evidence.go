@@ -19,8 +19,11 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i, master *detector.Info) 
 		MasterEmpty: WouldEmpty(v, i, master), Guessed: v.Master.Guessed && in.SyncedReplID == "",
 		InSyncSet: HasAcknowledgedWrites(v, in.Addr, i),
 	}
-	if e.Takeover != discard.Restart {
+	switch {
+	case e.Takeover != discard.Restart:
 		e.Dropped = c.successor.Dropped
+	case c.successor.Estimated && c.successor.Keys.Total > 0:
+		e.MasterEmpty = false // The master has reloaded its keys, so clients have deleted them since.
 	}
 	o, _ := v.Observe(in.Addr)
 	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && !s.Promoted && e.Takeover != discard.Restart &&

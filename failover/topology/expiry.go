@@ -125,6 +125,8 @@ func keysHaveExpired(v observed.View, in raftfsm.Instance) bool {
 	switch {
 	case !isServing(master) || !v.RespondedRecently(v.Master.Address) || v.MasterInDoubt():
 		return false
+	case master.ReplID != v.MasterRecord().ReplID:
+		return false // The permission to resync would expire as soon as the master's restart was committed.
 	case c.Live == 0 && c.Data.Libraries == 0:
 		return true
 	}

@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"context"
 	"crypto/tls"
 	"strings"
 	"testing"
@@ -10,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // fillKeys is a script that creates ARGV[1] keys.
@@ -29,9 +30,7 @@ func TestProbeKeepsAVolumeWithMoreData(t *testing.T) {
 		}
 		c := redis.NewClient(&redis.Options{Addr: r.Addr()})
 		t.Cleanup(func() { _ = c.Close() })
-		if err := lab.Poll.Until(t.Context(), func() error { return c.Ping(t.Context()).Err() }); err != nil {
-			t.Fatal(err)
-		}
+		wait.Poller{}.For(t, "Redis to start", func(ctx context.Context) error { return c.Ping(ctx).Err() })
 		return c, &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(r.Port())}
 	}
 	master, masterAddr := start()
