@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -292,12 +293,12 @@ func memoryRisk(in Instance, name, wants string, limit int64) string {
 	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }
 	switch to := intOrZero(wants); {
 	case name == "maxmemory" && reached(to) && (limit == 0 || to < limit):
-		return "the instance already uses " + formatBytes(used) +
+		return "the instance already uses " + text.Bytes(used) +
 			", so it will evict keys or reject writes, now or when it is promoted"
 	case name == "maxmemory" && to == 0:
 		return "the instance no longer has a memory limit"
 	case name == "maxmemory" && host != 0 && to > host && limit != 0:
-		return "the host has only " + formatBytes(host) + " of memory"
+		return "the host has only " + text.Bytes(host) + " of memory"
 	case name == "maxmemory-policy" && wants != "noeviction" && reached(limit):
 		return "the instance has reached maxmemory, so it will evict keys, now or when it is promoted"
 	}

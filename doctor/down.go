@@ -303,7 +303,7 @@ func (w MasterView) rdbGap() string {
 		case in.Quarantine != nil: // it does not resync
 		case o.Info != nil && o.Info.ReplID == master.Info.ReplID && o.Info.Offset > master.Info.Offset:
 			return fmt.Sprintf("may be missing the last %s of the replication stream that %s received",
-				formatBytes(o.Info.Offset-master.Info.Offset), in.Addr)
+				text.Bytes(o.Info.Offset-master.Info.Offset), in.Addr)
 		case o.Info == nil, o.Down, o.Info.MasterLinkUp: // its final offset is unknown
 			return "may be missing writes that " + in.Addr.String() + " received"
 		}

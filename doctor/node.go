@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -184,7 +185,7 @@ func checkClock(rep *reporter, c Clock, asked string) {
 // diskPassedText returns the text to show if a node's disk check passes: the free space of its data
 // directory and the median fsync time.
 func diskPassedText(d Disk) string {
-	text := fmt.Sprintf("%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
+	text := fmt.Sprintf("%s has %s free of %s", d.Dir, text.Bytes(d.Free), text.Bytes(d.Size))
 	if d.FsyncP50 == 0 {
 		return text + "; fsync has not been measured yet"
 	}
@@ -219,9 +220,9 @@ func checkDiskSpace(rep *reporter, d Disk) {
 	}
 	switch {
 	case d.Free < diskProblem:
-		rep.add("disk_full", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
+		rep.add("disk_full", "%s has %s free of %s", d.Dir, text.Bytes(d.Free), text.Bytes(d.Size))
 	case d.Free < diskWarn:
-		rep.add("disk_low", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
+		rep.add("disk_low", "%s has %s free of %s", d.Dir, text.Bytes(d.Free), text.Bytes(d.Size))
 	}
 	switch {
 	case d.Inodes == 0:
@@ -230,17 +231,6 @@ func checkDiskSpace(rep *reporter, d Disk) {
 	case d.FreeInodes < inodeWarn:
 		rep.add("inodes_low", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
 	}
-}
-
-// formatBytes formats n in GiB or MiB, or in bytes if it is below 1 MiB.
-func formatBytes(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%d bytes", n)
 }
 
 // node returns the node with the given name, or the zero Node.

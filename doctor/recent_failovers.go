@@ -63,9 +63,9 @@ func describeLoss(f *raftfsm.Failover) string {
 	case loss.Kind == raftfsm.LossExact && loss.Bytes == 0:
 		return "no writes lost"
 	case loss.Kind == raftfsm.LossExact:
-		return formatBytes(loss.Bytes) + " of writes lost"
+		return text.Bytes(loss.Bytes) + " of writes lost"
 	case loss.Kind == raftfsm.LossLowerBound && loss.Bytes > 0:
-		return "at least " + formatBytes(loss.Bytes) + " of writes lost"
+		return "at least " + text.Bytes(loss.Bytes) + " of writes lost"
 	}
 	return "data loss unknown"
 }

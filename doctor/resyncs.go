@@ -93,7 +93,7 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 			rep.expand(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (disconnects > c.Disconnects || !counted && written >= limit/2):
 		f := rep.addForInstance(master.Addr, "copies_repeat",
-			"%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
+			"%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, text.Bytes(limit))
 		free := master.InfoValues["total_system_memory"] - master.InfoValues["used_memory_rss"]
 		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
 		if want <= limit {
@@ -109,8 +109,8 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 		}
 		f.setAdvice(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
 			"The master's host has %s of memory that Redis does not use. "+
-			"Less may be available because of other programs or a container limit", formatBytes(want),
-			formatBytes(free))+persistAdvice, commands...)
+			"Less may be available because of other programs or a container limit", text.Bytes(want),
+			text.Bytes(free))+persistAdvice, commands...)
 	case len(peers) > 0 && took >= replTimeout(peers[0])/2:
 		timeout := replTimeout(peers[0])
 		want := max(10*timeout, time.Minute)

@@ -297,12 +297,12 @@ func intOrZero(v string) int64 {
 	return n
 }
 
-// formatMemoryLimit is like formatBytes, but labels 0 as no limit.
+// formatMemoryLimit is like text.Bytes, but labels 0 as no limit.
 func formatMemoryLimit(n int64) string {
 	if n == 0 {
 		return "0 (no limit)"
 	}
-	return formatBytes(n)
+	return text.Bytes(n)
 }
 
 // parseVersion returns the three numbers of a version, or nil if v is not a version. It ignores a

@@ -60,7 +60,7 @@ func checkBacklog(rep *reporter, g Group) {
 	var small, commands []string
 	for _, in := range g.instancesToConfigure() {
 		if size := intOrZero(in.Settings["repl-backlog-size"]); size > 0 && size < minSyncBacklog {
-			small = append(small, fmt.Sprintf("%s on %s", formatBytes(size), in.Addr))
+			small = append(small, fmt.Sprintf("%s on %s", text.Bytes(size), in.Addr))
 			commands = append(commands, rep.expandCommands(in.Addr, Catalogue["sync_backlog_small"].Commands...)...)
 		}
 	}

@@ -64,3 +64,14 @@ func Shell(word string) string {
 // SetsDirection reports whether r is a Unicode control character that embeds, overrides or isolates
 // the text direction.
 func SetsDirection(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }
+
+// Bytes formats n in GiB or MiB, or in bytes if it is below 1 MiB.
+func Bytes(n int64) string {
+	switch {
+	case n >= 1<<30:
+		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
+	case n >= 1<<20:
+		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	}
+	return fmt.Sprintf("%d bytes", n)
+}
