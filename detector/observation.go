@@ -79,6 +79,9 @@ type Observation struct {
 	Modules []string
 	// MemoryLimit is the limit as this node last read it, or nil if it is unknown.
 	MemoryLimit *MemoryLimit
+	// Profile is the last requested reading of the settings and the load, or nil if there is none. It
+	// may describe an earlier process.
+	Profile *Profile
 }
 
 // MemoryLimit is an instance's maxmemory and maxmemory-policy.

@@ -75,6 +75,7 @@ type watch struct {
 	secondConnAt       time.Time
 	countedUnreachable bool        // The instance is counted in [Fleet.unreachable].
 	inspection         *inspection // Nil if an inspection is needed.
+	profiler           profiler
 }
 
 // snapshot is what a watch publishes. It is immutable.
@@ -180,6 +181,7 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	sent := time.Now()
 	asked, kind := w.plan, w.chooseProbe(sent)
+	w.startProfileReading()
 	w.track.RecordSent(sent)
 	w.publish()
 	until := w.replyDeadline(sent)
@@ -363,7 +365,7 @@ func (w *watch) publish() {
 	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info,
 		w.infoAt, w.roleSince, w.writes
 	next.obs.FirstReading, next.obs.Start, next.obs.TLSError, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
-	next.obs.Symptoms = w.symptoms
+	next.obs.Symptoms, next.obs.Profile = w.symptoms, w.profiler.last
 	next.obs.RoundTrip = w.roundTrips.Estimate()
 	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
 		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.

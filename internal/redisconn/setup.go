@@ -56,6 +56,11 @@ func (c *Conn) Modules(ctx context.Context) []string {
 	if !ok {
 		return nil
 	}
+	return moduleNames(info)
+}
+
+// moduleNames returns the result of [Conn.Modules] for an INFO text.
+func moduleNames(info string) []string {
 	names := []string{}
 	for name := range modulesIn(info) {
 		if name != "lua" {
