@@ -78,12 +78,13 @@ var zoneEntries = map[string]Entry{
 		Commands:  run("sentinelctl zone list"),
 	},
 	"failback_pending": {
-		Severity:  Warning,
-		Effect:    effectNone,
-		Condition: "A master has `failback-after-milliseconds`, and is outside its home zone.",
-		Why:       "the cluster will switch the master back, and its clients will have to reconnect",
-		Advice:    "no action is needed unless this lasts longer than expected. In that case, check the replicas at home",
-		Commands:  run("sentinelctl explain {master}"),
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A master has `failback-after-milliseconds`, and is outside its home zone. " +
+			"If promoting the replica at home would harm clients, the failback waits and the finding names the problem.",
+		Why:      "the cluster will switch the master back, and its clients will have to reconnect",
+		Advice:   "no action is needed unless this lasts longer than expected. In that case, check the replicas at home",
+		Commands: run("sentinelctl explain {master}"),
 	},
 	"failback_suspended": {
 		Severity:  Warning,

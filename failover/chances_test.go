@@ -118,6 +118,8 @@ var chances = withPatterns([]chance{
 	{1, "I receives FLUSHALL", isMaster, nil},
 	{1, "I publishes a message", isMaster, nil},
 	{1, "I is set to priority 0", isUp, nil},
+	{3, "I gets a maxmemory of N keys", hasZones, nil},
+	{3, "I restarts with a maxmemory of N keys", hasZones, nil},
 	{1, "I rejects REPLICAOF NO ONE", always, nil},
 	{2, "I is manually promoted", isUp, nil},
 	{2, "I is manually repointed to I", isAnother, nil},

@@ -291,6 +291,7 @@ func (c *cluster) step() bool {
 	case steps.Measure:
 		c.wait, c.cared = step.Reason, true
 		c.refreshInfo(step.Instances...)
+		c.readProfiles(step.Profiles...)
 		return false
 	case steps.Prepare:
 		c.wait, c.cared = "a failover may be imminent", true
@@ -301,6 +302,7 @@ func (c *cluster) step() bool {
 	}
 	index, failures := c.st.Index(), c.failures
 	was := c.master()
+	c.checkFailbackTarget(step)
 	c.perform(step)
 	c.checkPromise(was)
 	c.rememberMembers(was)

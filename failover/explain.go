@@ -21,6 +21,9 @@ type Explanation struct {
 	// Warnings are the other problems that [Ready] finds, such as a disconnected replica that would
 	// be promoted anyway.
 	Warnings []Blocker
+	// Harms has the problems that clients would have after a switchover to each replica. It omits
+	// replicas that could not be compared with the master.
+	Harms map[raftfsm.Addr][]candidates.Harm
 	// Loss estimates what a failover would lose now. It is a lower bound or unknown, and never
 	// exact.
 	Loss raftfsm.Loss
@@ -48,11 +51,22 @@ func Explain(v observed.View) Explanation {
 		}
 	}
 	e.Warnings = append(e.Warnings, r.Warnings...)
-	e.Loss = lossOf(e.Choice)
+	e.Loss, e.Harms = lossOf(e.Choice), harmsOfReplicas(v)
 	if o, ok := v.Observe(v.Master.Address); ok && o.Info != nil {
 		e.MasterAgeMs = v.Now.Sub(o.InfoAt).Milliseconds()
 	}
 	return e
+}
+
+// harmsOfReplicas returns [Explanation.Harms].
+func harmsOfReplicas(v observed.View) map[raftfsm.Addr][]candidates.Harm {
+	all := map[raftfsm.Addr][]candidates.Harm{}
+	for _, a := range v.ReplicaAddrs() {
+		if harms := candidates.Harms(v, a); len(harms) > 0 && harms[0].Code != candidates.HarmUnread {
+			all[a] = harms
+		}
+	}
+	return all
 }
 
 // lossOf returns the replication lag of the selected replica as a lower bound for the loss. The

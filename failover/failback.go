@@ -17,6 +17,10 @@ import (
 const (
 	// failbackCheckInterval is how often the master and the replicas at home are read before a failback.
 	failbackCheckInterval = time.Second
+	// profileInterval is how often their profiles are read, so that the status shows a problem early.
+	profileInterval = 10 * time.Second
+	// maxProfileAge is the age limit for the profiles on which a failback begins.
+	maxProfileAge = 3 * time.Second
 	// maxAckLag is the highest lag that the master reports for a replica with a working link.
 	maxAckLag = 2 * time.Second
 	// failbackMaxWait is the max-wait of a failback. It allows for a slow link between the zones.
@@ -29,7 +33,7 @@ const (
 )
 
 // failBack is the rule that begins a switchover to the home zone, once a replica there has been in
-// sync for failback-after-milliseconds.
+// sync for failback-after-milliseconds. It waits while the promotion would harm clients.
 func failBack(v observed.View) steps.Step {
 	m := v.Master
 	if len(v.Memory.Failback) == 0 || v.MasterInDoubt() || v.State.FailingBack() != "" ||
@@ -49,13 +53,16 @@ func failBack(v observed.View) steps.Step {
 			if !isDue(in) {
 				return candidates.RejectZone, "it has not been in sync in the home zone for failback-after-milliseconds"
 			}
-			return candidates.CheckPlanned(v, in, o)
+			return candidates.CheckHarmless(v, in, o)
 		})
 	if _, fresh := v.Info(m.Address); !fresh || len(sel.Stale) > 0 {
 		return steps.Measure{Instances: append(due, m.Address), Reason: "a failback is due", For: v.ProbePeriod()}
 	}
 	if _, blockers := Preflight(v, sel.Best); !sel.OK || len(blockers) > 0 {
 		return nil
+	}
+	if old := outdatedProfiles(v, maxProfileAge+v.ReadingDelay, sel.Best, m.Address); len(old) > 0 {
+		return steps.Measure{Profiles: old, Reason: "a failback is due", For: v.ProbePeriod()}
 	}
 	b := NewBegin(v, sel, raftfsm.KindPlanned, "failback to home zone "+m.Options.HomeZone)
 	b.Failback, b.MaxWait = true, failbackMaxWait
@@ -97,7 +104,7 @@ func FailbackCondition(m *raftfsm.Master, masterInDoubt bool) string {
 	return fmt.Sprintf("%s been in sync there for %v", replicas, m.Options.FailbackAfter)
 }
 
-// failbackRejection returns why a switchover would reject a replica in the home zone, if it would reject all of
+// failbackRejection returns why a failback would reject a replica in the home zone, if it would reject all of
 // them. It returns "" if one is eligible, or is only waiting to be read or to finish a resync or a save.
 func failbackRejection(v observed.View) (why string) {
 	m := v.Master
@@ -109,7 +116,12 @@ func failbackRejection(v observed.View) (why string) {
 			continue
 		}
 		o, _ := v.Observe(in.Addr)
-		switch code, detail := candidates.CheckPlanned(v, in, o); code {
+		switch code, detail := candidates.CheckHarmless(v, in, o); code {
+		case candidates.RejectHarmful:
+			if awaitsProfile(v, in.Addr) || awaitsProfile(v, m.Address) {
+				return ""
+			}
+			why = cmp.Or(why, fmt.Sprintf("promoting %s would harm clients: %s", in.Addr, detail))
 		case "", candidates.RejectUnseen, candidates.RejectStale, candidates.RejectLoading, candidates.RejectSyncing,
 			candidates.RejectSaving:
 			return ""
@@ -118,6 +130,25 @@ func failbackRejection(v observed.View) (why string) {
 		}
 	}
 	return why
+}
+
+// awaitsProfile reports whether an instance has neither a current profile nor a failed reading.
+func awaitsProfile(v observed.View, a raftfsm.Addr) bool {
+	p, failure := candidates.CurrentProfile(v, a)
+	return p == nil && failure == ""
+}
+
+// outdatedProfiles returns those of the instances whose profile is missing, is older than maxAge, or
+// describes another process.
+func outdatedProfiles(v observed.View, maxAge time.Duration, instances ...raftfsm.Addr) []raftfsm.Addr {
+	return slices.DeleteFunc(slices.Clone(instances), func(a raftfsm.Addr) bool {
+		o, _ := v.Observe(a)
+		if o.Profile == nil {
+			return false
+		}
+		age := v.Now.Sub(o.Profile.At)
+		return age < failbackCheckInterval || age < maxAge && !awaitsProfile(v, a)
+	})
 }
 
 // replicasAtHome returns the replicas in the home zone, or nil if the group must not fail back now.
@@ -169,7 +200,7 @@ func isFitForFailback(v observed.View, a raftfsm.Addr) bool {
 		line, listed = observed.ReplicaLine(master, v.State.ResolvedAddr(a))
 	}
 	stalled := listed && (line.State != observed.Online || line.Lag > maxAckLag) || candidates.IsLagging(v, o)
-	capable := o.Info.Priority > 0 && len(o.Denied) == 0 && len(candidates.MissingModules(v, a)) == 0
+	capable := o.Info.Priority > 0 && len(o.Denied) == 0
 	return topology.Follows(v, a, o.Info, master) && !stalled && capable
 }
 
@@ -187,7 +218,9 @@ func watchHomeZone(v observed.View, idle steps.Step) steps.Step {
 	if step.For == 0 || step.For > failbackCheckInterval/2 {
 		step.For = failbackCheckInterval / 2
 	}
-	for _, a := range append(home, v.Master.Address) {
+	home = append(home, v.Master.Address)
+	step.Profiles = outdatedProfiles(v, profileInterval, home...)
+	for _, a := range home {
 		if o, _ := v.Observe(a); v.Now.Sub(o.InfoAt) >= failbackCheckInterval {
 			step.Instances = append(step.Instances, a)
 		}

@@ -17,6 +17,8 @@ type Order struct {
 	// Force allows a switchover to a replica that could keep no member of its in-sync set in strict
 	// mode. The switchover still loses no writes.
 	Force bool
+	// RefuseHarm limits a switchover to the replicas without [candidates.Harms]. It overrides Force.
+	RefuseHarm bool
 	// MaxWait limits the time until a switchover has promoted its candidate. After that it is
 	// rolled back.
 	MaxWait time.Duration

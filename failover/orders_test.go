@@ -18,6 +18,7 @@ func (c *cluster) measure() {
 		c.leader.asked[r.addr] = true
 	}
 	c.observeAll()
+	c.readProfiles(c.view().AllAddrs()...)
 }
 
 // order begins a manual failover, as the executor does.

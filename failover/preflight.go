@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
@@ -70,6 +71,12 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 // PreflightForced is [Preflight] for a switchover with [Order.Force].
 func PreflightForced(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
 	sel := candidates.SelectPlannedForced(v, to)
+	return sel, switchoverBlockers(v, sel, to)
+}
+
+// PreflightHarmless is [Preflight] for a switchover with [Order.RefuseHarm].
+func PreflightHarmless(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
+	sel := candidates.SelectHarmless(v, to)
 	return sel, switchoverBlockers(v, sel, to)
 }
 
@@ -177,7 +184,20 @@ func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.A
 			why = append(why, c.Addr.String()+": "+c.Detail)
 		}
 	}
-	return []Blocker{{code, "no replica can be promoted: " + text.JoinFirstFew(why, "; ") + noMemberAdvice(v, sel)}}
+	advice := cmp.Or(noMemberAdvice(v, sel), harmAdvice(v, sel))
+	return []Blocker{{code, "no replica can be promoted: " + text.JoinFirstFew(why, "; ") + advice}}
+}
+
+// harmAdvice returns the sentence that ends a refusal if a replica was rejected because its promotion
+// would harm clients. Otherwise it returns "".
+func harmAdvice(v observed.View, sel candidates.Selection) string {
+	for _, c := range sel.Candidates {
+		if c.Rejection == candidates.RejectHarmful {
+			return ". Fix the replica. To promote it anyway, run: sentinelctl switchover " +
+				text.Args(v.Master.Name, "--to", c.Addr.String())
+		}
+	}
+	return ""
 }
 
 // noMemberAdvice returns the sentences that end a refusal if a replica was rejected because it could

@@ -16,6 +16,7 @@ type redis struct {
 	name string
 	addr raftfsm.Addr
 	data
+	capacity
 
 	up, hangs, cut bool // cut means that it is partitioned from everything
 	absent         bool // it is started only later

@@ -23,6 +23,7 @@ import (
 //	next [DURATION]            shows the cluster's next action, or all actions in that time
 //	explain [switchover]       shows what a failover, or a switchover, would do now
 //	without ZONE               shows what the loss of a zone would do
+//	failback                   shows why the replicas in the home zone are rejected
 //	ckquorum                   shows the reply to SENTINEL CKQUORUM
 //	instances                  shows the real role and data of each instance
 //
@@ -61,6 +62,8 @@ func play(t *testing.T, folder string) {
 				return c.named(c.explain(d))
 			case "without":
 				return c.named(c.withoutZone(d.CmdArgs[0].Key))
+			case "failback":
+				return c.named(c.failbackStatus())
 			case "ckquorum":
 				return c.named(c.checkQuorum(d))
 			case "instances":
@@ -245,6 +248,8 @@ var events = []event{
 		w.redis(0).moves = "waiting-for-sync"
 	}},
 	{form("I is set to priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
+	{form("I gets a maxmemory of N keys"), setMaxKeys},
+	{form("I restarts with a maxmemory of N keys"), restartWithMaxKeys},
 	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) {
 		w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr)
 	}},

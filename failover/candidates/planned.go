@@ -27,6 +27,18 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 	return code, detail
 }
 
+// CheckHarmless is [CheckPlanned] for a switchover that no operator watches, such as a failback. It also
+// rejects a replica that has [Harms].
+func CheckHarmless(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	if code, detail = CheckPlanned(v, in, o); code != "" {
+		return code, detail
+	}
+	if harms := Harms(v, in.Addr); len(harms) > 0 {
+		return RejectHarmful, DescribeHarms(harms)
+	}
+	return "", detail
+}
+
 // checkPlannedForced is [CheckPlanned] for a forced switchover. If the replica could keep no member of
 // its in-sync set, that is only a warning: a detail without a code.
 func checkPlannedForced(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {

@@ -33,6 +33,7 @@ const (
 	RejectTooFar       = "too-far"       // switchover only: the write pause would be too long
 	RejectNoMember     = "no-member"     // switchover only: its strict in-sync set could keep no member
 	RejectSaving       = "saving"        // switchover only: it is writing its data to disk
+	RejectHarmful      = "harmful"       // failback and harmless switchover only: it has [Harms]
 )
 
 // rejectNotRequested returns the rejection of a replica other than the one at address to, which the

@@ -48,6 +48,8 @@ type contender struct {
 	keys             int64 // only set if nothing else shows how recent its data is
 
 	missingModules []string
+	// harms is only set in a switchover, in which it is the first key.
+	harms []Harm
 	// upToDate is set if it is in sync, or ahead of a replica that is.
 	upToDate bool
 	// syncMember is set if it is a member of the in-sync set and still has its data.
@@ -125,9 +127,14 @@ func SelectWith(v observed.View, to raftfsm.Addr, check Check) Selection {
 }
 
 // SelectPlanned is [Select] for a switchover. Its candidate catches up before it is promoted, so the
-// zone outranks the offset.
+// zone outranks the offset. A replica without [Harms] outranks every replica that has any.
 func SelectPlanned(v observed.View, to raftfsm.Addr) Selection {
 	return selectReplica(v, to, CheckPlanned, true)
+}
+
+// SelectHarmless is [SelectPlanned] without the replicas that have [Harms].
+func SelectHarmless(v observed.View, to raftfsm.Addr) Selection {
+	return selectReplica(v, to, CheckHarmless, true)
 }
 
 // SelectPlannedForced is [SelectPlanned] for a forced switchover. If no other replica is eligible, it
@@ -205,7 +212,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	}
 	out.ranksAsMember = out.syncMember
 	if planned {
-		out.plannedZone = out.zone
+		out.plannedZone, out.harms = out.zone, Harms(v, in.Addr)
 	}
 	return out
 }
@@ -257,6 +264,7 @@ func rank(eligible []contender, o raftfsm.Options) {
 // the same keys in the same order.
 func compareContenders(a, b contender) int {
 	return cmp.Or(
+		compareBool(len(a.harms) > 0, len(b.harms) > 0),
 		compareBool(b.ranksAsMember, a.ranksAsMember),
 		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
@@ -302,6 +310,8 @@ func compareBool(a, b bool) int {
 // outrankedReason explains the first ranking key in which c is worse than best.
 func outrankedReason(best, c contender) string {
 	switch {
+	case len(c.harms) > 0 && len(best.harms) == 0:
+		return DescribeHarms(c.harms)
 	case c.ranksAsMember != best.ranksAsMember && !best.syncMember:
 		return zoneReason(best, c)
 	case c.ranksAsMember != best.ranksAsMember:

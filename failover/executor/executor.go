@@ -71,6 +71,8 @@ type Fleet interface {
 	Observe(a raftfsm.Addr) (detector.Observation, bool)
 	// Refresh requests a new INFO and does not wait for it.
 	Refresh(a raftfsm.Addr)
+	// RefreshProfile requests a new [detector.Profile] and does not wait for it.
+	RefreshProfile(a raftfsm.Addr)
 	// Changed returns a channel that is closed when the down status or the INFO of any instance
 	// changes. To miss no change, call Changed before Observe.
 	Changed() <-chan struct{}

@@ -110,6 +110,9 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 		s.dependsOnObservations = true
 		d.idle(s, m, step.Reason, step.For)
 		d.refresh(s, m, step.Instances, step.Urgent)
+		for _, a := range step.Profiles {
+			d.e.o.Fleet.RefreshProfile(a)
+		}
 		if step.Urgent {
 			return nil
 		}

@@ -66,6 +66,9 @@ func (e *Executor) DryRun(ctx context.Context, o failover.Order) (*raftfsm.Failo
 // begins meanwhile, the refusal stands: the request was meant for the former master.
 func (e *Executor) planOrder(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
 	first, monitored := e.o.Cluster.State().Master(o.Master)
+	if monitored && o.Kind == raftfsm.KindPlanned {
+		e.readProfiles(ctx, first, o)
+	}
 	began := time.Now()
 	deadline := began.Add(e.o.Deadline)
 	st, b, err := e.planOrderOnce(ctx, o)
@@ -111,9 +114,12 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 	var refusal error
 	if o.Kind == raftfsm.KindPlanned {
 		var blockers []failover.Blocker
-		if o.Force {
+		switch {
+		case o.RefuseHarm:
+			sel, blockers = failover.PreflightHarmless(v, o.To)
+		case o.Force:
 			sel, blockers = failover.PreflightForced(v, o.To)
-		} else {
+		default:
 			sel, blockers = failover.Preflight(v, o.To)
 		}
 		refusal = switchoverRefusal(o.Master, blockers)
@@ -174,6 +180,7 @@ func switchoverRefusal(name string, blockers []failover.Blocker) error {
 // Explain predicts what a failover of the group would do now, from this node's observations. Like a
 // real failover, it first reads the instances, for at most the executor's deadline.
 func (e *Executor) Explain(ctx context.Context, s *raftfsm.State, m *raftfsm.Master) (failover.Explanation, error) {
+	e.readProfiles(ctx, m, failover.Order{})
 	if _, err := e.measure(ctx, m.Name, nil); err != nil {
 		return failover.Explanation{}, err
 	}

@@ -37,6 +37,8 @@ type Measure struct {
 	Instances []raftfsm.Addr
 	Reason    string
 	For       time.Duration
+	// Profiles are the instances whose profile is requested too.
+	Profiles []raftfsm.Addr
 	// Urgent requests a new INFO even if the last one is recent.
 	Urgent bool
 	// AwaitsData is set if a replica could be promoted, but the failover waits for an instance that
