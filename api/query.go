@@ -195,23 +195,27 @@ func (s *adminService) ExplainMaster(
 	return &sentinelv1.ExplainMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0,
 		Winner:     addressMessage(x.Choice.Best),
-		Candidates: candidatesWithZones(m, x.Choice.Candidates), Obstacles: blockerDetails(x.Failover),
+		Candidates: predictedCandidates(m, x, x.Choice.Candidates), Obstacles: blockerDetails(x.Failover),
 		NodeId:     status.NodeID,
 		FromLeader: status.Role == RoleLeader, CanSwitchover: len(x.Switchover) == 0,
 		FailoverBlockers: blockerMessages(x.Failover), SwitchoverBlockers: blockerMessages(x.Switchover),
 		PredictedLossKind: sentinelv1.LossKind(x.Loss.Kind), PredictedLossBytes: lossBytes(x.Loss),
-		MasterAgeMs:   x.MasterAgeMs,
-		PlannedWinner: addressMessage(x.Planned.Best), PlannedCandidates: candidatesWithZones(m, x.Planned.Candidates),
-		Warnings:   blockerMessages(x.Warnings),
-		WritesNeed: needed, SyncSet: syncSetMessage(m.Sync), Zone: m.Zone(), HomeZone: m.Options.HomeZone,
+		MasterAgeMs:       x.MasterAgeMs,
+		PlannedWinner:     addressMessage(x.Planned.Best),
+		PlannedCandidates: predictedCandidates(m, x, x.Planned.Candidates),
+		Warnings:          blockerMessages(x.Warnings),
+		WritesNeed:        needed, SyncSet: syncSetMessage(m.Sync), Zone: m.Zone(), HomeZone: m.Options.HomeZone,
 	}, nil
 }
 
-// candidatesWithZones converts the candidates of a prediction for m, and adds their current zones.
-func candidatesWithZones(m *raftfsm.Master, candidates []raftfsm.Candidate) []*sentinelv1.Candidate {
+// predictedCandidates converts candidates of the prediction x for m, and adds their zones and harms.
+func predictedCandidates(m *raftfsm.Master, x Explanation, candidates []raftfsm.Candidate) []*sentinelv1.Candidate {
 	out := candidateMessages(candidates)
 	for i, c := range candidates {
 		out[i].Zone = m.ZoneOf(c.Addr)
+		for _, h := range x.Harms[c.Addr] {
+			out[i].Harms = append(out[i].Harms, &sentinelv1.Harm{Code: h.Code, Detail: h.Detail})
+		}
 	}
 	return out
 }

@@ -82,15 +82,16 @@ func (fs *failoverStarter) Switchover(
 	if order.MaxWait, err = parseMaxWait(req.GetMaxWaitMs()); err != nil {
 		return nil, err
 	}
-	order.Force = req.GetForce()
+	order.Force, order.RefuseHarm = req.GetForce(), req.GetRefuseHarm()
 	var warnings []string
+	var before *raftfsm.Master
 	begun, err := fs.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		check: func(m *raftfsm.Master) error {
 			if err := fs.checker.CheckSwitchover(m); err != nil {
 				return err
 			}
-			warnings = fs.checker.VersionWarnings(m)
+			before, warnings = m, fs.checker.VersionWarnings(m)
 			return nil
 		},
 	})
@@ -101,6 +102,9 @@ func (fs *failoverStarter) Switchover(
 		ClusterId: begun.GetClusterId(), Revision: begun.GetRevision(), Changed: begun.GetChanged(),
 		OperationId: begun.GetOperationId(), Epoch: begun.GetEpoch(), Failover: begun.GetFailover(), Warnings: warnings,
 	}
+	if before != nil {
+		resp.Warnings = append(resp.Warnings, fs.harmWarnings(before, resp.GetFailover())...)
+	}
 	if order.Force {
 		resp.Warnings = append(resp.Warnings, overriddenObjections(resp.GetFailover())...)
 	}
@@ -108,6 +112,19 @@ func (fs *failoverStarter) Switchover(
 		resp.ExpectedPauseMs = fs.expectedPauseMs(resp.GetFailover())
 	}
 	return resp, nil
+}
+
+// harmWarnings returns a warning for each harm of the switchover f, according to the profiles that
+// were read for it. before is the group as it was before f began.
+func (fs *failoverStarter) harmWarnings(before *raftfsm.Master, f *sentinelv1.Failover) (warnings []string) {
+	to, err := parseAddress("to", f.GetTo())
+	if err != nil {
+		return nil
+	}
+	for _, h := range fs.failovers.ExplainCached(fs.node.State(), before).Harms[to] {
+		warnings = append(warnings, fmt.Sprintf("promoting %s harms clients: %s", to, h.Detail))
+	}
+	return warnings
 }
 
 // overriddenObjections returns a warning if the switchover f was accepted only because it was forced.

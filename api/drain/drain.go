@@ -179,9 +179,9 @@ func (d *Drain) switchOver(
 }
 
 // beginBestSwitchover starts a switchover to the best replica outside the scope, and returns that
-// replica. A promotable replica can still be rejected, for example because it is saving its data or
-// lags too much, so the replicas are tried in order. If all are rejected, the error is that of the
-// best replica. A replica in a drained zone is never chosen.
+// replica. A promotable replica can still be rejected, for example because it is saving its data, lags
+// too much or would harm clients, so the replicas are tried in order. If all are rejected, the error is
+// that of the best replica. A replica in a drained zone is never chosen.
 func (d *Drain) beginBestSwitchover(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -200,7 +200,7 @@ func (d *Drain) beginBestSwitchover(
 		}
 		q := &sentinelv1.SwitchoverMasterRequest{
 			Name: m.Name, To: addressMessage(to), RequestId: OperationID(d.ID, m.Name),
-			MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(),
+			MaxWaitMs: d.Request.GetMaxWaitMs(), ValidateOnly: d.Request.GetValidateOnly(), RefuseHarm: true,
 		}
 		first, err := d.Cluster.BeginSwitchover(ctx, q)
 		if apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA {

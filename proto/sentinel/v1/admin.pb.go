@@ -1003,7 +1003,10 @@ type SwitchoverMasterRequest struct {
 	ValidateOnly     bool   `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// With sync-replication strict, allow a replica that could keep no member of its in-sync set. No write is lost, but
 	// clients get no replies once the current members have left the set. All other checks still apply.
-	Force         bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
+	// Reject a replica whose promotion would harm clients (see Candidate.harms), or whose settings cannot be read. By
+	// default, such a replica is chosen last, and harms are only warnings. If this is set, force has no effect.
+	RefuseHarm    bool `protobuf:"varint,8,opt,name=refuse_harm,json=refuseHarm,proto3" json:"refuse_harm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1083,6 +1086,13 @@ func (x *SwitchoverMasterRequest) GetValidateOnly() bool {
 func (x *SwitchoverMasterRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *SwitchoverMasterRequest) GetRefuseHarm() bool {
+	if x != nil {
+		return x.RefuseHarm
 	}
 	return false
 }
@@ -4680,7 +4690,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12!\n" +
 	"\foperation_id\x18\x04 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x121\n" +
-	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\xfa\x01\n" +
+	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\x9b\x02\n" +
 	"\x17SwitchoverMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x02to\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x02to\x12\x1d\n" +
@@ -4689,7 +4699,9 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\x04 \x01(\x03R\tmaxWaitMs\x12+\n" +
 	"\x11expected_revision\x18\x05 \x01(\x04R\x10expectedRevision\x12#\n" +
 	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12\x14\n" +
-	"\x05force\x18\a \x01(\bR\x05force\"\xbe\x02\n" +
+	"\x05force\x18\a \x01(\bR\x05force\x12\x1f\n" +
+	"\vrefuse_harm\x18\b \x01(\bR\n" +
+	"refuseHarm\"\xbe\x02\n" +
 	"\x18SwitchoverMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +

@@ -649,7 +649,10 @@ type Candidate struct {
 	// This is not replication lag: an idle master sends data only every 10 s.
 	BehindMs int64 `protobuf:"varint,10,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`
 	// The replica's zone. Only set in predictions; empty if it is unknown.
-	Zone          string `protobuf:"bytes,11,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,11,opt,name=zone,proto3" json:"zone,omitempty"`
+	// The problems that clients would have if this replica replaced the master. Only set in predictions, and only if the
+	// settings of both instances could be read.
+	Harms         []*Harm `protobuf:"bytes,12,rep,name=harms,proto3" json:"harms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -761,6 +764,67 @@ func (x *Candidate) GetZone() string {
 	return ""
 }
 
+func (x *Candidate) GetHarms() []*Harm {
+	if x != nil {
+		return x.Harms
+	}
+	return nil
+}
+
+// Harm is a problem that clients would have after a promotion, and do not have with the current master.
+type Harm struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// maxmemory, eviction, modules, persistence, min_replicas, maxclients, databases or credentials.
+	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Harm) Reset() {
+	*x = Harm{}
+	mi := &file_proto_sentinel_v1_failover_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Harm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Harm) ProtoMessage() {}
+
+func (x *Harm) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_failover_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Harm.ProtoReflect.Descriptor instead.
+func (*Harm) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_failover_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Harm) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Harm) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // Step is one step of a failover.
 type Step struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -776,7 +840,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_proto_sentinel_v1_failover_proto_msgTypes[3]
+	mi := &file_proto_sentinel_v1_failover_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +852,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_failover_proto_msgTypes[3]
+	mi := &file_proto_sentinel_v1_failover_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +865,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_failover_proto_rawDescGZIP(), []int{3}
+	return file_proto_sentinel_v1_failover_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Step) GetName() string {
@@ -894,7 +958,7 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x05cause\x18\x02 \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
 	"\vreported_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"reportedAt\"\xca\x02\n" +
+	"reportedAt\"\xf3\x02\n" +
 	"\tCandidate\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x16\n" +
 	"\x06chosen\x18\x02 \x01(\bR\x06chosen\x12\x1c\n" +
@@ -907,7 +971,11 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\fbehind_bytes\x18\t \x01(\x03R\vbehindBytes\x12\x1b\n" +
 	"\tbehind_ms\x18\n" +
 	" \x01(\x03R\bbehindMs\x12\x12\n" +
-	"\x04zone\x18\v \x01(\tR\x04zone\"\x92\x01\n" +
+	"\x04zone\x18\v \x01(\tR\x04zone\x12'\n" +
+	"\x05harms\x18\f \x03(\v2\x11.sentinel.v1.HarmR\x05harms\"2\n" +
+	"\x04Harm\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"\x92\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\binstance\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12\x13\n" +
@@ -950,7 +1018,7 @@ func file_proto_sentinel_v1_failover_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_failover_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_sentinel_v1_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_proto_sentinel_v1_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_proto_sentinel_v1_failover_proto_goTypes = []any{
 	(FailoverKind)(0),             // 0: sentinel.v1.FailoverKind
 	(FailoverOutcome)(0),          // 1: sentinel.v1.FailoverOutcome
@@ -959,35 +1027,37 @@ var file_proto_sentinel_v1_failover_proto_goTypes = []any{
 	(*Failover)(nil),              // 4: sentinel.v1.Failover
 	(*FailoverVote)(nil),          // 5: sentinel.v1.FailoverVote
 	(*Candidate)(nil),             // 6: sentinel.v1.Candidate
-	(*Step)(nil),                  // 7: sentinel.v1.Step
-	(*Address)(nil),               // 8: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(Cause)(0),                    // 10: sentinel.v1.Cause
+	(*Harm)(nil),                  // 7: sentinel.v1.Harm
+	(*Step)(nil),                  // 8: sentinel.v1.Step
+	(*Address)(nil),               // 9: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(Cause)(0),                    // 11: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_failover_proto_depIdxs = []int32{
 	0,  // 0: sentinel.v1.Failover.kind:type_name -> sentinel.v1.FailoverKind
-	8,  // 1: sentinel.v1.Failover.from:type_name -> sentinel.v1.Address
-	8,  // 2: sentinel.v1.Failover.to:type_name -> sentinel.v1.Address
+	9,  // 1: sentinel.v1.Failover.from:type_name -> sentinel.v1.Address
+	9,  // 2: sentinel.v1.Failover.to:type_name -> sentinel.v1.Address
 	5,  // 3: sentinel.v1.Failover.votes:type_name -> sentinel.v1.FailoverVote
 	6,  // 4: sentinel.v1.Failover.candidates:type_name -> sentinel.v1.Candidate
-	7,  // 5: sentinel.v1.Failover.steps:type_name -> sentinel.v1.Step
+	8,  // 5: sentinel.v1.Failover.steps:type_name -> sentinel.v1.Step
 	1,  // 6: sentinel.v1.Failover.outcome:type_name -> sentinel.v1.FailoverOutcome
 	2,  // 7: sentinel.v1.Failover.loss_kind:type_name -> sentinel.v1.LossKind
-	9,  // 8: sentinel.v1.Failover.odown_at:type_name -> google.protobuf.Timestamp
-	9,  // 9: sentinel.v1.Failover.begun_at:type_name -> google.protobuf.Timestamp
-	9,  // 10: sentinel.v1.Failover.switched_at:type_name -> google.protobuf.Timestamp
-	9,  // 11: sentinel.v1.Failover.ended_at:type_name -> google.protobuf.Timestamp
+	10, // 8: sentinel.v1.Failover.odown_at:type_name -> google.protobuf.Timestamp
+	10, // 9: sentinel.v1.Failover.begun_at:type_name -> google.protobuf.Timestamp
+	10, // 10: sentinel.v1.Failover.switched_at:type_name -> google.protobuf.Timestamp
+	10, // 11: sentinel.v1.Failover.ended_at:type_name -> google.protobuf.Timestamp
 	3,  // 12: sentinel.v1.Failover.durability:type_name -> sentinel.v1.Durability
-	10, // 13: sentinel.v1.FailoverVote.cause:type_name -> sentinel.v1.Cause
-	9,  // 14: sentinel.v1.FailoverVote.since:type_name -> google.protobuf.Timestamp
-	9,  // 15: sentinel.v1.FailoverVote.reported_at:type_name -> google.protobuf.Timestamp
-	8,  // 16: sentinel.v1.Candidate.address:type_name -> sentinel.v1.Address
-	8,  // 17: sentinel.v1.Step.instance:type_name -> sentinel.v1.Address
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	11, // 13: sentinel.v1.FailoverVote.cause:type_name -> sentinel.v1.Cause
+	10, // 14: sentinel.v1.FailoverVote.since:type_name -> google.protobuf.Timestamp
+	10, // 15: sentinel.v1.FailoverVote.reported_at:type_name -> google.protobuf.Timestamp
+	9,  // 16: sentinel.v1.Candidate.address:type_name -> sentinel.v1.Address
+	7,  // 17: sentinel.v1.Candidate.harms:type_name -> sentinel.v1.Harm
+	9,  // 18: sentinel.v1.Step.instance:type_name -> sentinel.v1.Address
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_failover_proto_init() }
@@ -1003,7 +1073,7 @@ func file_proto_sentinel_v1_failover_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_failover_proto_rawDesc), len(file_proto_sentinel_v1_failover_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
