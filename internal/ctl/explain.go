@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -278,6 +279,12 @@ func explainTable(e *sentinelv1.ExplainMasterResponse, given *printedReasons, br
 	for _, b := range e.GetWarnings() {
 		if given.add(b) {
 			t.Add("warning", b.GetDetail())
+		}
+	}
+	harms := render.Harms(e)
+	for _, at := range slices.Sorted(maps.Keys(harms)) {
+		if warning := render.HarmSentence(at, harms[at]); !given.has(warning) {
+			t.Add("warning", warning)
 		}
 	}
 	if need := e.GetWritesNeed(); len(need) > 0 {

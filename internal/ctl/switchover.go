@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -19,7 +20,7 @@ import (
 // the result. If the command is interrupted, the switchover continues in the cluster.
 func switchoverCmd(a *app) *cobra.Command {
 	var to string
-	var dry, force, verbose bool
+	var dry, force, verbose, yes bool
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "switchover NAME",
@@ -28,6 +29,10 @@ func switchoverCmd(a *app) *cobra.Command {
 up: for a few milliseconds in a LAN, and longer over a slow link. If the expected pause exceeds 5
 seconds, the switchover is refused. If it cannot be completed within --max-wait, it is rolled
 back. The command exits when every running replica replicates from the new master.
+
+A promotion can harm clients, for example if the replica's maxmemory is too low for the data.
+Without --to, such a replica is chosen last. If stdin is a terminal, the command asks before it
+promotes such a replica. Otherwise, or with --yes, it prints a warning and proceeds.
 
 With sync-replication strict, the command refuses a replica if no other instance could join its
 in-sync set, because replies would stop. That happens with cross-zone-failover manual, if the
@@ -61,6 +66,11 @@ Exit codes:
 					return err
 				}
 			}
+			if !dry && !yes && a.console.IsTerminal(a.console.In) {
+				if err := confirmHarm(cmd.Context(), a, q); err != nil {
+					return err
+				}
+			}
 			return runSwitchover(cmd.Context(), a, q, verbose)
 		},
 	}
@@ -70,9 +80,24 @@ Exit codes:
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned switchover without changing anything")
 	cmd.Flags().BoolVar(&force, "force", false,
 		"proceed even if the new master could keep no member of its in-sync set")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation if the promotion would harm clients")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it happens, and the full record at the end")
 	_ = cmd.RegisterFlagCompletionFunc("to", completer{a}.replica)
 	return cmd
+}
+
+// confirmHarm asks for confirmation if the switchover q would harm clients. It then sets q.To, so that
+// the confirmed replica is promoted. If the prediction fails, the switchover itself reports the reason.
+func confirmHarm(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest) error {
+	e, _ := a.session.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: q.GetName()})
+	to := cmp.Or(q.GetTo(), e.GetPlannedWinner())
+	harms := render.Harms(e)[client.HostPort(to)]
+	if harms == "" {
+		return nil
+	}
+	q.To = to
+	return a.console.Confirm(false, "make %s the master of %s and harm clients: %s", client.HostPort(to),
+		render.Printable(q.GetName()), render.Printable(harms))
 }
 
 // runSwitchover starts a switchover, follows it until it finishes, and prints the result. It fails

@@ -244,3 +244,35 @@ func TestAwaitInSync(t *testing.T) {
 		})
 	}
 }
+
+// TestSwitchoverAsksAboutHarm checks that only a user at a terminal is asked, and only about the target.
+func TestSwitchoverAsksAboutHarm(t *testing.T) {
+	for _, c := range []struct {
+		args, typed    string
+		terminal, asks bool
+		status         int
+	}{
+		{"", "no\n", true, true, exit.Failed},
+		{"", "yes\n", true, true, exit.OK},
+		{"--to 10.0.0.2:6379", "no\n", true, true, exit.Failed},
+		{"--to 10.0.0.3:6379", "", true, false, exit.OK},
+		{"--yes", "", true, false, exit.OK},
+		{"--dry-run", "", true, false, exit.OK},
+		{"", "", false, false, exit.OK},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fake, full := planned(), addr("10.0.0.2", 6379)
+			fake.explain.PlannedWinner = full
+			fake.explain.PlannedCandidates = []*sentinelv1.Candidate{
+				{Address: full, Chosen: true, Harms: []*sentinelv1.Harm{{Code: "maxmemory", Detail: "it is full"}}},
+			}
+			a := memoryApp(t, fake)
+			a.console.In, a.console.IsTerminal = strings.NewReader(c.typed), func(any) bool { return c.terminal }
+			r := execute(t.Context(), a, strings.Fields("switchover cache "+c.args)...)
+			switched := strings.Contains(r.stdout, "is now the master")
+			if r.status != c.status || strings.Contains(r.stderr, "it is full") != c.asks || switched && r.status != exit.OK {
+				t.Errorf("%+v: got exit %d:\n%s%s", c, r.status, r.stdout, r.stderr)
+			}
+		})
+	}
+}

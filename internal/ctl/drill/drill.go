@@ -51,6 +51,7 @@ type Reader interface {
 type Switcher interface {
 	AwaitInSync(ctx context.Context, name string, wanted func(address string) bool) (*sentinelv1.Master, error)
 	SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error)
+	SwitchBack(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error)
 }
 
 // Nodes provides the test clients' connection settings for the nodes. [session.Session] implements
@@ -161,13 +162,20 @@ func (d *Runner) Run(ctx context.Context) error {
 }
 
 // checkPreconditions refuses the drill if "sentinelctl explain" would report a blocker, warning or
-// problem. Otherwise it returns the replica that a switchover would promote.
+// problem, or if the drill's promotion would harm clients. Otherwise it returns the replica that a
+// switchover would promote.
 func (d *Runner) checkPreconditions(ctx context.Context) (string, error) {
 	e, err := d.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: d.Master})
 	if err != nil {
 		return "", err
 	}
-	objection := ""
+	objection, promoted := "", client.HostPort(e.GetPlannedWinner())
+	if d.Crash != "" {
+		promoted = client.HostPort(e.GetWinner())
+	}
+	if harms := render.Harms(e)[promoted]; harms != "" {
+		objection = render.HarmSentence(promoted, harms)
+	}
 	for _, list := range [][]*sentinelv1.Blocker{e.GetFailoverBlockers(), e.GetSwitchoverBlockers(), e.GetWarnings()} {
 		if len(list) > 0 {
 			objection = cmp.Or(objection, list[0].GetDetail())
@@ -190,13 +198,17 @@ func (d *Runner) checkPreconditions(ctx context.Context) (string, error) {
 func (d *Runner) switchOverAndBack(ctx context.Context, successor string) error {
 	for i, to := range []string{successor, client.HostPort(d.original.GetAddress())} {
 		name := []string{"switchover", "back"}[i]
+		switchTo := d.Switcher.SwitchTo
+		if i > 0 {
+			switchTo = d.Switcher.SwitchBack
+		}
 		err := d.runStage(ctx, name, func(ctx context.Context, s *stage) error {
 			ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 			defer cancel()
 			if _, err := d.Switcher.AwaitInSync(ctx, d.Master, func(at string) bool { return at == to }); err != nil {
 				return err
 			}
-			f, err := d.Switcher.SwitchTo(ctx, d.Master, to, d.id+"-"+name)
+			f, err := switchTo(ctx, d.Master, to, d.id+"-"+name)
 			if f != nil {
 				d.recordFailover(ctx, s, f)
 			}

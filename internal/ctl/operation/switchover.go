@@ -84,11 +84,26 @@ func (t *Tracker) BeginSwitchover(
 }
 
 // SwitchTo switches a master over to the address to, and returns the record of the finished
-// switchover. While no node or leader is reachable, it retries the request until ctx is done.
+// switchover. While no node or leader is reachable, it retries the request until ctx is done. The
+// cluster refuses the switchover if it would harm clients.
 //
 // It returns a failed check if to is already the master, or if the switchover ended without
 // switching the master. In the second case, it also returns the record.
 func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error) {
+	return t.switchTo(ctx, name, to, requestID, true)
+}
+
+// SwitchBack is [Tracker.SwitchTo] for undoing a switchover immediately. Harms are only warnings, because
+// clients had the same problems before.
+func (t *Tracker) SwitchBack(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error) {
+	return t.switchTo(ctx, name, to, requestID, false)
+}
+
+func (t *Tracker) switchTo(
+	ctx context.Context,
+	name, to, requestID string,
+	refuseHarm bool,
+) (*sentinelv1.Failover, error) {
 	at, err := session.ParseAddress(to)
 	if err != nil {
 		return nil, err
@@ -98,6 +113,7 @@ func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*se
 		resp, err = t.BeginSwitchover(ctx,
 			&sentinelv1.SwitchoverMasterRequest{
 				Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds(),
+				RefuseHarm: refuseHarm,
 			})
 		return err
 	})

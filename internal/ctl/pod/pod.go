@@ -208,7 +208,7 @@ func (h *Hooks) drainPod(ctx context.Context, name string, self *sentinelv1.Addr
 			return err
 		case m.GetAddress().GetHost() != self.GetHost() && m.GetFailover() == nil:
 			return nil // The pod is the last promotable replica, which a drain always refuses.
-		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), isPersistent):
+		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), isPersistent) && !onlyHarmful(e):
 			possible = time.Now()
 		case time.Since(possible) > blockedTimeout:
 			return refused
@@ -224,4 +224,13 @@ func (h *Hooks) drainPod(ctx context.Context, name string, self *sentinelv1.Addr
 // isPersistent reports whether a switchover blocker will not clear without intervention.
 func isPersistent(b *sentinelv1.Blocker) bool {
 	return !slices.Contains([]string{"in_progress", "saving", "syncing", "master_unseen"}, b.GetCode())
+}
+
+// onlyHarmful reports whether every replica that could take over, now or after a save or a resync,
+// would harm clients. It is false if no replica would.
+func onlyHarmful(e *sentinelv1.ExplainMasterResponse) bool {
+	mayTakeOver := []string{"", "outranked", "saving", "syncing", "loading", "unseen", "stale-info"}
+	return len(render.Harms(e)) > 0 && !slices.ContainsFunc(e.GetPlannedCandidates(), func(c *sentinelv1.Candidate) bool {
+		return len(c.GetHarms()) == 0 && slices.Contains(mayTakeOver, c.GetRejection())
+	})
 }

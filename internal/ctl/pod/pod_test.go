@@ -66,3 +66,13 @@ func TestStopWaitsOnlyForTransientBlockers(t *testing.T) {
 		})
 	}
 }
+
+func TestStopDoesNotWaitForHarmfulReplicas(t *testing.T) {
+	full := &sentinelv1.Candidate{Chosen: true, Harms: []*sentinelv1.Harm{{Code: "maxmemory", Detail: "it is full"}}}
+	for rejection, want := range map[string]bool{"down": true, "saving": false, "outranked": false} {
+		e := &sentinelv1.ExplainMasterResponse{PlannedCandidates: []*sentinelv1.Candidate{full, {Rejection: rejection}}}
+		if got := onlyHarmful(e); got != want {
+			t.Errorf("the other replica is %s: got %t, want %t", rejection, got, want)
+		}
+	}
+}

@@ -83,6 +83,28 @@ func CheckQuarantine(name string, in *sentinelv1.Instance) error {
 	)
 }
 
+// HarmError returns an error if harms, which is like [Options.Harms], has an entry for a replica of the
+// named master.
+func HarmError(name, replica string, harms map[string]string) error {
+	if harms[replica] == "" {
+		return nil
+	}
+	return fmt.Errorf("promoting replica %s of %s would harm clients: %s. "+
+		"Fix the replica. To promote it anyway, run: sentinelctl switchover %s",
+		replica, name, harms[replica], text.Args(name, "--to", replica))
+}
+
+// Target returns the replica to promote, given the current harms: To, or else the first harmless
+// alternative. It fails if all of them would harm clients.
+func (w Switchover) Target(harms map[string]string) (string, error) {
+	for _, to := range append([]string{w.To}, w.Alternatives...) {
+		if harms[to] == "" {
+			return to, nil
+		}
+	}
+	return "", HarmError(w.Master, w.To, harms)
+}
+
 // isExcluded reports whether an instance is quarantined, or in a maintenance that this roll did not
 // start.
 func (p *planner) isExcluded(in *sentinelv1.Instance) bool {

@@ -31,6 +31,8 @@ type Options struct {
 	// address.
 	Return bool
 	First  map[string]string
+	// Harms describes, by address, the problems that clients would have if a replica were promoted now.
+	Harms map[string]string
 }
 
 // Plan lists the steps of a rolling restart.
@@ -60,6 +62,9 @@ type Switchover struct {
 	Master string `json:"master"`
 	From   string `json:"from"`
 	To     string `json:"to"`
+	// Alternatives are the replicas that can take the place of To without a change to the later restarts,
+	// best first.
+	Alternatives []string `json:"-"`
 }
 
 // Member is an instance that a step affects.
@@ -220,11 +225,13 @@ func (p *planner) planRestart(index int, unit []*instance) error {
 			return x.unitIndex == index || !p.mayBeMaster(x)
 		})
 		if g.master.unitIndex == index {
-			to, err := p.chooseSuccessor(g, eligible, index)
+			ranked, err := p.rankSuccessors(g, eligible, index)
 			if err != nil {
 				return err
 			}
-			s.Switchovers = append(s.Switchovers, p.planSwitchover(g, to))
+			w := p.planSwitchover(g, ranked[0])
+			w.Alternatives = g.alternatives(ranked, eligible, index)
+			s.Switchovers = append(s.Switchovers, w)
 		}
 		if len(eligible) < 2 || g.localMembers(g.master, eligible) == 0 {
 			s.Unprotected = append(s.Unprotected, g.GetName())
@@ -244,14 +251,14 @@ func (p *planner) planReturn(g *group) {
 	p.addStep(s, g)
 }
 
-// chooseSuccessor picks the replica that takes over while the master's unit restarts. It prefers an
-// instance that restarts late or never, because the command may install a newer version, and a
+// rankSuccessors returns the replicas that can take over while the master's unit restarts, best first. It
+// prefers an instance that restarts late or never, because the command may install a newer version, and a
 // master must not be upgraded before its replicas. Only the members that strict mode needs are more
-// important.
+// important. An instance with harms is a successor only if it restarts first, which may fix them.
 //
-// It fails if eligible is empty, or if every choice is too new for a replica that has not restarted
-// yet.
-func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*instance, error) {
+// It fails if eligible is empty, or if every choice would harm clients or is too new for a replica that
+// has not restarted yet.
+func (p *planner) rankSuccessors(g *group, eligible []*instance, index int) ([]*instance, error) {
 	if len(eligible) == 0 {
 		return nil,
 			fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
@@ -266,10 +273,13 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 	}
 	var refusal error
 	eligible = slices.DeleteFunc(slices.Clone(eligible), func(in *instance) bool {
-		if in.unitIndex < index {
-			return false // Its version after the restart is not known yet.
+		if in.unitIndex < index && in.Restarts {
+			return false // Its version and settings after the restart are not known yet.
 		}
-		err := checkVersions(g.GetName(), in.Instance, unchanged)
+		err := HarmError(g.GetName(), in.Member.Address, p.Harms)
+		if in.unitIndex > index {
+			err = cmp.Or(err, checkVersions(g.GetName(), in.Instance, unchanged))
+		}
 		refusal = cmp.Or(refusal, err)
 		return err != nil
 	})
@@ -277,16 +287,32 @@ func (p *planner) chooseSuccessor(g *group, eligible []*instance, index int) (*i
 		return nil, refusal
 	}
 	rank := func(in *instance) []int {
-		away := 1
+		away, harmful := 1, min(len(p.Harms[in.Member.Address]), 1)
 		if in == g.returnTo {
 			away = 0
 		}
 		return []int{
-			-g.localMembers(in, inService), -max(in.unitIndex, index), away,
+			-g.localMembers(in, inService), -max(in.unitIndex, index), harmful, away,
 			int(in.GetObservation().GetPriority()), g.zoneRank(in), p.mastersOn[Host(in.Instance)],
 		}
 	}
-	return slices.MinFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) }), nil
+	slices.SortStableFunc(eligible, func(a, b *instance) int { return slices.Compare(rank(a), rank(b)) })
+	return eligible, nil
+}
+
+// alternatives returns [Switchover.Alternatives] for a switchover to the first of the ranked successors,
+// in the step for the unit at index.
+func (g *group) alternatives(ranked, inService []*instance, index int) (addresses []string) {
+	hasLaterStep := func(in *instance) bool { return in.unitIndex > index && in.unitIndex != noUnit }
+	if hasLaterStep(ranked[0]) {
+		return nil
+	}
+	for _, in := range ranked[1:] {
+		if !hasLaterStep(in) && g.localMembers(in, inService) == g.localMembers(ranked[0], inService) {
+			addresses = append(addresses, in.Member.Address)
+		}
+	}
+	return addresses
 }
 
 // enoughMembers is the number of members that lets a strict master keep one while another restarts.
@@ -326,7 +352,7 @@ func (p *planner) planSwitchover(g *group, to *instance) Switchover {
 	g.master = to
 	p.mastersOn[Host(from.Instance)]--
 	p.mastersOn[Host(to.Instance)]++
-	return Switchover{g.GetName(), from.Member.Address, to.Member.Address}
+	return Switchover{Master: g.GetName(), From: from.Member.Address, To: to.Member.Address}
 }
 
 // addStep inserts a step at the lowest number that has fewer than Parallel steps and follows all

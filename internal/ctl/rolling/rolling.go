@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -53,7 +55,7 @@ type Switcher interface {
 
 // Options describe a rolling restart.
 type Options struct {
-	// Plan holds the planner's options. The runner sets Host and First.
+	// Plan holds the planner's options. The runner sets Host, First and Harms.
 	Plan roll.Options
 	// Command is the shell command that restarts Redis.
 	Command string
@@ -81,6 +83,9 @@ type Runner struct {
 	Console   *console.Console
 	// Timeout is the request timeout.
 	Timeout time.Duration
+
+	// substitutes maps the address of a planned successor to that of the replica that was promoted instead.
+	substitutes sync.Map
 }
 
 // Run plans the rolling restart, prints the plan, and performs it unless DryRun is set. Without
@@ -91,13 +96,14 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	plan, err := roll.New(masters, r.Plan, time.Now())
+	plan, err := r.makePlan(ctx, masters)
 	if err != nil {
-		return exit.With(exit.Refused, fmt.Errorf("nothing was changed: %w", err))
+		return err
 	}
 	if err := r.printPlan(plan); err != nil {
 		return err
 	}
+	r.warnAboutHarms(plan)
 	if err := checkStrictMasters(plan, masters); err != nil {
 		return err
 	}
@@ -133,6 +139,48 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	r.Console.Progressf("done: all instances were restarted, and all replicas have caught up")
 	return nil
+}
+
+// makePlan plans the restart twice. The first plan shows which masters move, and so whose replicas must
+// be checked for harms.
+func (r *Runner) makePlan(ctx context.Context, masters []*sentinelv1.Master) (roll.Plan, error) {
+	plan, refusal := roll.New(masters, r.Plan, time.Now())
+	r.Plan.Harms = map[string]string{}
+	for _, s := range plan.Steps {
+		for _, w := range s.Switchovers {
+			harms, err := r.readHarms(ctx, w.Master)
+			if err != nil {
+				return roll.Plan{}, err
+			}
+			maps.Copy(r.Plan.Harms, harms)
+		}
+	}
+	if len(r.Plan.Harms) > 0 {
+		plan, refusal = roll.New(masters, r.Plan, time.Now())
+	}
+	if refusal != nil {
+		return roll.Plan{}, exit.With(exit.Refused, fmt.Errorf("nothing was changed: %w", refusal))
+	}
+	return plan, nil
+}
+
+// readHarms returns the current harms of the replicas of a master, by address.
+func (r *Runner) readHarms(ctx context.Context, name string) (map[string]string, error) {
+	e, err := r.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
+	return render.Harms(e), err
+}
+
+// warnAboutHarms warns of each planned switchover whose target would harm clients unless its restart
+// fixes that.
+func (r *Runner) warnAboutHarms(plan roll.Plan) {
+	for _, s := range plan.Steps {
+		for _, w := range s.Switchovers {
+			if harms := r.Plan.Harms[w.To]; harms != "" {
+				r.Console.Noticef("warning: %s. Unless its restart fixes that, step %d will not promote it",
+					render.HarmSentence(w.To, harms), s.Number)
+			}
+		}
+	}
 }
 
 // affectedMasters returns the masters that have a switchover or an instance in a step of the plan.

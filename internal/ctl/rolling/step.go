@@ -89,14 +89,22 @@ func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name strin
 
 // switchOver performs the switchover w, after waiting until the replicas outside the step are in
 // sync. It fails without switching if the master is no longer w.From, or if an instance that the
-// step does not restart is too old to resync from w.To.
+// step does not restart is too old to resync from the new master. If promoting w.To would harm clients,
+// it promotes an alternative or fails.
 func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover) error {
 	m, err := r.awaitOtherReplicas(ctx, s, w.Master)
 	if err != nil {
 		return err
 	}
-	if at := client.HostPort(m.GetAddress()); at != w.From {
+	at := client.HostPort(m.GetAddress())
+	if substitute, _ := r.substitutes.Load(w.From); at != w.From && at != substitute {
 		return exit.Checkf("the master of %s is now %s, but the plan expected %s", w.Master, at, w.From)
+	}
+	if at == w.To { // The substitute is the instance that the master should return to.
+		return nil
+	}
+	if w.To, err = r.chooseTarget(ctx, s, w); err != nil {
+		return err
 	}
 	if err := roll.CheckVersions(m, w.To, s.Members); err != nil {
 		return exit.Checkf("%w", err)
@@ -104,6 +112,28 @@ func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover)
 	r.Console.Progressf("step %d: switching %s over to %s", s.Number, w.Master, w.To)
 	_, err = r.Switcher.SwitchTo(ctx, w.Master, w.To, r.OperationPrefix+operation.NewID())
 	return err
+}
+
+// chooseTarget returns the replica to promote in the switchover w. A restart since the planning may have
+// changed the settings of w.To.
+func (r *Runner) chooseTarget(ctx context.Context, s roll.Step, w roll.Switchover) (string, error) {
+	var harms map[string]string
+	err := poll.Until(ctx, func() (err error) {
+		harms, err = r.readHarms(ctx, w.Master)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	to, err := w.Target(harms)
+	if err != nil {
+		return "", exit.Checkf("%w", err)
+	}
+	if to != w.To {
+		r.substitutes.Store(w.To, to)
+		r.Console.Progressf("step %d: %s", s.Number, render.HarmSentence(w.To, harms[w.To]))
+	}
+	return to, nil
 }
 
 // restart puts the members of a step into maintenance mode, runs the --exec command, and waits for
