@@ -128,7 +128,7 @@ func (d dice) instanceLines() (lines []string) {
 		line += persistence + restart + d.pick("", ", leftover RDB file")
 		line += d.pick("", "", ", read-only config file", ", Redis 6.0.16")
 		if d.layout.instances != nil {
-			line += ", zone " + d.pick(d.layout.instances...)
+			line += ", zone " + d.pick(d.layout.instances...) + d.pick("", "", "", ", maxmemory of 500 keys")
 		}
 		lines = append(lines, line)
 	}

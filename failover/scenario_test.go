@@ -129,6 +129,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.modules = append(r.modules, rest)
 			case first == "priority":
 				r.priority, _ = strconv.Atoi(rest)
+			case trait == "maxmemory of 500 keys":
+				r.maxKeys = 500
 			case first == "min-replicas-to-write":
 				n, _ := strconv.ParseUint(rest, 10, 32)
 				r.limits = raftfsm.WriteLimits{ToWrite: uint32(n), MaxLag: 10}
