@@ -207,9 +207,11 @@ func usersHarm(master, target *detector.Profile) string {
 func passwordHarm(v observed.View, a raftfsm.Addr, master, target *detector.Profile) string {
 	ofMaster, _ := v.Observe(v.Master.Address)
 	ofTarget, _ := v.Observe(a)
-	sameLogin := cmp.Or(v.Master.Options.AuthUser, "default") == "default" && ofMaster.FormerLogin == ofTarget.FormerLogin
+	usesDefaultUser := cmp.Or(v.Master.Options.AuthUser, "default") == "default"
+	sameLogin := usesDefaultUser && ofMaster.FormerLogin == ofTarget.FormerLogin
 	usersKnown := master.Users != nil && target.Users != nil
-	if sameLogin || usersKnown || !master.PasswordKnown || target.Password.IsZero() || target.Password == master.Password {
+	differs := master.PasswordKnown && !target.Password.IsZero() && target.Password != master.Password
+	if sameLogin || usersKnown || !differs {
 		return ""
 	}
 	return "its requirepass differs from the master's, so it would reject the clients' password"

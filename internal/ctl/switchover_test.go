@@ -269,8 +269,8 @@ func TestSwitchoverAsksAboutHarm(t *testing.T) {
 			a := memoryApp(t, fake)
 			a.console.In, a.console.IsTerminal = strings.NewReader(c.typed), func(any) bool { return c.terminal }
 			r := execute(t.Context(), a, strings.Fields("switchover cache "+c.args)...)
-			switched := strings.Contains(r.stdout, "is now the master")
-			if r.status != c.status || strings.Contains(r.stderr, "it is full") != c.asks || switched && r.status != exit.OK {
+			asked, switched := strings.Contains(r.stderr, "it is full"), strings.Contains(r.stdout, "is now the master")
+			if r.status != c.status || asked != c.asks || switched && r.status != exit.OK {
 				t.Errorf("%+v: got exit %d:\n%s%s", c, r.status, r.stdout, r.stderr)
 			}
 		})

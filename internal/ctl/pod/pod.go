@@ -230,7 +230,8 @@ func isPersistent(b *sentinelv1.Blocker) bool {
 // would harm clients. It is false if no replica would.
 func onlyHarmful(e *sentinelv1.ExplainMasterResponse) bool {
 	mayTakeOver := []string{"", "outranked", "saving", "syncing", "loading", "unseen", "stale-info"}
-	return len(render.Harms(e)) > 0 && !slices.ContainsFunc(e.GetPlannedCandidates(), func(c *sentinelv1.Candidate) bool {
+	isHarmless := func(c *sentinelv1.Candidate) bool {
 		return len(c.GetHarms()) == 0 && slices.Contains(mayTakeOver, c.GetRejection())
-	})
+	}
+	return len(render.Harms(e)) > 0 && !slices.ContainsFunc(e.GetPlannedCandidates(), isHarmless)
 }
