@@ -62,7 +62,7 @@ var allowed = map[string][]string{
 	"failover/steps":      {"raftfsm"},
 	"failover/discard":    {"raftfsm", "detector"},
 	"failover/lineage":    {"raftfsm", "detector", "failover/observed", "failover/discard"},
-	"failover/candidates": {"raftfsm", "detector", "failover/observed", "failover/lineage"},
+	"failover/candidates": {"raftfsm", "detector", "failover/observed", "failover/lineage", "failover/discard"},
 	"failover/topology": {
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/discard",
 	},

@@ -83,7 +83,7 @@ const (
 func (d Dataset) Exceeds(b Baseline) bool {
 	keys := d.Unexpired(b.Keys)
 	size := d.Size
-	if keys < d.Keys { // the expired keys are assumed to be of average size
+	if keys < d.Keys && d.Expiring == d.Keys { // A key without a TTL may have all of the data.
 		size = d.Size / d.Keys * keys
 	}
 	farLarger := b.Size > 0 && size > sizeSlack && size >= significantSizeFactor*b.Size

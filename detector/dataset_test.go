@@ -48,3 +48,13 @@ func TestAverageTTLIsTheShortest(t *testing.T) {
 		t.Errorf("got %+v, %v; want an average TTL of 4 s", i, err)
 	}
 }
+
+func TestSizeExcludesLatencyHistograms(t *testing.T) {
+	const commands = "\r\n# Commandstats\r\ncmdstat_get:calls=1\r\ncmdstat_config|get:calls=7\r\n"
+	for version, want := range map[string]int64{"6.0.16": 1 << 20, "7.0.15": 1<<20 - 2*histogramSize} {
+		i, err := ParseInfo([]byte("redis_version:" + version + "\r\nrole:master\r\nused_memory_dataset:1048576" + commands))
+		if err != nil || i.Size != want {
+			t.Errorf("Redis %s: got %+v, %v; want the size %d", version, i, err, want)
+		}
+	}
+}

@@ -26,7 +26,9 @@ const (
 const MaxInfoText = 4096
 
 // skippedSections are the sections of INFO whose text is not kept.
-var skippedSections = []string{"# Persistence", "# Memory", "# Keyspace", "# Clients", "# Stats", "# Errorstats"}
+var skippedSections = []string{
+	"# Persistence", "# Memory", "# Keyspace", "# Clients", "# Stats", "# Errorstats", "# Commandstats",
+}
 
 // KeepText returns the part of an INFO reply that is stored in [Info.Text]: whole lines outside the
 // skipped sections, up to [MaxInfoText] bytes.
@@ -68,6 +70,10 @@ func keptLines(text []byte) iter.Seq[[]byte] {
 // 7.0, even an empty AOF starts with an RDB preamble.
 const emptyAOFSize = 512
 
+// histogramSize is the memory of the latency histogram that Redis 7 and Valkey keep for each command that they have
+// run. They count it as data, so 50 different commands would look like a megabyte that a restart has lost.
+const histogramSize = 25 << 10
+
 // ParseInfo parses an INFO reply. It accepts the sections that [Info] lists in any order, and skips
 // all others. A missing or malformed field gets its zero value, or -1 for offsets and times. The
 // only error is a missing role, without which the other fields cannot be interpreted. The result
@@ -94,6 +100,10 @@ func ParseInfo(text []byte) (*Info, error) {
 				i.setField(name, value)
 			}
 		}
+	}
+	if i.Size > 0 && IsRedis7OrLater(i.Version) {
+		i.StatisticsSize = min(int64(bytes.Count(text, []byte("\ncmdstat_")))*histogramSize, i.Size-1)
+		i.Size -= i.StatisticsSize
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed, kept.hasNoWrites()
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loadedKeys == 0
@@ -285,6 +295,8 @@ func (i *Info) setReplicationOrKeyspaceField(name, value []byte) {
 		i.SyncInProgress = string(value) == "1"
 	case "slave_priority":
 		i.Priority = int(parseNumber(value, 0))
+	case "slave_read_only":
+		i.Writable = string(value) == "0"
 	case "replica_announced":
 		i.Unannounced = string(value) == "0"
 	default:

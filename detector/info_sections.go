@@ -35,13 +35,16 @@ func sectionLength(text []byte) int {
 }
 
 // parsedLines yields the lines of an INFO reply. Stats is the longest section, and only one of its
-// lines is needed, so the others are skipped.
+// lines is needed, so the others are skipped. The lines of Commandstats are only counted.
 func parsedLines(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for heading, section := range sections(text) {
 			if string(heading) == "# Stats" {
 				at := bytes.Index(section, []byte("\nrejected_connections:"))
 				section, _, _ = bytes.Cut(section[at+1:], []byte("\n"))
+			}
+			if string(heading) == "# Commandstats" {
+				continue
 			}
 			for line := range bytes.Lines(section) {
 				if !yield(line) {

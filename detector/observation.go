@@ -238,8 +238,9 @@ type Info struct {
 	Keys, Expiring int64
 	// AverageTTL is a master's estimate of the remaining TTL of those keys; 0 if there is none.
 	AverageTTL time.Duration
-	// Size is the approximate memory use of the data in bytes, or 0 if it was not read.
-	Size int64
+	// Size is the approximate memory use of the data in bytes, or 0 if it was not read. StatisticsSize
+	// has been subtracted from it, and is 0 if the section commandstats was not read.
+	Size, StatisticsSize int64
 	// Libraries counts the function libraries. It is read together with Size.
 	Libraries int64
 
@@ -260,6 +261,8 @@ type Info struct {
 	MasterLastIO   time.Duration // Time since the last byte from the master; -1 if unknown.
 	SyncInProgress bool
 	Priority       int
+	// Writable is true if clients may write to the replica. Such writes do not change its offset.
+	Writable bool
 	// Unannounced is true if the replica is hidden from clients (replica-announced no).
 	Unannounced   bool
 	FailoverState string

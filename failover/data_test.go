@@ -50,6 +50,12 @@ func (d *data) size() int64 {
 	return size
 }
 
+func (d *data) liveSize(now time.Time) int64 {
+	live := *d
+	live.expire(now)
+	return live.size()
+}
+
 // hasLiveData reports whether there is a function library, or a key that has not expired.
 func (d *data) hasLiveData(now time.Time) bool {
 	return d.libraries > 0 || slices.ContainsFunc(d.batches, func(b batch) bool { return b.keys > 0 && !b.expired(now) })

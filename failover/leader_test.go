@@ -66,6 +66,10 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.EndDetachment:
 		c.commitDetached(step.Instance, false)
 	case steps.EndQuarantine:
+		r := c.server(step.Instance)
+		if step.Reason == raftfsm.EndKeysExpired {
+			c.checkOverwrite(r, &r.data, c.server(m.Address))
+		}
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
 		c.logf("%s is released from quarantine: %s", step.Instance, c.lastEvent().Detail)
 	case steps.PauseWrites:

@@ -246,7 +246,7 @@ func (c *cluster) state(n *node) {
 		if hearsay && head != nil && head.Role == raftfsm.RoleMaster {
 			untold := was.ReplID != "" && was.ReplID != m.InstanceRef(m.Address).ReplID
 			// it may not have been repointed yet
-			if !m.Unverified && !m.Restored && !untold &&
+			if !m.Unverified && !m.Restored && !untold && !m.PredatesGuess(was) &&
 				!(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) {
 				facts.Gone = append(facts.Gone, r.addr.Proto())
 			}

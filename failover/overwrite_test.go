@@ -128,6 +128,11 @@ func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
 	case c.isTail(lost):
 	case master.emptyAt.After(first.at):
 		c.t.Fatalf("%s has the last copy of some writes, but resyncs from %s, which started empty", r.addr, master.addr)
+	case had.libraries > master.libraries && master.unplacedAt.After(first.at):
+		c.t.Fatalf("%s has the last copy of a function library, but resyncs from %s", r.addr, master.addr)
+	case had.liveSize(c.now) > 1<<20 && had.liveSize(c.now) >= 10*max(master.size(), master.beganSize):
+		c.t.Fatalf("%s has the last copy of a large value, but resyncs from %s", r.addr, master.addr)
+	case c.isImported(&master.data):
 	case !c.isPlaced(had, first.at) || !c.isPlaced(&master.data, first.at):
 	default:
 		c.t.Fatalf("offsets show that only %s has some writes, but it resyncs from %s", r.addr, master.addr)
@@ -152,6 +157,12 @@ func (c *cluster) isTail(writes []string) bool {
 			return x.of == o.by && !x.at.Before(o.at) && x.failedAt.Sub(o.at) <= longestTail
 		})
 	})
+}
+
+// isImported reports whether an operator has brought the data from a server outside the group.
+func (c *cluster) isImported(d *data) bool {
+	return len(d.writes) > 0 && !c.ledger.writes[d.writes[0]].announced &&
+		c.master().InstanceRef(c.ledger.writes[d.writes[0]].by.addr) == nil
 }
 
 // isPlaced reports whether the data has kept its offsets since the given time, and the state knows its

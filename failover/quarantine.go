@@ -28,6 +28,13 @@ func quarantine(v observed.View) steps.Step {
 // others are quarantined. With default settings, Redis 7 begins their resync after 5 s.
 const quarantineAfter = 2 * time.Second
 
+// hasJustReturned reports whether an instance began to serve, or to respond again, within [quarantineAfter]. Down
+// votes against it may not have been withdrawn yet.
+func hasJustReturned(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	return o.Start != nil && v.Now.Sub(o.Start.At) < quarantineAfter || v.Now.Sub(o.Outage.Last) < quarantineAfter
+}
+
 // quarantineIfDelayed returns step, which belongs to a due or open failover. If that step only waits, replicas
 // that have been able to resync from a serving master for [quarantineAfter] are quarantined first.
 func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
@@ -35,11 +42,7 @@ func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
 	if !steps.OnlyWaits(step) && !(promotes && v.Memory.Follow.InBackoff(promote.Failover.To, v.Now)) {
 		return step
 	}
-	justReturned := func(a raftfsm.Addr) bool {
-		o, _ := v.Observe(a)
-		return v.Now.Sub(o.Start.At) < quarantineAfter || v.Now.Sub(o.Outage.Last) < quarantineAfter
-	}
-	overdue := func(a raftfsm.Addr) bool { return !justReturned(a) && !justReturned(v.Master.Address) }
+	overdue := func(a raftfsm.Addr) bool { return !hasJustReturned(v, a) && !hasJustReturned(v, v.Master.Address) }
 	return firstOf(topology.NextQuarantine(v, overdue), step)
 }
 
@@ -58,7 +61,14 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 				return c.Addr == a && c.Rejection == candidates.RejectBehindRemote
 			})
 	})
-	if (promotable || len(lost.Stale) > 0) && v.Now.Sub(lost.At) < quarantineAfter {
+	// A replica that returns late gets that time only if its quarantine would leave the group without writes.
+	awaitsLateReplica := lineage.EmptyMasterRejectsWrites(v) &&
+		slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
+			i, _ := v.Info(a)
+			return hasJustReturned(v, a) && !i.SyncInProgress
+		})
+	recent := v.Now.Sub(lost.At) < quarantineAfter || awaitsLateReplica
+	if (promotable || len(lost.Stale) > 0) && recent {
 		return nil
 	}
 	if sel.OK && len(lost.Stale) == 0 {
@@ -73,15 +83,17 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 }
 
 // recordGuess returns the step that records a choice of the first master by key count. It returns
-// nil if that is already recorded, if offsets support the choice, or if no other instance has keys.
+// nil if that is already recorded, if offsets support the choice, or if no other instance can have keys.
 func recordGuess(v observed.View, chosen raftfsm.Addr) steps.Step {
 	best, _ := v.Info(chosen)
 	if v.Master.Guessed || v.State.FeatureLevel() < raftfsm.QuarantineLevel || best == nil {
 		return nil
 	}
 	for _, in := range v.Instances() {
-		if i, _ := v.Info(in.Addr); in.Addr != chosen && i != nil && i.Keys > 0 &&
-			!i.History().Related(best.History()) {
+		o, _ := v.Observe(in.Addr)
+		unrelated := o.Info != nil && o.Info.HasData() && !o.Info.History().Related(best.History())
+		unread := o.Info == nil && best.HasData()
+		if in.Addr != chosen && (unrelated || unread) {
 			return steps.Guess{Chosen: chosen, Keys: best.Keys}
 		}
 	}

@@ -27,6 +27,7 @@ type redis struct {
 	written        int64     // since the start
 	empty          bool      // it has loaded nothing
 	began          int64     // its key count when it was last started or promoted
+	beganSize      int64     // its size at that time
 	backlog        bool      // without one, an RDB file has no replication id
 	commands       int       // numbers its writes
 
@@ -138,7 +139,7 @@ func (r *redis) start(now time.Time) {
 	if len(r.writes) == 0 {
 		r.emptyAt = now
 	}
-	r.began, r.backlog = r.keys, r.role == raftfsm.RoleMaster && r.former != ""
+	r.began, r.beganSize, r.backlog = r.keys, r.size(), r.role == raftfsm.RoleMaster && r.former != ""
 }
 
 // stop shuts the process down cleanly.
@@ -260,7 +261,7 @@ func (r *redis) promote() {
 		r.turns++
 		r.role, r.of, r.link, r.copyUntil = raftfsm.RoleMaster, raftfsm.Addr{}, false, time.Time{}
 		r.begin(r.id, r.offset+1)
-		r.began = r.keys
+		r.began, r.beganSize = r.keys, r.size()
 	}
 }
 

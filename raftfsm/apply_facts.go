@@ -33,7 +33,8 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		a := AddrOf(p)
 		in, known := e.Instance(a)
 		candidate := e.Failover != nil && e.Failover.To == a
-		needed := a == e.Address || candidate || e.Restored || in.Isolated()
+		needed := a == e.Address || candidate || e.Restored || in.Isolated() ||
+			d.s.level >= DataEvidenceLevel && e.PredatesGuess(in)
 		if known && in.Unconfirmed && !needed {
 			d.dropInstance(e, a, "")
 		}

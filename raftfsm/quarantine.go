@@ -261,12 +261,16 @@ func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
 	return accept()
 }
 
+// PredatesGuess reports whether the master was chosen by key count, and the replica in may have a newer copy
+// that is neither quarantined nor resynced yet. Such a replica stays in the group although the master does not
+// list it.
+func (m *Master) PredatesGuess(in Instance) bool {
+	return m.Guessed && in.Addr != m.Address && in.SyncedReplID == "" && in.Quarantine == nil
+}
+
 // expireGuess clears [Master.Guessed] once no replica has an unexamined copy from before the guess.
 func (m *Master) expireGuess() {
-	unexamined := func(in Instance) bool {
-		return in.Addr != m.Address && in.SyncedReplID == "" && in.Quarantine == nil
-	}
-	m.Guessed = m.Guessed && (m.Unverified || slices.ContainsFunc(m.Instances, unexamined))
+	m.Guessed = m.Guessed && (m.Unverified || slices.ContainsFunc(m.Instances, m.PredatesGuess))
 }
 
 // Proto returns q as the log stores it, or nil for no quarantine.

@@ -205,3 +205,52 @@ func TestLineageKeepsTheNewestHistories(t *testing.T) {
 		t.Errorf("got %+v; want x4 to x19", got)
 	}
 }
+
+func TestEvidenceThatNeedsLevel13(t *testing.T) {
+	l := quarantinedGroup(t)
+	mayHaveExpired := l.quarantine("m", 3, raftfsm.QuarantineMoreKeys)
+	mayHaveExpired.GetQuarantine().Evidence.MayHaveExpired = true
+	for _, c := range []*raftlogv1.Command{
+		mayHaveExpired, l.quarantine("m", 3, raftfsm.QuarantineRepaired),
+		l.quarantine("m", 3, raftfsm.QuarantineMoreData), l.endQuarantine("m", 2, raftfsm.EndKeysExpired),
+	} {
+		l.refused(raftfsm.LevelTooHigh, c)
+	}
+	recordedSize := func(id string) int64 {
+		c := l.branch("m", id)
+		c.GetStateFacts().Branch.Size = 1 << 20
+		l.ok(c)
+		return l.master("m").Lineage.Last().Size
+	}
+	if got := recordedSize("h2"); got != 0 {
+		t.Errorf("level 12 has stored the size %d, which its nodes do not know", got)
+	}
+	l.ok(raise(raftfsm.DataEvidenceLevel))
+	if got := recordedSize("h3"); got != 1<<20 {
+		t.Errorf("got the size %d, want %d", got, 1<<20)
+	}
+}
+
+func TestOpenFailoverProtectsOnlyItsCandidate(t *testing.T) {
+	l := quarantinedGroup(t)
+	l.ok(raise(raftfsm.DataEvidenceLevel))
+	l.ok(l.endQuarantine("m", 2, raftfsm.EndKeysExpired))
+	l.ok(l.begin("m", 2, byCommand))
+	l.refused(raftfsm.InProgress, l.quarantine("m", 2, raftfsm.QuarantineMoreKeys))
+	l.ok(l.quarantine("m", 3, raftfsm.QuarantineMoreKeys))
+}
+
+func TestGuessAppliesToEveryCopy(t *testing.T) {
+	l := newLog(t)
+	l.ok(raise(raftfsm.DataEvidenceLevel))
+	c := monitor("m", 1)
+	c.GetMonitor().Replicas = []*raftlogv1.Address{addr(2), addr(3)}
+	l.ok(c)
+	l.ok(l.guess("m", 1))
+	if l.ok(l.quarantine("m", 2, raftfsm.QuarantineGuessedMaster)); !l.master("m").Guessed {
+		t.Error("the guess is forgotten, although one copy has not been examined")
+	}
+	if l.ok(l.quarantine("m", 3, raftfsm.QuarantineGuessedMaster)); l.master("m").Guessed {
+		t.Error("the guess still applies, so a new replica with data would be quarantined")
+	}
+}

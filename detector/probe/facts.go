@@ -233,7 +233,7 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 		isMember := listed[in.Addr] || !in.Unconfirmed || in.Isolated() || in.Addr == m.Address
 		seen := isMember || m.Unverified && listed == nil && t.f.replicatesFromMaster(m, in.Addr)
 		switch {
-		case !seen && listIsTrusted && !t.mayStillConnect(m, in):
+		case !seen && listIsTrusted && !t.mayStillConnect(m, in) && !m.PredatesGuess(in):
 			out.Gone = append(out.Gone, in.Addr.Proto())
 		case !seen:
 		case ok && reported != in:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -118,7 +119,9 @@ func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o detector.Obser
 	dropped := DroppedWrites(v, in.Addr)
 	missingOnBoth, _ := MissingWrites(v, other.Addr)
 	dropped.Period = max(dropped.Period-missingOnBoth, 0)
-	return lineage.MustKeep(lineage.AfterPromotion(v, in.Addr, dropped), other, seen.Info)
+	e := lineage.EvidenceOf(lineage.AfterPromotion(v, in.Addr, dropped), other, seen.Info)
+	e.MasterEmpty = false // A queue is often empty. Its last few keys are worth a quarantine, but not an outage.
+	return discard.Decide(e) == discard.None
 }
 
 // SelectRemote chooses among the replicas that cross-zone-failover manual leaves to an operator.

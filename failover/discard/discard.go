@@ -20,9 +20,9 @@ type Evidence struct {
 	Position Position
 	// Baseline is what the master had when its data diverged from the instance's.
 	Baseline detector.Baseline
-	// Takeover is how the master's data came to diverge, and Dropped is the period of writes that a
-	// failover or an adoption dropped.
-	Takeover Takeover
+	// Replaced is set if the two diverged in a failover or an adoption, as opposed to a restart of the master.
+	// Dropped is then the period of writes that the new master is missing.
+	Replaced bool
 	Dropped  raftfsm.Dropped
 
 	// MasterEmpty is set if the master has no keys now, and no client has deleted those of the instance.
@@ -54,18 +54,6 @@ const (
 	Stray
 	// Ahead means that the instance has writes of an announced master, which the present master never had.
 	Ahead
-)
-
-// Takeover is the event with which the master's data left the history of an instance.
-type Takeover uint8
-
-const (
-	// Restart is a restart of the master, or any event that the cluster did not witness.
-	Restart Takeover = iota
-	// Failover is a promotion by the cluster.
-	Failover
-	// Adoption is a promotion by an operator or another tool.
-	Adoption
 )
 
 // Reason is why the data of an instance may be discarded.
@@ -119,7 +107,7 @@ func (e Evidence) wouldBeEmptied() bool {
 
 // isAcceptedTail reports whether the extra writes are those that asynchronous replication is expected to lose.
 func (e Evidence) isAcceptedTail() bool {
-	shortTail := e.Takeover != Restart && !e.droppedLongPeriod() && !e.droppedUnknownPeriod()
+	shortTail := e.Replaced && e.Dropped.Known && !e.droppedLongPeriod()
 	return (e.Position == Stray || shortTail) && !e.Data.HasSignificantlyMore(e.Baseline.Keys)
 }
 
@@ -131,12 +119,10 @@ func (e Evidence) showsNoDifference() bool {
 
 func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped.Period > LongestTail }
 
-// droppedUnknownPeriod reports whether the leader did not see how long the promoted replica had been
-// disconnected, as after a power failure. Whoever promotes a replica manually accepts that.
-func (e Evidence) droppedUnknownPeriod() bool { return e.Takeover == Failover && !e.Dropped.Known }
-
 // hasDroppedWrites reports whether the instance may have writes from more than [LongestTail] before a failure.
+// The period is unknown if the leader did not see how long the promoted replica had been disconnected, as after a
+// power failure.
 func (e Evidence) hasDroppedWrites() bool {
 	hasExtra := e.Position == Ahead || e.Data.Unexpired(e.Baseline.Keys) > e.Baseline.Keys.Total
-	return e.droppedLongPeriod() || e.droppedUnknownPeriod() && hasExtra
+	return e.droppedLongPeriod() || e.Replaced && !e.Dropped.Known && hasExtra
 }

@@ -18,7 +18,7 @@ func sameAmount() Evidence {
 
 // failover makes the instance ahead of a master whose failover dropped a known period.
 func failover(e *Evidence, dropped time.Duration) {
-	e.Position, e.Takeover, e.Dropped = Ahead, Failover, raftfsm.Dropped{Known: true, Period: dropped}
+	e.Position, e.Replaced, e.Dropped = Ahead, true, raftfsm.Dropped{Known: true, Period: dropped}
 }
 
 func TestReasonsToDiscard(t *testing.T) {
@@ -30,11 +30,10 @@ func TestReasonsToDiscard(t *testing.T) {
 		"behind with more keys": {func(e *Evidence) { e.Position, e.Data.Keys = Behind, 9000 }, NothingToLose},
 		"tail of 10 s":          {func(e *Evidence) { failover(e, 10*time.Second) }, AcceptedTail},
 		"stray writes":          {func(e *Evidence) { e.Position, e.Data.Keys = Stray, 1099 }, AcceptedTail},
-		"tail of an adoption":   {func(e *Evidence) { e.Position, e.Takeover = Ahead, Adoption }, AcceptedTail},
 		"copy in quarantine":    {func(e *Evidence) { e.Position, e.SavedElsewhere = Ahead, true }, SavedElsewhere},
 		"same amount":           {func(*Evidence) {}, NoSignOfDifference},
 		"seven times the size":  {func(e *Evidence) { e.Data.Size *= 7 }, NoSignOfDifference},
-		"unknown period":        {func(e *Evidence) { e.Takeover = Failover }, NoSignOfDifference},
+		"unknown period":        {func(e *Evidence) { e.Replaced = true }, NoSignOfDifference},
 		"master chosen": {
 			func(e *Evidence) { e.Position, e.Waiver = Ahead, raftfsm.WaiverMasterChosen }, OperatorDecided,
 		},
@@ -64,7 +63,7 @@ func TestCausesOfAQuarantine(t *testing.T) {
 		"function library":     {func(e *Evidence) { e.Data.Libraries = 1 }, raftfsm.QuarantineMoreData},
 		"master started empty": {func(e *Evidence) { e.Data.Keys, e.Baseline.Keys.Total = 1, 0 }, raftfsm.QuarantineMoreKeys},
 		"unknown period, one more key": {
-			func(e *Evidence) { e.Takeover, e.Data.Keys = Failover, 1001 }, raftfsm.QuarantineDroppedWrites,
+			func(e *Evidence) { e.Replaced, e.Data.Keys = true, 1001 }, raftfsm.QuarantineDroppedWrites,
 		},
 		"empty master chosen": {
 			func(e *Evidence) { e.MasterEmpty, e.Waiver = true, raftfsm.WaiverMasterChosen },

@@ -10,40 +10,34 @@ import (
 )
 
 // EvidenceOf gathers what replication histories and key counts show about the data of an instance with the
-// INFO i, for a resync from the committed master with the INFO master. It leaves out the decisions of
+// INFO i, for a resync from the committed master, whose INFO must have been read. It leaves out the decisions of
 // operators, and the copies that other instances have.
-func EvidenceOf(v observed.View, in raftfsm.Instance, i, master *detector.Info) discard.Evidence {
+func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
+	master, _ := v.Observe(v.Master.Address)
 	c := Compare(v, in, i)
 	e := discard.Evidence{
-		Data: i.Dataset(), Position: c.position(i), Baseline: c.Baseline, Takeover: c.takeover(),
-		MasterEmpty: WouldEmpty(v, i, master), Guessed: v.Master.Guessed && in.SyncedReplID == "",
+		Data: i.Dataset(), Position: c.position(i), Baseline: c.Baseline, Replaced: c.wasReplaced(),
+		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),
 		InSyncSet: HasAcknowledgedWrites(v, in.Addr, i),
 	}
 	switch {
-	case e.Takeover != discard.Restart:
+	case e.Replaced:
 		e.Dropped = c.successor.Dropped
 	case c.successor.Estimated && c.successor.Keys.Total > 0:
 		e.MasterEmpty = false // The master has reloaded its keys, so clients have deleted them since.
 	}
 	o, _ := v.Observe(in.Addr)
-	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && !s.Promoted && e.Takeover != discard.Restart &&
+	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && !s.Promoted && e.Replaced &&
 		c.predecessor.Master == in.Addr {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
 	}
 	return e
 }
 
-// MustKeep reports whether the data of an instance would be kept from a resync, if no operator decided
-// otherwise and no other instance had a copy. The master's INFO must have been read.
-func MustKeep(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	master, _ := v.Observe(v.Master.Address)
-	return discard.Decide(EvidenceOf(v, in, i, master.Info)) == discard.None
-}
-
 // position summarizes the comparison of an instance with the INFO i.
 func (c Comparison) position(i *detector.Info) discard.Position {
 	// The master is only estimated to have all data up to its last reading, which did not count libraries.
-	estimated := c.successor.Estimated && c.takeover() == discard.Restart
+	estimated := c.successor.Estimated && !c.wasReplaced()
 	switch {
 	case estimated && (c.Ahead || c.Baseline.IsMissingLibraries(i.Dataset())):
 		return discard.Unknown
@@ -60,14 +54,9 @@ func (c Comparison) position(i *detector.Info) discard.Position {
 	return discard.Stray
 }
 
-func (c Comparison) takeover() discard.Takeover {
-	switch {
-	case c.successor.Failover:
-		return discard.Failover
-	case c.predecessor.ReplID != "" && c.predecessor.Master != c.successor.Master:
-		return discard.Adoption
-	}
-	return discard.Restart
+// wasReplaced reports whether the successor began with a failover or an adoption.
+func (c Comparison) wasReplaced() bool {
+	return c.successor.Failover || c.predecessor.ReplID != "" && c.predecessor.Master != c.successor.Master
 }
 
 // WouldEmpty reports whether a resync from an empty master would erase keys that no client has
@@ -105,13 +94,27 @@ func AfterPromotion(v observed.View, a raftfsm.Addr, dropped raftfsm.Dropped) ob
 		m.Lineage = append(slices.Clip(m.Lineage), b)
 	}
 	m.Address = a
-	after := v
-	after.Master = &m
-	after.Observe = func(other raftfsm.Addr) (detector.Observation, bool) {
-		if other == a {
-			return o, true
-		}
-		return v.Observe(other)
+	v.Master = &m
+	return withMasterObservation(v, o)
+}
+
+// WithMasterInfo returns the view with another reading of the committed master, such as one from a control
+// connection.
+func WithMasterInfo(v observed.View, master *detector.Info) observed.View {
+	o, _ := v.Observe(v.Master.Address)
+	if o.Info == master {
+		return v
 	}
-	return after
+	return withMasterObservation(v, o.WithInfo(master, v.Now))
+}
+
+func withMasterObservation(v observed.View, master detector.Observation) observed.View {
+	at, observe := v.Master.Address, v.Observe
+	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+		if a == at {
+			return master, true
+		}
+		return observe(a)
+	}
+	return v
 }

@@ -79,6 +79,9 @@ func findGuardedLoss(v observed.View) RestartLoss {
 	if most == nil {
 		return RestartLoss{Stale: unreadSinceRestart(v)}
 	}
+	if _, fresh := v.Info(m.Address); !fresh && !open && v.Now.Sub(out.At) > GuardWindow {
+		out.Stale = append(out.Stale, m.Address) // It may have begun to accept writes.
+	}
 	if ready != nil && !open {
 		out.Skipped = skippedReplicas(v, ready)
 		out.Stale = slices.DeleteFunc(out.Stale, func(a raftfsm.Addr) bool { return slices.Contains(out.Skipped, a) })
@@ -98,7 +101,7 @@ func GuardEnabled(v observed.View) bool {
 // inGuardWindow reports whether the restart guard is enabled and may act now. It may act for
 // [GuardWindow] after a restarted master has loaded its data. There is no time limit while the
 // guard's failover is open, or if the master came back empty and accepts no writes: it is a disconnected
-// replica, or has too few replicas for min-replicas-to-write.
+// replica, or has too few replicas for min-replicas-to-write, which a quarantine would make permanent.
 func inGuardWindow(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
@@ -112,9 +115,15 @@ func inGuardWindow(v observed.View) bool {
 			(ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
 	}
 	o, _ := v.Observe(m.Address)
-	rejectsWrites := master.LimitsWrites && master.GoodReplicas == 0 && CameBackEmpty(v, master)
-	return ReplacesLossyMaster(v, m.Failover) ||
-		(v.Now.Sub(o.Start.At) <= GuardWindow || rejectsWrites) && wasRestarted(v)
+	inTime := v.Now.Sub(o.Start.At) <= GuardWindow || m.Options.Quarantine && EmptyMasterRejectsWrites(v)
+	return ReplacesLossyMaster(v, m.Failover) || inTime && wasRestarted(v)
+}
+
+// EmptyMasterRejectsWrites reports whether the committed master came back empty, and accepts no writes until a
+// replica has resynced from it. A quarantine of its only replica would then stop the group.
+func EmptyMasterRejectsWrites(v observed.View) bool {
+	master, _ := v.Info(v.Master.Address)
+	return CameBackEmpty(v, master) && master.LimitsWrites && master.GoodReplicas == 0
 }
 
 // wasRestarted reports whether the master's present history began with a restart, not with a
@@ -133,13 +142,14 @@ func wasRestarted(v observed.View) bool {
 // disconnected may have more keys only because it missed their deletion.
 func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
-	if i.Loading || !i.HasData() && master.Start.Keys.Total == 0 || hasResynced(v, i) {
+	bothEmpty := !i.HasData() && master.Start.Keys.Total == 0
+	if i.Loading || bothEmpty || in.Waiver == raftfsm.WaiverDiscarded || hasResynced(v, i) {
 		return false
 	}
 	if master.Info.Role != raftfsm.RoleMaster {
 		return i.Keys > master.Info.Keys
 	}
-	e := EvidenceOf(v, in, i, master.Info)
+	e := EvidenceOf(v, in, i)
 	e.InSyncSet = false // see [withSyncRestart]
 	if !i.HasData() {   // The master has brought back keys that clients had deleted.
 		return inSync && e.Position == discard.Ahead

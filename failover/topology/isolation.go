@@ -80,6 +80,7 @@ func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 // A detached replica returns once the master has all of its data. The cluster itself detached it, so a
 // pause or maintenance mode does not delay that. The same applies to a member of
 // a restarted master's in-sync set that is not quarantined, because reconciliation waits for that member.
+// Maintenance mode does not delay the return from a quarantine either.
 func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) string {
 	m := v.Master
 	if !IsIsolated(i) || i.Loading || !isServing(master) || v.MasterInDoubt() ||
@@ -88,8 +89,12 @@ func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) s
 	}
 	in, _ := m.Instance(a)
 	awaited := in.Quarantine == nil && lineage.SyncMasterRestarted(v) && lineage.HasAcknowledgedWrites(v, a, i)
+	released := in.Maintenance != nil && in.Waiver == raftfsm.WaiverDiscarded
 	switch {
-	case !awaited && !v.State.MayBeDetached(m, a), !mayRepoint(v, in, i):
+	case !mayRepoint(v, in, i):
+	case released && !IsSuspended(m):
+		return "its quarantine has ended"
+	case !awaited && !v.State.MayBeDetached(m, a):
 	case i.History().SameHistory(master.History()) || continuesAfter(master, i):
 		return "it was detached, and the master has all of its data"
 	case awaited && in.Waiver == raftfsm.WaiverDiscarded && !IsSuspended(m):

@@ -109,7 +109,7 @@ func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) 
 	if !QuarantineEnabled(v) || !facesResync(v, in, i, master) {
 		return nil
 	}
-	e := lineage.EvidenceOf(v, in, i, master)
+	e := lineage.EvidenceOf(lineage.WithMasterInfo(v, master), in, i)
 	e.Waiver, e.MasterEmpty = in.Waiver, e.MasterEmpty && !operatorChoseEmptyMaster(v, master)
 	if isNewReplica(v, in, i) {
 		e.Waiver = raftfsm.WaiverDiscarded
@@ -154,10 +154,12 @@ func isNewReplica(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 
 // replacesCopy reports whether offsets prove that the instance kept, with the INFO k, has every write of the
 // instance in, with the INFO i. With cross-zone-failover manual, no copy replaces another, because each site must
-// be able to take over on its own.
+// be able to take over on its own. Neither does an instance in maintenance mode, which may soon be restarted.
 func replacesCopy(v observed.View, kept raftfsm.Instance, k *detector.Info, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
-	case v.Master.Options.CrossZoneFailover == raftfsm.CrossZoneManual || !k.HasData():
+	case v.Master.Options.CrossZoneFailover == raftfsm.CrossZoneManual, kept.Maintenance != nil, !k.HasData():
+		return false
+	case i.Writable: // Its offset does not show the writes of its own clients.
 		return false
 	case k.History().SameHistory(i.History()) && min(k.Offset, i.Offset) > 1:
 		return k.Offset >= i.Offset

@@ -46,12 +46,13 @@ type Conn struct {
 	pendingReplies int
 	// multiSectionInfo is true if the instance accepts several sections in one INFO command.
 	multiSectionInfo bool
-	// skipMemoryInfo is true if the next INFO omits the memory section.
-	skipMemoryInfo bool
-	failed         error   // Why the connection is unusable, or nil.
-	name           string  // The name set with CLIENT SETNAME, or "".
-	formerLogin    bool    // The previous credentials are in use.
-	refused        Refused // Nil unless [Conn.CacheRefusals] was called.
+	// skipMemoryInfo is true if the next INFO omits the memory section, and skipStatistics if it omits
+	// the section commandstats.
+	skipMemoryInfo, skipStatistics bool
+	failed                         error   // Why the connection is unusable, or nil.
+	name                           string  // The name set with CLIENT SETNAME, or "".
+	formerLogin                    bool    // The previous credentials are in use.
+	refused                        Refused // Nil unless [Conn.CacheRefusals] was called.
 }
 
 // FormerLogin reports whether the instance rejected the current credentials, so that the connection

@@ -262,7 +262,7 @@ func TestCancelledBeforeLeavesTheConnectionWhole(t *testing.T) {
 // A promotion is sent in one write. This server reads only once.
 func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
 	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n"+
-		strings.Repeat("$0\r\n\r\n", len(infoCommandsWithMemory)-2), 100, false).Promote(bounded(t))
+		strings.Repeat("$0\r\n\r\n", len(infoCommandsWithStatistics)-2), 100, false).Promote(bounded(t))
 	if err == nil || !strings.Contains(err.Error(), "replica of 10.0.0.9:6379") {
 		t.Error(err)
 	}
@@ -329,7 +329,7 @@ func FuzzReader(f *testing.F) {
 // Since Redis 7.0, one INFO command is enough once the version is known. For a master with many
 // keys, only the first reading includes the size.
 func TestInfoInOneCommand(t *testing.T) {
-	for version, want := range map[string]int{"6.2.7": 15, "7.0.15": 9, "8.0.0": 9, "?": 15} {
+	for version, want := range map[string]int{"6.2.7": 16, "7.0.15": 10, "8.0.0": 10, "?": 16} {
 		synctest.Test(t, func(t *testing.T) {
 			n, master, _ := pair(t)
 			master.Write(100 * fewKeys)

@@ -40,6 +40,15 @@ var (
 	infoCommandWithMemory  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
 )
 
+// These variants also add the section commandstats, which shows how much of the memory is statistics. It is read
+// in the first reading on a connection, and while the memory use is between statisticsFrom and statisticsUpTo.
+var (
+	infoCommandsWithStatistics = append(slices.Clip(infoCommandsWithMemory), []string{"INFO", "commandstats"})
+	infoCommandWithStatistics  = [][]string{append(slices.Clip(infoCommandWithMemory[0]), "commandstats")}
+)
+
+const statisticsFrom, statisticsUpTo = 512 << 10, 16 << 20
+
 const fewKeys = 1000
 
 // nextInfoCommands returns the commands for the next INFO reading on this connection. The previous
@@ -49,12 +58,16 @@ func (c *Conn) nextInfoCommands() [][]string {
 	switch {
 	case c.multiSectionInfo && c.skipMemoryInfo:
 		return infoCommand
-	case c.multiSectionInfo:
+	case c.multiSectionInfo && c.skipStatistics:
 		return infoCommandWithMemory
+	case c.multiSectionInfo:
+		return infoCommandWithStatistics
 	case c.skipMemoryInfo:
 		return infoCommands
+	case c.skipStatistics:
+		return infoCommandsWithMemory
 	}
-	return infoCommandsWithMemory
+	return infoCommandsWithStatistics
 }
 
 // Info reads and parses INFO. If the instance rejects the command, the error is a [ReplyError].
@@ -114,6 +127,8 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	info.Text = detector.KeepText(text)
 	c.multiSectionInfo = detector.IsRedis7OrLater(info.Version)
 	c.skipMemoryInfo = !info.Loading && info.Role != raftfsm.RoleReplica && (info.Keys <= 0 || info.Keys > fewKeys)
+	used := info.Size + info.StatisticsSize
+	c.skipStatistics = !c.multiSectionInfo || !info.Loading && (used < statisticsFrom || used > statisticsUpTo)
 	return info, nil
 }
 

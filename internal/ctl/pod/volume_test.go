@@ -1,7 +1,6 @@
 package pod
 
 import (
-	"context"
 	"crypto/tls"
 	"strings"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // fillKeys is a script that creates ARGV[1] keys.
@@ -25,12 +23,14 @@ func TestProbeKeepsAVolumeWithMoreData(t *testing.T) {
 	t.Cleanup(func() { _ = servers.Close() })
 	start := func() (*redis.Client, *sentinelv1.Address) {
 		r, err := servers.Redis(harness.RedisOptions{})
+		if err == nil {
+			err = r.Start(t.Context())
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		c := redis.NewClient(&redis.Options{Addr: r.Addr()})
 		t.Cleanup(func() { _ = c.Close() })
-		wait.Poller{}.For(t, "Redis to start", func(ctx context.Context) error { return c.Ping(ctx).Err() })
 		return c, &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(r.Port())}
 	}
 	master, masterAddr := start()
