@@ -174,6 +174,8 @@ func (d *Drain) switchOver(
 	}
 	if m.Sync != nil {
 		_, promotable, err = d.awaitMembers(ctx, m.Name)
+	} else if m.Options.Fence && result.Refusal == "" {
+		err = d.awaitFence(ctx, m.Name, promotable)
 	}
 	return result, to, promotable, err
 }
