@@ -5,7 +5,9 @@ package pod
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/drain"
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
@@ -48,6 +51,8 @@ type API interface {
 	failback.API
 	ExplainMaster(context.Context, *sentinelv1.ExplainMasterRequest,
 		...grpc.CallOption) (*sentinelv1.ExplainMasterResponse, error)
+	SwitchoverMaster(context.Context, *sentinelv1.SwitchoverMasterRequest,
+		...grpc.CallOption) (grpc.ServerStreamingClient[sentinelv1.SwitchoverMasterResponse], error)
 }
 
 // Hooks are the probes and lifecycle hooks of a pod.
@@ -165,6 +170,9 @@ func (h *Hooks) committedMaster(ctx context.Context, name string) (*sentinelv1.M
 // master and a switchover may still become possible. A replica is drained too, so that a master
 // that stops at the same time does not switch over to it.
 //
+// If the drain is refused only because the replicas have other credentials, Stop switches over anyway.
+// That is the normal state at the end of an upgrade that removes an ACL user.
+//
 // Stop succeeds without draining if the cluster does not know the pod, or if the pod is the last
 // promotable replica.
 func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
@@ -189,6 +197,7 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 
 // drainPod drains the pod at self, with the retries that [Hooks.Stop] describes.
 func (h *Hooks) drainPod(ctx context.Context, name string, self *sentinelv1.Address) error {
+	switched := false
 	for possible := time.Now(); ; {
 		refused := drain.Run(ctx, h.API, h.Console, &sentinelv1.DrainHostRequest{
 			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: maintenanceDuration.Milliseconds(),
@@ -203,11 +212,15 @@ func (h *Hooks) drainPod(ctx context.Context, name string, self *sentinelv1.Addr
 			return err
 		}
 		m, err := h.committedMaster(ctx, name)
-		switch {
+		switch to := replicaWithOtherCredentials(e); {
 		case err != nil:
 			return err
 		case m.GetAddress().GetHost() != self.GetHost() && m.GetFailover() == nil:
 			return nil // The pod is the last promotable replica, which a drain always refuses.
+		case !switched && to != nil && onlyHarmful(e) && m.GetFailover() == nil && m.GetPause() == nil:
+			switched = true
+			h.switchOver(ctx, name, to)
+			possible = time.Now()
 		case m.GetPause() == nil && !slices.ContainsFunc(e.GetSwitchoverBlockers(), isPersistent) && !onlyHarmful(e):
 			possible = time.Now()
 		case time.Since(possible) > blockedTimeout:
@@ -234,4 +247,31 @@ func onlyHarmful(e *sentinelv1.ExplainMasterResponse) bool {
 		return len(c.GetHarms()) == 0 && slices.Contains(mayTakeOver, c.GetRejection())
 	}
 	return len(render.Harms(e)) > 0 && !slices.ContainsFunc(e.GetPlannedCandidates(), isHarmless)
+}
+
+// replicaWithOtherCredentials returns the best eligible replica whose only harm is that it rejects credentials
+// of the master, or nil if there is none.
+func replicaWithOtherCredentials(e *sentinelv1.ExplainMasterResponse) *sentinelv1.Address {
+	for _, c := range e.GetPlannedCandidates() {
+		eligible, harms := c.GetRejection() == "" || c.GetRejection() == "outranked", c.GetHarms()
+		if eligible && len(harms) == 1 && harms[0].GetCode() == "credentials" {
+			return c.GetAddress()
+		}
+	}
+	return nil
+}
+
+// switchOver promotes a replica despite its harms, and waits until the switchover has finished. It only
+// prints an error, because the next drain checks the result.
+func (h *Hooks) switchOver(ctx context.Context, name string, to *sentinelv1.Address) {
+	h.Console.Noticef("warning: promoting %s although its ACL users or passwords differ, because this pod is stopping",
+		client.HostPort(to))
+	stream, err := h.API.SwitchoverMaster(ctx,
+		&sentinelv1.SwitchoverMasterRequest{Name: name, To: to, RequestId: operation.NewID()})
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if !errors.Is(err, io.EOF) {
+		h.Console.Noticef("warning: %s", exit.Message(err))
+	}
 }

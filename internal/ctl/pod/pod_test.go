@@ -2,6 +2,8 @@ package pod
 
 import (
 	"context"
+	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/ctl/console"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -24,6 +27,8 @@ type fakeCluster struct {
 	API
 	master  *sentinelv1.Master
 	blocker string
+	// harms are the codes of the harms of the only replica, whose host is "replica".
+	harms []string
 }
 
 func (f *fakeCluster) GetMaster(
@@ -39,6 +44,13 @@ func (f *fakeCluster) ExplainMaster(
 	_ *sentinelv1.ExplainMasterRequest,
 	_ ...grpc.CallOption,
 ) (*sentinelv1.ExplainMasterResponse, error) {
+	if f.harms != nil {
+		c := &sentinelv1.Candidate{Address: masterAt("replica").GetAddress(), Chosen: true}
+		for _, code := range f.harms {
+			c.Harms = append(c.Harms, &sentinelv1.Harm{Code: code, Detail: code})
+		}
+		return &sentinelv1.ExplainMasterResponse{PlannedCandidates: []*sentinelv1.Candidate{c}}, nil
+	}
 	return &sentinelv1.ExplainMasterResponse{SwitchoverBlockers: []*sentinelv1.Blocker{{Code: f.blocker}}}, nil
 }
 
@@ -48,6 +60,30 @@ func (f *fakeCluster) DrainHost(
 	...grpc.CallOption,
 ) (grpc.ServerStreamingClient[sentinelv1.DrainHostResponse], error) {
 	return nil, status.Error(codes.FailedPrecondition, f.blocker)
+}
+
+func (f *fakeCluster) SwitchoverMaster(
+	_ context.Context,
+	q *sentinelv1.SwitchoverMasterRequest,
+	_ ...grpc.CallOption,
+) (grpc.ServerStreamingClient[sentinelv1.SwitchoverMasterResponse], error) {
+	f.master = masterAt(q.GetTo().GetHost())
+	return nil, io.EOF
+}
+
+func TestStopAcceptsOnlyOtherCredentials(t *testing.T) {
+	for harms, want := range map[string]string{
+		"credentials": "replica", "maxmemory": "pod", "credentials maxmemory": "pod",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeCluster{master: masterAt("pod"), harms: strings.Fields(harms)}
+			h := &Hooks{API: f, Console: &console.Console{Err: io.Discard}}
+			err := h.Stop(t.Context(), "m", "pod:6379")
+			if got := f.master.GetAddress().GetHost(); got != want || (err == nil) != (want == "replica") {
+				t.Errorf("%s: the master is %s, and the error is %v; want %s", harms, got, err, want)
+			}
+		})
+	}
 }
 
 func TestStopWaitsOnlyForTransientBlockers(t *testing.T) {
