@@ -1,18 +1,12 @@
 package detector
 
-import (
-	"time"
-
-	"github.com/raftsentinel/raftsentinel/raftfsm"
-)
+import "github.com/raftsentinel/raftsentinel/raftfsm"
 
 // Dataset is what one INFO reading reports about the data of an instance.
 type Dataset struct {
 	raftfsm.Position
 	// Keys counts all keys, and Expiring those with a TTL.
 	Keys, Expiring int64
-	// AverageTTL is a master's estimate for the keys with a TTL, or 0 if there is none.
-	AverageTTL time.Duration
 	// Size is the memory that the data uses, or 0 if it was not read.
 	Size int64
 	// Libraries counts the function libraries. It is known only if Size is.
@@ -29,7 +23,7 @@ type Dataset struct {
 func (i *Info) Dataset() Dataset {
 	return Dataset{
 		Position: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset},
-		Keys:     i.Keys, Expiring: i.Expiring, AverageTTL: i.AverageTTL, Size: i.Size, Libraries: i.Libraries,
+		Keys:     i.Keys, Expiring: i.Expiring, Size: i.Size, Libraries: i.Libraries,
 		Backlog: i.BacklogFrom > 0, Master: i.Role == raftfsm.RoleMaster, Linked: i.MasterLinkUp,
 	}
 }
@@ -57,17 +51,9 @@ const (
 	significantPercent = 10
 )
 
-// Unexpired returns the number of keys in d, minus those that may be missing from other only
-// because they expired.
-func (d Dataset) Unexpired(other raftfsm.KeyCount) int64 {
-	missing := max(0, d.Expiring-other.Expiring)
-	return d.Keys - min(missing, d.Expiring*other.ExpiredPercent/100)
-}
-
-// HasSignificantlyMore reports whether d exceeds other by at least 100 keys and 10 percent. Keys
-// that may have expired in other do not count.
+// HasSignificantlyMore reports whether d exceeds other by at least 100 keys and 10 percent.
 func (d Dataset) HasSignificantlyMore(other raftfsm.KeyCount) bool {
-	extra := d.Unexpired(other) - other.Total
+	extra := d.Keys - other.Total
 	return extra >= significantKeys && 100*extra >= significantPercent*other.Total
 }
 
@@ -81,27 +67,19 @@ const (
 // Exceeds reports whether d has significantly more data than b: many more keys, any key if b has none, more
 // function libraries, or ten times the size. Twice the size is enough if b is missing a key too.
 func (d Dataset) Exceeds(b Baseline) bool {
-	keys := d.Unexpired(b.Keys)
-	size := d.Size
-	if keys < d.Keys && d.Expiring == d.Keys { // A key without a TTL may have all of the data.
-		size = d.Size / d.Keys * keys
-	}
-	farLarger := b.Size > 0 && size > sizeSlack && size >= significantSizeFactor*b.Size
-	missesKeys := b.Keys.Total < keys && (b.Keys.Total == 0 || d.isTwiceAsLarge(b))
+	farLarger := b.Size > 0 && d.Size > sizeSlack && d.Size >= significantSizeFactor*b.Size
+	missesKeys := b.Keys.Total < d.Keys && (b.Keys.Total == 0 || d.isTwiceAsLarge(b))
 	return d.HasSignificantlyMore(b.Keys) || missesKeys || farLarger || b.IsMissingLibraries(d)
 }
 
 func (d Dataset) isTwiceAsLarge(b Baseline) bool { return b.Size > 0 && 2*b.Size+sizeSlack < d.Size }
 
-// ttlSlack allows for the delay of Redis's average TTL, which is a moving average.
-const ttlSlack = 10 * time.Second
-
-// expiredPercent returns a high estimate of the percentage of keys with a TTL that expire within
-// period. Without an average TTL, it returns 100.
-func (d Dataset) expiredPercent(period time.Duration) int64 {
-	reach := 2*period + ttlSlack
-	if reach >= d.AverageTTL {
-		return 100
+// WithKeys returns d as it would be with another number of keys that have a TTL. The size changes in proportion
+// only if all keys have a TTL, because a key without one may have all of the data.
+func (d Dataset) WithKeys(keys int64) Dataset {
+	if d.Expiring == d.Keys && d.Size > 0 {
+		d.Size = max(d.Size/max(d.Keys, 1)*keys, 1)
 	}
-	return 1 + 100*reach.Milliseconds()/d.AverageTTL.Milliseconds()
+	d.Keys, d.Expiring = keys, d.Expiring+keys-d.Keys
+	return d
 }

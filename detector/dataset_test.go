@@ -18,19 +18,6 @@ func TestSignificantlyMore(t *testing.T) {
 		{"99 keys", Dataset{Keys: 99}, raftfsm.KeyCount{}, false},
 		{"less than 10%", Dataset{Keys: 10_999}, raftfsm.KeyCount{Total: 10_000}, false},
 		{"memory size alone", Dataset{Keys: 10, Size: 1 << 30}, raftfsm.KeyCount{Total: 10}, false},
-		{
-			"keys that may have expired",
-			Dataset{Keys: 5000, Expiring: 4950},
-			raftfsm.KeyCount{ExpiredPercent: 100},
-			false,
-		},
-		{"keys with a long TTL", Dataset{Keys: 5000, Expiring: 5000}, raftfsm.KeyCount{ExpiredPercent: 1}, true},
-		{
-			"both have the keys with a TTL",
-			Dataset{Keys: 1500, Expiring: 1000},
-			raftfsm.KeyCount{Total: 1000, Expiring: 1000, ExpiredPercent: 100},
-			true,
-		},
 	} {
 		if got := c.data.HasSignificantlyMore(c.other); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
@@ -38,14 +25,15 @@ func TestSignificantlyMore(t *testing.T) {
 	}
 }
 
-func TestAverageTTLIsTheShortest(t *testing.T) {
-	i, err := ParseInfo(
-		[]byte(
-			"role:master\r\n# Keyspace\r\ndb0:keys=5,expires=2,avg_ttl=9000\r\ndb1:keys=1,expires=0,avg_ttl=0\r\ndb2:keys=1,expires=1,avg_ttl=4000\r\n",
-		),
-	)
-	if err != nil || i.AverageTTL != 4*time.Second {
-		t.Errorf("got %+v, %v; want an average TTL of 4 s", i, err)
+func TestStartCountsTheExpiredKeysOfAnAOF(t *testing.T) {
+	i, err := ParseInfo([]byte("role:master\r\naof_enabled:1\r\naof_base_size:9000\r\n# Stats\r\nexpired_keys:900\r\n" +
+		"# Keyspace\r\ndb0:keys=100,expires=10\r\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := Observation{}.WithInfo(i, time.Now()).Start
+	if s.HasLessDataThan(Dataset{Keys: 1000, Expiring: 910}) || !s.HasLessDataThan(Dataset{Keys: 1100, Expiring: 1010}) {
+		t.Errorf("got %+v, want the 1000 keys that the file had", s.Keys)
 	}
 }
 

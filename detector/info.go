@@ -177,6 +177,8 @@ func (i *Info) setField(name, value []byte) {
 		i.Uptime = max(0, parseSeconds(value, 0))
 	case "used_memory_dataset":
 		i.Size = parseNumber(value, 0)
+	case "expired_keys":
+		i.Expired = parseNumber(value, 0)
 	case "number_of_libraries":
 		i.Libraries = parseNumber(value, 0)
 	case "loading":
@@ -325,11 +327,7 @@ func (i *Info) setReplicationOrKeyspaceField(name, value []byte) {
 	}
 }
 
-// maxTTL is the longest TTL, in milliseconds, that a time.Duration holds.
-const maxTTL = math.MaxInt64 / int64(time.Millisecond)
-
 // addKeys adds the counts of one database, given as keys=1,expires=0,avg_ttl=0, to the totals.
-// AverageTTL becomes the shortest nonzero average of all databases.
 func (i *Info) addKeys(value []byte) {
 	i.Keys = max(i.Keys, 0)
 	for pair := range bytes.SplitSeq(value, []byte(",")) {
@@ -338,11 +336,6 @@ func (i *Info) addKeys(value []byte) {
 			i.Keys += parseNumber(v, 0)
 		case "expires":
 			i.Expiring += parseNumber(v, 0)
-		case "avg_ttl": // Keep the shortest average of all databases.
-			ttl := time.Duration(min(parseNumber(v, 0), maxTTL)) * time.Millisecond
-			if ttl > 0 && (i.AverageTTL == 0 || ttl < i.AverageTTL) {
-				i.AverageTTL = ttl
-			}
 		}
 	}
 }

@@ -34,21 +34,28 @@ func sectionLength(text []byte) int {
 	return len(text)
 }
 
-// parsedLines yields the lines of an INFO reply. Stats is the longest section, and only one of its
-// lines is needed, so the others are skipped. The lines of Commandstats are only counted.
+// statsFields are the only lines of Stats that are needed. It is the longest section.
+var statsFields = [][]byte{[]byte("\nrejected_connections:"), []byte("\nexpired_keys:")}
+
+// parsedLines yields the lines of an INFO reply, apart from those of Commandstats, which are only counted, and
+// most of Stats.
 func parsedLines(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for heading, section := range sections(text) {
-			if string(heading) == "# Stats" {
-				at := bytes.Index(section, []byte("\nrejected_connections:"))
-				section, _, _ = bytes.Cut(section[at+1:], []byte("\n"))
-			}
-			if string(heading) == "# Commandstats" {
-				continue
-			}
-			for line := range bytes.Lines(section) {
-				if !yield(line) {
-					return
+			switch string(heading) {
+			case "# Commandstats":
+			case "# Stats":
+				for _, field := range statsFields {
+					line, _, _ := bytes.Cut(section[bytes.Index(section, field)+1:], []byte("\n"))
+					if !yield(line) {
+						return
+					}
+				}
+			default:
+				for line := range bytes.Lines(section) {
+					if !yield(line) {
+						return
+					}
 				}
 			}
 		}

@@ -236,8 +236,8 @@ type Info struct {
 	Database, Databases int
 	// Keys counts the keys in all databases, or is -1 if unknown. Expiring counts those with a TTL.
 	Keys, Expiring int64
-	// AverageTTL is a master's estimate of the remaining TTL of those keys; 0 if there is none.
-	AverageTTL time.Duration
+	// Expired counts the keys that the process has deleted because they had expired.
+	Expired int64
 	// Size is the approximate memory use of the data in bytes, or 0 if it was not read. StatisticsSize
 	// has been subtracted from it, and is 0 if the section commandstats was not read.
 	Size, StatisticsSize int64

@@ -28,7 +28,8 @@ type Start struct {
 	// Volatile is set if the previous process had neither an AOF nor save points.
 	Volatile bool
 
-	// Loaded is the first reading since At, and Source is where its data came from.
+	// Loaded is the first reading since At, plus the keys of an AOF that had expired by then. Source is where
+	// its data came from.
 	Loaded Dataset
 	Source Source
 	// Keys is the key count at At, as far as it is known.
@@ -118,12 +119,14 @@ const recentStartUptime = 10 * time.Second
 // was loaded. began is when the process began to serve, and at is the time of the reading.
 func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	s.At, s.Loaded, s.Source = began, i.Dataset(), sourceOf(i)
-	s.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
-	switch {
-	case s.Source == SourceNothing && (s.Witnessed() || i.Uptime <= recentStartUptime):
+	justStarted := s.Witnessed() || i.Uptime <= recentStartUptime
+	if i.AOF && i.Expired > 0 && i.Keys >= 0 && justStarted {
+		// A master loads the expired keys in its AOF, and then deletes them. Its replicas still count them.
+		s.Loaded = s.Loaded.WithKeys(i.Keys + i.Expired)
+	}
+	s.Keys = raftfsm.KeyCount{Total: max(s.Loaded.Keys, 0), Expiring: s.Loaded.Expiring}
+	if s.Source == SourceNothing && justStarted {
 		s.Keys = raftfsm.KeyCount{}
-	case s.Source == SourceFile, s.Source == SourceOffsets:
-		s.Keys.ExpiredPercent = s.Before.expiredPercent(at.Sub(s.BeforeAt))
 	}
 	s.LeastKeys = max(s.Keys.Total-i.Written, 0)
 	if i.AOF { // Keys loaded from an AOF count as writes.
@@ -139,7 +142,7 @@ func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	default:
 		s.Parent = i.parentPosition()
 	}
-	if s.Source == SourceUnproven && !s.Estimated && (s.Witnessed() || i.Uptime <= recentStartUptime) {
+	if s.Source == SourceUnproven && !s.Estimated && justStarted {
 		s.Keys, s.LeastKeys = raftfsm.KeyCount{}, 0 // It has probably started empty.
 	}
 	return &s
@@ -198,7 +201,7 @@ func (i *Info) parentPosition() raftfsm.Position {
 // lower if clients may have created the same keys again ([SourceUnproven]).
 func (s *Start) HasLessDataThan(d Dataset) bool {
 	b := Baseline{Keys: s.Keys, Size: s.Loaded.Size, Libraries: s.Loaded.Libraries}
-	return d.Exceeds(b) || s.Source == SourceUnproven && (2*s.Keys.Total < d.Unexpired(s.Keys) || d.isTwiceAsLarge(b))
+	return d.Exceeds(b) || s.Source == SourceUnproven && (2*s.Keys.Total < d.Keys || d.isTwiceAsLarge(b))
 }
 
 // Branch returns the branch that l needs in order to end in the instance's current history. The

@@ -122,6 +122,9 @@ func (c *cluster) server(a raftfsm.Addr) *redis {
 // moves starts an instance at another address, and leaves its former address unused.
 func (c *cluster) moves(r *redis, to string) {
 	gone := &redis{name: "Former" + r.name, addr: r.addr, absent: true}
+	for slices.ContainsFunc(c.servers, func(other *redis) bool { return other.name == gone.name }) {
+		gone.name = "Former" + gone.name
+	}
 	r.addr, _ = raftfsm.ParseAddr(to)
 	r.start(c.now)
 	c.servers = append(c.servers, gone)

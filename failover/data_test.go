@@ -100,16 +100,14 @@ func (d *data) expire(now time.Time) int64 {
 	return had - d.keys
 }
 
-// expiring returns the number of keys with a TTL, and their average TTL.
-func (d *data) expiring(now time.Time) (keys int64, average time.Duration) {
-	var sum time.Duration
+// expiring returns the number of keys with a TTL.
+func (d *data) expiring() (keys int64) {
 	for _, b := range d.batches {
 		if !b.expires.IsZero() {
 			keys += b.keys
-			sum += time.Duration(b.keys) * max(b.expires.Sub(now), 0)
 		}
 	}
-	return keys, sum / time.Duration(max(keys, 1))
+	return keys
 }
 
 // keysUnknownTo counts the unexpired keys that come from writes which the other data never had.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -58,6 +59,7 @@ func (c *cluster) awaitProgress() (*operatorWait, string) {
 		switch {
 		case wait == nil:
 			waitingSince = c.now
+		case c.syncSetJustEmptied():
 		case c.now.Sub(waitingSince) >= options.DownAfter+operatorDelay:
 			return wait, action
 		}
@@ -71,6 +73,13 @@ func (c *cluster) awaitProgress() (*operatorWait, string) {
 			c.t.Fatalf("long after the last event, %s", problem)
 		}
 	}
+}
+
+// syncSetJustEmptied reports whether the in-sync set lost its last member so recently that the finding is not a
+// problem yet, because a replica usually joins within that time.
+func (c *cluster) syncSetJustEmptied() bool {
+	set := c.master().Sync
+	return set != nil && len(set.Members()) == 0 && c.now.Sub(time.UnixMilli(set.NoMemberSinceMs)) < doctor.UsualJoinTime
 }
 
 // progressBound returns how long a group may take to work. It allows for timed pauses, slow loading,

@@ -221,7 +221,7 @@ func (c *cluster) unpromotable() bool {
 		if r.keys > 0 && fit {
 			return false
 		}
-		lost, anyFit = lost || r.absent || r.keys > 0 && !able, anyFit || fit
+		lost, anyFit = lost || r.absent || r.keys > 0 && (!able || r.role == raftfsm.RoleMaster), anyFit || fit
 	}
 	return lost || !anyFit
 }

@@ -25,6 +25,7 @@ type redis struct {
 	started        time.Time
 	loaded         time.Time // when it has loaded its data
 	written        int64     // since the start
+	expired        int64     // keys, since the start
 	empty          bool      // it has loaded nothing
 	began          int64     // its key count when it was last started or promoted
 	beganSize      int64     // its size at that time
@@ -112,7 +113,7 @@ func (r *redis) start(now time.Time) {
 	r.role, r.of, r.link, r.lost, r.heard, r.copyUntil = r.config.role, r.config.of, false, time.Time{},
 		time.Time{}, time.Time{}
 	had := r.data
-	r.volatile, r.unread = nil, true
+	r.volatile, r.unread, r.expired = nil, true, 0
 	switch {
 	case r.aof: // it has all data, and no history
 		r.offset, r.unplacedAt = 0, now
@@ -160,7 +161,7 @@ func (r *redis) renew(backlog bool) {
 func (r *redis) command(bytes int64, keys func(write string) []batch) {
 	r.commands++
 	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) {
-		r.emptyAt = time.Time{} // INFO can no longer show that it started empty
+		r.emptyAt, r.unplacedAt = time.Time{}, r.started // INFO no longer shows whether it started empty
 	}
 	write := fmt.Sprint(r.name, r.commands)
 	r.record(write, keys(write))
@@ -230,7 +231,7 @@ func (r *redis) flush() {
 func (r *redis) expireKeys(now time.Time) {
 	if r.up && !r.hangs && !r.loads(now) && r.role == raftfsm.RoleMaster {
 		n := r.expire(now)
-		r.offset, r.written = r.offset+n, r.written+n
+		r.offset, r.written, r.expired = r.offset+n, r.written+n, r.expired+n
 	}
 }
 
@@ -362,9 +363,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
 	}
 	i.HasRDB = r.dump != nil && !r.empty && detector.IsRedis7OrLater(r.version)
-	if i.Expiring, i.AverageTTL = r.expiring(now); r.role != raftfsm.RoleMaster {
-		i.AverageTTL = 0
-	}
+	i.Expiring, i.Expired = r.expiring(), r.expired
 	if r.backlog {
 		i.BacklogFrom = 1
 	}

@@ -54,8 +54,7 @@ const EndOfHistory = math.MaxInt64
 type KeyCount struct {
 	// Total counts all keys, and Expiring those with a TTL.
 	Total, Expiring int64
-	// ExpiredPercent is the share of the keys with a TTL that may have expired during a restart.
-	// The restarted master has dropped them, and its replicas still count them.
+	// ExpiredPercent is an estimate that v0.14.0 recorded. Nothing uses it, but it is part of the stored state.
 	ExpiredPercent int64
 }
 

@@ -73,7 +73,7 @@ const (
 // Decide returns the first reason that allows a resync to discard the data of an instance, or [None].
 func Decide(e Evidence) Reason {
 	switch {
-	case e.Waiver == raftfsm.WaiverDiscarded, e.Waiver == raftfsm.WaiverMasterChosen && !e.wouldBeEmptied():
+	case e.Waiver == raftfsm.WaiverDiscarded, e.Waiver == raftfsm.WaiverMasterChosen && !e.MasterEmpty:
 		return OperatorDecided
 	case e.wasRepaired():
 		return None
@@ -81,7 +81,7 @@ func Decide(e Evidence) Reason {
 		return NothingToLose
 	case e.SavedElsewhere:
 		return SavedElsewhere
-	case e.Guessed || e.wouldBeEmptied(): // only proof counts
+	case e.Guessed || e.MasterEmpty: // only proof counts
 		return None
 	case e.isAcceptedTail():
 		return AcceptedTail
@@ -99,10 +99,6 @@ const repairedKeys, repairedFactor = 100, 10
 // Offsets cannot show that, because the master descends from all the writes that are left in the file.
 func (e Evidence) wasRepaired() bool {
 	return e.KeysFromAOF >= repairedKeys && e.KeysFromAOF >= repairedFactor*e.SuccessorKeys
-}
-
-func (e Evidence) wouldBeEmptied() bool {
-	return e.MasterEmpty && e.Data.Unexpired(e.Baseline.Keys) > 0
 }
 
 // isAcceptedTail reports whether the extra writes are those that asynchronous replication is expected to lose.
@@ -123,6 +119,6 @@ func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped
 // The period is unknown if the leader did not see how long the promoted replica had been disconnected, as after a
 // power failure.
 func (e Evidence) hasDroppedWrites() bool {
-	hasExtra := e.Position == Ahead || e.Data.Unexpired(e.Baseline.Keys) > e.Baseline.Keys.Total
+	hasExtra := e.Position == Ahead || e.Data.Keys > e.Baseline.Keys.Total
 	return e.droppedLongPeriod() || e.Replaced && !e.Dropped.Known && hasExtra
 }

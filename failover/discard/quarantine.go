@@ -14,7 +14,7 @@ func Quarantine(e Evidence, level uint32) *raftfsm.Quarantine {
 	switch {
 	case extended && e.wasRepaired():
 		q.Cause, q.MasterKeys = raftfsm.QuarantineRepaired, e.SuccessorKeys
-	case e.wouldBeEmptied():
+	case e.MasterEmpty:
 		q.Cause, q.MasterKeys = raftfsm.QuarantineEmptyMaster, 0
 	case e.Data.HasSignificantlyMore(e.Baseline.Keys):
 		q.Cause = raftfsm.QuarantineMoreKeys
@@ -39,6 +39,6 @@ func (e Evidence) surplusMayHaveExpired() bool {
 	if e.Data.Keys <= base.Total || e.Data.Keys-e.Data.Expiring > base.Total-base.Expiring {
 		return false
 	}
-	e.Baseline.Keys.ExpiredPercent = 100
+	e.Data = e.Data.WithKeys(base.Total)
 	return Decide(e) != None
 }

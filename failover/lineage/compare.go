@@ -55,7 +55,7 @@ func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison 
 	l := masterBranches(v)
 	o, _ := v.Observe(in.Addr)
 	s := o.WithInfo(i, o.InfoAt).Start
-	if mayHaveObsoleteFile(l, s, i) {
+	if mayHaveObsoleteFile(v, l, s, i) {
 		c := compareWithAncestry(v, l, s, lastReadPosition(v, in, i, s))
 		if !c.Ahead || c.successor.Failover && c.successor.Dropped.None() {
 			c.Ahead, c.Baseline.Keys.Total = false, max(c.Baseline.Keys.Total, s.LeastKeys)
@@ -64,13 +64,7 @@ func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison 
 	}
 	c := locatePosition(v, l, in, i, s)
 	c.reached = c.Exact || s.Estimated && c.Base == s.Parent
-	c = compareWithAncestry(v, l, s, c)
-	// The estimate of expired keys only explains the difference to a master that has reloaded its own data.
-	// Unlike a replica, another master deletes its expired keys.
-	if !c.successor.Estimated || i.Role == raftfsm.RoleMaster {
-		c.Baseline.Keys.ExpiredPercent = 0
-	}
-	return c
+	return compareWithAncestry(v, l, s, c)
 }
 
 // compareWithAncestry completes c, the position of an instance with the start s. It walks back through
@@ -91,7 +85,7 @@ func compareWithAncestry(v observed.View, l branches, s *detector.Start, c Compa
 		}
 		// The history was abandoned. Its writes are the instance's own, on top of its parent.
 		n := l.index(c.Base.ReplID, end)
-		c.stray = n >= 0 && wasReplacedByGuard(v, l[n])
+		c.stray = n >= 0 && wasReplacedByGuard(v, l[n].RunID)
 		if n < 0 || l[n].Estimated || l[n].Parent.ReplID == "" {
 			c.Ahead, c.masterPlaced = true, n >= 0 && l.hasKnownStart(l.successor(n))
 			return c.withSuccessor(l, l.successor(n))
@@ -106,10 +100,10 @@ func compareWithAncestry(v observed.View, l branches, s *detector.Start, c Compa
 	}
 }
 
-// wasReplacedByGuard reports whether the restart guard has replaced the process that began a branch.
-func wasReplacedByGuard(v observed.View, b raftfsm.Branch) bool {
+// wasReplacedByGuard reports whether the restart guard has replaced the process with the given run ID.
+func wasReplacedByGuard(v observed.View, runID string) bool {
 	return slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
-		return f.Switched && f.LostRunID == b.RunID
+		return f.Switched && f.LostRunID == runID
 	})
 }
 
@@ -129,9 +123,10 @@ func (c Comparison) withSuccessor(l branches, n int) Comparison {
 // mayHaveObsoleteFile reports whether the instance has the data of an RDB file that its previous process did
 // not maintain, such as the file of a full resync long ago. If the file belongs to a history in the lineage, its
 // offset is better evidence.
-func mayHaveObsoleteFile(l branches, s *detector.Start, i *detector.Info) bool {
+func mayHaveObsoleteFile(v observed.View, l branches, s *detector.Start, i *detector.Info) bool {
 	loadedFile := !i.AOF && s.Source != detector.SourceNothing && !s.Loaded.Linked
-	placed := l.includesID(i.ReplID) || l.includesID(i.ReplID2)
+	// A master that the restart guard replaced has begun a history, but that does not place its file.
+	placed := l.includesID(i.ReplID2) || l.includesID(i.ReplID) && !(s.Loaded.Master && wasReplacedByGuard(v, s.RunID))
 	return s.Volatile && loadedFile && !placed && isUnsynced(s, i) && l.includesID(s.Before.ReplID)
 }
 

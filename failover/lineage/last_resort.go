@@ -44,7 +44,8 @@ func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) &&
 		masterBranches(v).includesID(i.ReplID)
 	unsyncedSinceStart := i.MasterLinkDown < 0 && !i.SyncInProgress
-	return older && v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && unsyncedSinceStart
+	inGroup := TargetsMaster(v.Master, i) || IsIsolated(i) // The chart starts every instance isolated.
+	return older && v.Master.Options.MaxFailoverLoss == 0 && inGroup && unsyncedSinceStart
 }
 
 // isOnlyOneWithKeys reports whether the instance is a replica of the master that is not resyncing,

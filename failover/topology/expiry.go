@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -65,7 +66,7 @@ func countableInfo(v observed.View, in raftfsm.Instance) *detector.Info {
 	if in.Quarantine == nil || v.Master.PausedOrHeld() || v.State.FeatureLevel() < raftfsm.DataEvidenceLevel {
 		return nil
 	}
-	if i, _ := v.Info(in.Addr); i != nil && IsIsolated(i) && !i.Loading && i.Keys > 0 {
+	if i, _ := v.Info(in.Addr); i != nil && lineage.IsIsolated(i) && !i.Loading && i.Keys > 0 {
 		return i
 	}
 	return nil
@@ -132,5 +133,18 @@ func keysHaveExpired(v observed.View, in raftfsm.Instance) bool {
 	}
 	// If the master has lost its data since, the live keys may be the last copy.
 	masterKeptData := master.RunID == c.MasterRunID && master.HasData()
-	return isFirstCount(in.Quarantine, c.BegunAt) && c.Live <= in.Quarantine.MasterKeys && masterKeptData
+	return isFirstCount(in.Quarantine, c.BegunAt) && c.Live <= liveMasterKeys(v, in.Quarantine) && masterKeptData
+}
+
+// liveMasterKeys returns the master's key count for a comparison with live keys, or -1 if it is not known yet. A
+// master that has loaded an AOF began with its expired keys too, and needs a moment to delete them.
+func liveMasterKeys(v observed.View, q *raftfsm.Quarantine) int64 {
+	switch o, _ := v.Observe(v.Master.Address); {
+	case !o.Info.AOF:
+		return q.MasterKeys
+	case o.InfoAt.Sub(o.Start.At) < time.Second:
+		return -1
+	default:
+		return min(q.MasterKeys, o.Info.Keys)
+	}
 }

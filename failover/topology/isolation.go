@@ -36,7 +36,7 @@ func MaintainIsolation(v observed.View) steps.Step {
 		case in.Isolated() && NeedsIsolation(v, in.Addr):
 			return steps.Isolate{Instance: in.Addr}
 		case !masterServes:
-		case in.Detached && fresh && !IsIsolated(i):
+		case in.Detached && fresh && !lineage.IsIsolated(i):
 			return steps.EndDetachment{Instance: in.Addr}
 		default:
 			if reason := ReattachReason(v, in.Addr, i, master); reason != "" {
@@ -57,7 +57,7 @@ func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
 		return v.State.MayBeDetached(v.Master, a) && AwaitsFailedMaster(v, a)
 	}
 	i, _ := v.Info(a)
-	return i != nil && !i.Loading && !IsIsolated(i) && !IsSuspended(v.Master)
+	return i != nil && !i.Loading && !lineage.IsIsolated(i) && !IsSuspended(v.Master)
 }
 
 // AwaitsFailedMaster reports whether the replica at a has data, and would resync from the failed master
@@ -83,7 +83,7 @@ func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 // Maintenance mode does not delay the return from a quarantine either.
 func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) string {
 	m := v.Master
-	if !IsIsolated(i) || i.Loading || !isServing(master) || v.MasterInDoubt() ||
+	if !lineage.IsIsolated(i) || i.Loading || !isServing(master) || v.MasterInDoubt() ||
 		m.Hold != nil || m.Restored || m.Unverified || m.Failover != nil {
 		return ""
 	}
@@ -101,12 +101,6 @@ func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) s
 		return "an operator has discarded its data"
 	}
 	return ""
-}
-
-// IsIsolated reports whether an instance replicates from [raftfsm.QuarantineAddr].
-func IsIsolated(i *detector.Info) bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host &&
-		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
 }
 
 // isServing reports whether the committed master, whose INFO may be nil, has the master role and is not loading.

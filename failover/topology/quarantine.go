@@ -134,7 +134,7 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 		return !i.MasterLinkUp && !(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
 	}
 	// Maintenance mode only stops the cluster from repointing an instance.
-	reconnects := resyncsAutomatically(v, in.Addr, i) || IsIsolated(i) && v.State.MayBeDetached(v.Master, in.Addr)
+	reconnects := resyncsAutomatically(v, in.Addr, i) || lineage.IsIsolated(i) && v.State.MayBeDetached(v.Master, in.Addr)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
 }
 

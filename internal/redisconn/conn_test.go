@@ -153,7 +153,8 @@ func TestPartialInfoIsTakenUpAgain(t *testing.T) {
 	// more than a pooled buffer
 	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 400)
 	rest := section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Clients\r\n") +
-		section("# Stats\r\n") + section("") + section("# Memory\r\n") // Redis 6.0 has no errorstats
+		section("# Stats\r\n") + section("") + // Redis 6.0 has no errorstats
+		section("# Memory\r\n") + section("# Commandstats\r\n")
 	whole := section("# Server\r\nredis_version:6.2.0\r\nrun_id:abc\r\n") +
 		section("# Replication\r\nrole:master\r\n"+long) + rest
 	refused := section("# Server\r\nredis_version:6.2.0\r\n") + "-NOPERM no\r\n" + rest

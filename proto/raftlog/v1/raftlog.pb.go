@@ -4959,7 +4959,7 @@ type Branch struct {
 	// The number of keys that the history began with, and how many of them had a TTL.
 	Keys         int64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
 	ExpiringKeys int64 `protobuf:"varint,8,opt,name=expiring_keys,json=expiringKeys,proto3" json:"expiring_keys,omitempty"`
-	// The percentage of the keys with a TTL that may have expired during a restart.
+	// The percentage of the keys with a TTL that may have expired during a restart. Only v0.14.0 sets and uses it.
 	ExpiredPercent int64 `protobuf:"varint,9,opt,name=expired_percent,json=expiredPercent,proto3" json:"expired_percent,omitempty"`
 	// Milliseconds of the parent's writes that the history is missing: 0 for none, absent if that is unknown.
 	DroppedMs *int64 `protobuf:"varint,10,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
