@@ -142,8 +142,9 @@ func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
 	default:
 		s.Parent = i.parentPosition()
 	}
-	if s.Source == SourceUnproven && !s.Estimated && justStarted {
-		s.Keys, s.LeastKeys = raftfsm.KeyCount{}, 0 // It has probably started empty.
+	probablyEmpty := s.Witnessed() && !s.Estimated || !s.Witnessed() && justStarted && s.Keys.Total < significantKeys
+	if s.Source == SourceUnproven && probablyEmpty {
+		s.Keys, s.LeastKeys = raftfsm.KeyCount{}, 0
 	}
 	return &s
 }

@@ -71,14 +71,18 @@ func TestAMasterThatLostItsData(t *testing.T) {
 		{name: "its append-only file seems new, with all data", master: sized(9<<20, newAOF), replicas: large},
 		{
 			name:   "its data takes less memory once it was loaded",
-			master: sized(1<<20, func(i *detector.Info) { i.AOF = true }), replicas: large,
+			master: sized(1400<<10, func(i *detector.Info) { i.AOF = true }), replicas: large,
+		},
+		{
+			name:   "its AOF has every key, and a tenth of the data",
+			master: sized(1<<20, func(i *detector.Info) { i.AOF = true }), replicas: large, replaced: true,
 		},
 		{name: "its size is not known", master: sized(0, newAOF), replicas: large},
 		{name: "both have little data", master: sized(50<<10, newAOF), replicas: func(i *detector.Info) {
 			i.Size = 900 << 10
 		}},
-		{name: "a large key may have run out", master: func(i *detector.Info) {
-			i.Keys, i.AOF, i.Size = 999, true, 1<<20
+		{name: "a large key has expired", master: func(i *detector.Info) {
+			i.Keys, i.Expired, i.AOF, i.Size = 999, 1, true, 2<<20
 		}, replicas: func(i *detector.Info) { i.Size, i.Expiring = 10<<20, 1 }},
 		{name: "its file is complete", master: func(i *detector.Info) {
 			i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1001
@@ -142,12 +146,12 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			replicas: func(i *detector.Info) { i.Expiring = 1000 }, replaced: true,
 		},
 		{
-			name: "keys of its append-only file ran out", master: func(i *detector.Info) { i.AOF = true },
+			name: "the keys of its AOF have expired", master: func(i *detector.Info) { i.AOF, i.Expired = true, 1000 },
 			replicas: func(i *detector.Info) { i.Expiring = 1000 },
 		},
 		{
-			name: "an old Redis has loaded its file, and keys ran out", master: func(i *detector.Info) { i.Keys = 100 },
-			replicas: func(i *detector.Info) { i.Expiring = 900 },
+			name: "Redis 6 does not show whether the missing keys have expired", replaced: true,
+			master: func(i *detector.Info) { i.Keys = 100 }, replicas: func(i *detector.Info) { i.Expiring = 900 },
 		},
 		{name: "the replicas were restarted, too", replicas: func(i *detector.Info) {
 			i.MasterLinkDown = -1

@@ -84,16 +84,16 @@ func TestMaintenanceIsLeftAlone(t *testing.T) {
 	})
 }
 
-// The INFO of an instance in maintenance mode does not make the group depend on observations,
-// unless the instance reports the master role.
-func TestMaintenanceNeedsNoCare(t *testing.T) {
+// An instance in maintenance mode makes the group depend on observations only if it could lose data in a
+// resync, or is a second master.
+func TestMaintenanceAndObservations(t *testing.T) {
 	s := maintained(t, 2, 0)
-	s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
 	if failover.DependsOnObservations(s.master()) {
-		t.Error("of another history")
+		t.Error("the group depends on observations, although the instance has the master's history")
 	}
-	s.fact(addr(2), raftfsm.RoleMaster, foreignID, "")
-	if !failover.DependsOnObservations(s.master()) {
-		t.Error("a second master")
+	for _, role := range []raftfsm.Role{raftfsm.RoleReplica, raftfsm.RoleMaster} {
+		if s.fact(addr(2), role, foreignID, ""); !failover.DependsOnObservations(s.master()) {
+			t.Errorf("the group ignores an instance with the role %v and another history", role)
+		}
 	}
 }

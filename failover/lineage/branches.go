@@ -18,10 +18,14 @@ type branches raftfsm.Lineage
 func masterBranches(v observed.View) branches {
 	l := v.Master.Lineage
 	master, _ := v.Observe(v.Master.Address)
-	if b, missing := master.Branch(l); missing {
-		l = append(slices.Clip(l), b)
+	b, missing := master.Branch(l)
+	if !missing {
+		return branches(l)
 	}
-	return branches(l)
+	if s := master.Start; len(l) == 0 && s.Before.Master { // The state has not recorded the previous process.
+		l = raftfsm.Lineage{{ReplID: s.Before.ReplID, Master: master.Addr, RunID: s.BeforeRunID}}
+	}
+	return branches(append(slices.Clip(l), b))
 }
 
 // index returns the index of the newest branch before end that began the history replID, or -1.

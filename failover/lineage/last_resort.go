@@ -37,6 +37,12 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 	return None
 }
 
+// awaitsMaster reports whether a replica is configured with the master's address, or with none: it was detached, or
+// started as the chart starts it.
+func awaitsMaster(v observed.View, i *detector.Info) bool {
+	return TargetsMaster(v.Master, i) || IsIsolated(i)
+}
+
 // loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group
 // that is older than its last sync. The age of the file is unknown, so the result is false if
 // max-failover-loss-milliseconds is set.
@@ -44,15 +50,14 @@ func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) &&
 		masterBranches(v).includesID(i.ReplID)
 	unsyncedSinceStart := i.MasterLinkDown < 0 && !i.SyncInProgress
-	inGroup := TargetsMaster(v.Master, i) || IsIsolated(i) // The chart starts every instance isolated.
-	return older && v.Master.Options.MaxFailoverLoss == 0 && inGroup && unsyncedSinceStart
+	return older && v.Master.Options.MaxFailoverLoss == 0 && awaitsMaster(v, i) && unsyncedSinceStart
 }
 
 // isOnlyOneWithKeys reports whether the instance is a replica of the master that is not resyncing,
 // and every other responding instance is empty. The caller checks that the replica itself has keys.
 // Their age is unknown, so the result is false if max-failover-loss-milliseconds is set.
 func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
-	return v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && !i.SyncInProgress &&
+	return v.Master.Options.MaxFailoverLoss == 0 && awaitsMaster(v, i) && !i.SyncInProgress &&
 		!slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
 			o, _ := v.Observe(in.Addr)
 			mayHaveKeys := o.Info == nil || o.Info.Loading || o.Info.Keys != 0
