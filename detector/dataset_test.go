@@ -32,7 +32,8 @@ func TestStartCountsTheExpiredKeysOfAnAOF(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := Observation{}.WithInfo(i, time.Now()).Start
-	if s.HasLessDataThan(Dataset{Keys: 1000, Expiring: 910}) || !s.HasLessDataThan(Dataset{Keys: 1100, Expiring: 1010}) {
+	if s.HasLessDataThan(Dataset{Keys: 1000, Expiring: 910}) ||
+		!s.HasLessDataThan(Dataset{Keys: 1100, Expiring: 1010}) {
 		t.Errorf("got %+v, want the 1000 keys that the file had", s.Keys)
 	}
 }
@@ -40,7 +41,9 @@ func TestStartCountsTheExpiredKeysOfAnAOF(t *testing.T) {
 func TestSizeExcludesLatencyHistograms(t *testing.T) {
 	const commands = "\r\n# Commandstats\r\ncmdstat_get:calls=1\r\ncmdstat_config|get:calls=7\r\n"
 	for version, want := range map[string]int64{"6.0.16": 1 << 20, "7.0.15": 1<<20 - 2*histogramSize} {
-		i, err := ParseInfo([]byte("redis_version:" + version + "\r\nrole:master\r\nused_memory_dataset:1048576" + commands))
+		i, err := ParseInfo(
+			[]byte("redis_version:" + version + "\r\nrole:master\r\nused_memory_dataset:1048576" + commands),
+		)
 		if err != nil || i.Size != want {
 			t.Errorf("Redis %s: got %+v, %v; want the size %d", version, i, err, want)
 		}

@@ -85,7 +85,7 @@ func (o Observation) nextStart(i *Info, at time.Time) *Start {
 		if o.Outage.Last.After(began) {
 			began = o.Outage.Last
 		}
-		return s.withFirstReading(i, began, at)
+		return s.withFirstReading(i, began)
 	case i.Role == raftfsm.RoleMaster &&
 		(o.Info.Role != raftfsm.RoleMaster || isValidReplID(i.ReplID2) && i.ReplID2 != o.Info.ReplID2):
 		return s.afterPromotion(o.Info, i, at)
@@ -116,8 +116,8 @@ func (o Observation) startOfNewProcess(i *Info) *Start {
 const recentStartUptime = 10 * time.Second
 
 // withFirstReading returns a copy of s that is completed with i, the first reading after the data
-// was loaded. began is when the process began to serve, and at is the time of the reading.
-func (s Start) withFirstReading(i *Info, began, at time.Time) *Start {
+// was loaded. began is when the process began to serve.
+func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 	s.At, s.Loaded, s.Source = began, i.Dataset(), sourceOf(i)
 	justStarted := s.Witnessed() || i.Uptime <= recentStartUptime
 	if i.AOF && i.Expired > 0 && i.Keys >= 0 && justStarted {

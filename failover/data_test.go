@@ -58,7 +58,8 @@ func (d *data) liveSize(now time.Time) int64 {
 
 // hasLiveData reports whether there is a function library, or a key that has not expired.
 func (d *data) hasLiveData(now time.Time) bool {
-	return d.libraries > 0 || slices.ContainsFunc(d.batches, func(b batch) bool { return b.keys > 0 && !b.expired(now) })
+	return d.libraries > 0 ||
+		slices.ContainsFunc(d.batches, func(b batch) bool { return b.keys > 0 && !b.expired(now) })
 }
 
 // writesUnknownTo returns the writes that the other data never had, oldest first.

@@ -124,7 +124,12 @@ func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
 	surplus := min(had.keysUnknownTo(&master.data, c.now), had.keys-baseline)
 	switch {
 	case surplus >= 100 && 10*surplus >= baseline:
-		c.t.Fatalf("%s has the last copy of %d keys that %s never had, but resyncs from it", r.addr, surplus, master.addr)
+		c.t.Fatalf(
+			"%s has the last copy of %d keys that %s never had, but resyncs from it",
+			r.addr,
+			surplus,
+			master.addr,
+		)
 	case c.isTail(lost):
 	case master.emptyAt.After(first.at):
 		c.t.Fatalf("%s has the last copy of some writes, but resyncs from %s, which started empty", r.addr, master.addr)

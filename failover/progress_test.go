@@ -79,7 +79,8 @@ func (c *cluster) awaitProgress() (*operatorWait, string) {
 // problem yet, because a replica usually joins within that time.
 func (c *cluster) syncSetJustEmptied() bool {
 	set := c.master().Sync
-	return set != nil && len(set.Members()) == 0 && c.now.Sub(time.UnixMilli(set.NoMemberSinceMs)) < doctor.UsualJoinTime
+	return set != nil && len(set.Members()) == 0 &&
+		c.now.Sub(time.UnixMilli(set.NoMemberSinceMs)) < doctor.UsualJoinTime
 }
 
 // progressBound returns how long a group may take to work. It allows for timed pauses, slow loading,

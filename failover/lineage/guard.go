@@ -156,7 +156,7 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 	}
 	descends := Compare(v, in, i).Base.ReplID == master.Start.Parent.ReplID
 	startedEmpty := master.Start.Source == detector.SourceNothing ||
-		master.Start.Source == detector.SourceUnproven && master.Start.Keys.Total == 0
+		master.Start.Source == detector.SourceUnproven && !master.Start.Estimated
 	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)
 }
 

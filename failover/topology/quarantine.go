@@ -134,7 +134,8 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 		return !i.MasterLinkUp && !(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
 	}
 	// Maintenance mode only stops the cluster from repointing an instance.
-	reconnects := resyncsAutomatically(v, in.Addr, i) || lineage.IsIsolated(i) && v.State.MayBeDetached(v.Master, in.Addr)
+	detached := lineage.IsIsolated(i) && v.State.MayBeDetached(v.Master, in.Addr)
+	reconnects := detached || resyncsAutomatically(v, in.Addr, i)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
 }
 
@@ -155,7 +156,13 @@ func isNewReplica(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // replacesCopy reports whether offsets prove that the instance kept, with the INFO k, has every write of the
 // instance in, with the INFO i. With cross-zone-failover manual, no copy replaces another, because each site must
 // be able to take over on its own. Neither does an instance in maintenance mode, which may soon be restarted.
-func replacesCopy(v observed.View, kept raftfsm.Instance, k *detector.Info, in raftfsm.Instance, i *detector.Info) bool {
+func replacesCopy(
+	v observed.View,
+	kept raftfsm.Instance,
+	k *detector.Info,
+	in raftfsm.Instance,
+	i *detector.Info,
+) bool {
 	switch {
 	case v.Master.Options.CrossZoneFailover == raftfsm.CrossZoneManual, kept.Maintenance != nil, !k.HasData():
 		return false
