@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -18,8 +19,9 @@ const longestTail = 20 * time.Second
 // ledger records the origin of every write, and the changes of the master.
 type ledger struct {
 	writes map[string]origin
-	// master is the committed master, and servedAt is when its process last served a majority.
+	// master is the committed master, and servedAt is when its process runID last served a majority.
 	master       *redis
+	runID        string
 	servedAt     time.Time
 	replacements []replacement
 	// exposures has an entry for each replica that a leader could isolate now.
@@ -40,6 +42,8 @@ type origin struct {
 type replacement struct {
 	of           *redis
 	failedAt, at time.Time
+	// toMember is set if a member of the in-sync set took over, so that only unacknowledged writes are missing.
+	toMember bool
 }
 
 // exposure is a period in which one leader could read a replica and its master, and neither of them changed.
@@ -55,10 +59,13 @@ func (c *cluster) updateLedger() {
 	l, m := &c.ledger, c.master()
 	head := c.server(m.Address)
 	if l.master != nil && l.master != head {
-		l.replacements = append(l.replacements, replacement{l.master, l.servedAt, c.now})
+		toMember := m.Failover != nil && m.Failover.InSync
+		l.replacements = append(l.replacements, replacement{l.master, l.servedAt, c.now, toMember})
 	}
-	if l.master != head || head.role == raftfsm.RoleMaster && c.majorityReaches(head) {
-		l.master, l.servedAt = head, c.now
+	// A master that the restart guard replaces has failed when its previous process did.
+	onProbation := head.runID != l.runID && c.now.Sub(head.started) <= lineage.GuardWindow
+	if l.master != head || head.role == raftfsm.RoleMaster && c.majorityReaches(head) && !onProbation {
+		l.master, l.runID, l.servedAt = head, head.runID, c.now
 	}
 	if l.writes == nil {
 		l.writes, l.exposures = map[string]origin{}, map[*redis]exposure{}
@@ -159,7 +166,7 @@ func (c *cluster) isTail(writes []string) bool {
 	return !slices.ContainsFunc(writes, func(w string) bool {
 		o := c.ledger.writes[w]
 		return o.announced && !slices.ContainsFunc(c.ledger.replacements, func(x replacement) bool {
-			return x.of == o.by && !x.at.Before(o.at) && x.failedAt.Sub(o.at) <= longestTail
+			return x.of == o.by && !x.at.Before(o.at) && (x.toMember || x.failedAt.Sub(o.at) <= longestTail)
 		})
 	})
 }

@@ -36,13 +36,17 @@ func hasJustReturned(v observed.View, a raftfsm.Addr) bool {
 }
 
 // quarantineIfDelayed returns step, which belongs to a due or open failover. If that step only waits, replicas
-// that have been able to resync from a serving master for [quarantineAfter] are quarantined first.
+// that would lose data to a serving master are quarantined first. The restart guard gets [quarantineAfter] to
+// promote one of them.
 func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
 	promote, promotes := step.(steps.Promote)
 	if !steps.OnlyWaits(step) && !(promotes && v.Memory.Follow.InBackoff(promote.Failover.To, v.Now)) {
 		return step
 	}
-	overdue := func(a raftfsm.Addr) bool { return !hasJustReturned(v, a) && !hasJustReturned(v, v.Master.Address) }
+	overdue := func(a raftfsm.Addr) bool {
+		justReturned := hasJustReturned(v, a) || hasJustReturned(v, v.Master.Address)
+		return !justReturned || !lineage.GuardReplacesMaster(v)
+	}
 	return firstOf(topology.NextQuarantine(v, overdue), step)
 }
 

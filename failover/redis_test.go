@@ -69,9 +69,9 @@ type redis struct {
 	// overwritten is the data that a full resync has just replaced, until the cluster has checked it.
 	overwritten *data
 
-	// formerRunID and hadOffset describe its previous process.
-	formerRunID string
-	hadOffset   int64
+	// formerRunID, hadID and hadOffset describe its previous process.
+	formerRunID, hadID string
+	hadOffset          int64
 	// startsUnassigned is set if it is restarted as a replica of [unusedAddr], as in the Helm chart.
 	startsUnassigned bool
 
@@ -106,7 +106,7 @@ func (r *redis) begin(former string, end int64) {
 // start starts the process with the contents of its files.
 func (r *redis) start(now time.Time) {
 	r.starts++
-	r.formerRunID, r.hadOffset = r.runID, r.offset
+	r.formerRunID, r.hadID, r.hadOffset = r.runID, r.id, r.offset
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
 	r.turns++
 	r.up, r.hangs, r.started, r.written, r.empty = true, false, now, 0, !r.aof && r.dump == nil
@@ -160,12 +160,12 @@ func (r *redis) renew(backlog bool) {
 // command applies a write of so many bytes, after which the keys are the given ones.
 func (r *redis) command(bytes int64, keys func(write string) []batch) {
 	r.commands++
-	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) {
-		r.emptyAt, r.unplacedAt = time.Time{}, r.started // INFO no longer shows whether it started empty
-	}
 	write := fmt.Sprint(r.name, r.commands)
 	r.record(write, keys(write))
 	r.offset, r.written = r.offset+bytes, r.written+bytes
+	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) { // INFO no longer shows what it has loaded
+		r.emptyAt, r.unplacedAt, r.began = time.Time{}, r.started, max(r.began, r.keys)
+	}
 }
 
 // write creates keys, which expire at the given time unless that is zero.

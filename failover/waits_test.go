@@ -172,7 +172,7 @@ func giveUpMember(c *cluster) string {
 func (c *cluster) hasReloaded(head *redis) bool {
 	start := c.leader.obs[head.addr].Start
 	sawOffset := start != nil && start.Witnessed()
-	fromRDB := head.dump != nil && head.dump.offset == head.hadOffset && head.dump.id != "" &&
+	fromRDB := head.dump != nil && head.dump.offset == head.hadOffset && head.dump.id == head.hadID &&
 		detector.IsRedis7OrLater(head.version) && sawOffset
 	return head.formerRunID == c.master().Sync.MasterRunID && head.keys > 0 && c.hasAcknowledgedWrites(head) &&
 		(head.aof || fromRDB)
@@ -195,17 +195,18 @@ func permitPromotion(c *cluster) string {
 func forceFailover(c *cluster) string {
 	m := c.master()
 	head := c.server(m.Address)
+	members := slices.DeleteFunc(slices.Clone(c.servers), func(r *redis) bool {
+		return !c.isMember(r) || !c.majorityReaches(r)
+	})
 	switch failed := !c.majorityReaches(head) || head.role != raftfsm.RoleMaster; {
 	case c.canPromoteAutomatically():
 		return ""
 	case failed && len(c.otherMasters()) > 1:
 		return c.forceBest(c.otherMasters())
 	case failed:
-		return c.forceBest(c.promotable())
+		return cmp.Or(c.forceBest(c.promotable()), c.forceBest(members))
 	case m.Sync != nil && head.runID != m.Sync.MasterRunID:
-		return c.forceBest(slices.DeleteFunc(slices.Clone(c.servers), func(r *redis) bool {
-			return !c.isMember(r) || !c.majorityReaches(r)
-		}))
+		return c.forceBest(members)
 	}
 	return ""
 }

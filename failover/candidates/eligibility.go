@@ -85,9 +85,9 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectSyncing, "a full resync is replacing its data"
 	case lineage.HasFirstSync(v, in, i):
 		return "", ""
-	case !i.Promotable(in.SyncedReplID, lineage.MasterOffset(v, i)) && AwaitsFullResync(v, in.Addr):
+	case !lineage.HasCompleteCopy(v, in, i) && AwaitsFullResync(v, in.Addr):
 		return RejectSyncing, "it is waiting for a full resync"
-	case !i.Promotable(in.SyncedReplID, lineage.MasterOffset(v, i)):
+	case !lineage.HasCompleteCopy(v, in, i):
 		return RejectNeverSynced, "it has never completed a full resync from the master"
 	case err != nil || replicatesFromOutsider(v, in.Addr, follows, i):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)

@@ -81,8 +81,7 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	out := Data{Relation: None, Shared: -1, History: l.ReplID}
 	// If the data is incomplete, its replication IDs prove nothing: they may come from an old RDB
 	// file.
-	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress ||
-		i.Promotable(in.SyncedReplID, MasterOffset(v, i)); {
+	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress || HasCompleteCopy(v, in, i); {
 	case HasFirstSync(v, in, i):
 		out.Relation, out.Shared = Current, l.Offset
 	case whole && l.SameHistory(observed.HistoryOf(master)):
@@ -103,6 +102,12 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 		}
 	}
 	return out
+}
+
+// HasCompleteCopy reports whether a replica has finished a resync, and still has that data. A member of the in-sync
+// set has, even at offset 0.
+func HasCompleteCopy(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	return i.Promotable(in.SyncedReplID, MasterOffset(v, i)) || !i.SyncInProgress && HasAcknowledgedWrites(v, in.Addr, i)
 }
 
 // HistoryMismatchReason explains why the data of a replica is not the group's data. It assumes that

@@ -119,7 +119,7 @@ var mutants = []mutant{
 	},
 	{
 		"a promoted replica with the only copy of the data is made to resync from an empty master",
-		"failover/topology/empty.go",
+		"failover/lineage/evidence.go",
 		"(its.PromotedFrom(master.ReplID) || unused)", "(!its.PromotedFrom(master.ReplID) && unused)",
 	},
 	{
