@@ -42,6 +42,11 @@ type Baseline struct {
 	Size, Libraries int64
 }
 
+// Baseline returns the amount of data in d.
+func (d Dataset) Baseline() Baseline {
+	return Baseline{Keys: raftfsm.KeyCount{Total: d.Keys, Expiring: d.Expiring}, Size: d.Size, Libraries: d.Libraries}
+}
+
 // IsMissingLibraries reports whether b is known to have fewer function libraries than d.
 func (b Baseline) IsMissingLibraries(d Dataset) bool { return b.Size > 0 && b.Libraries < d.Libraries }
 

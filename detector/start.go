@@ -184,7 +184,9 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 	next.LeastKeys = next.Keys.Total
 	// The instance has not synced since it restarted from an AOF. If it was connected at the first
 	// reading, it had synced before this node saw it, and the position that it reports is exact.
-	if s.Estimated && !s.Loaded.Linked && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID {
+	// So is the position in an RDB file.
+	loadedNoPosition := !s.Loaded.Linked && (i.AOF || s.Loaded.Offset <= 1)
+	if s.Estimated && loadedNoPosition && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID {
 		next.Parent, next.Estimated = s.Parent, true
 	}
 	return next

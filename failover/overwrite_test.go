@@ -2,6 +2,7 @@ package failover_test
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -145,7 +146,7 @@ func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
 	case had.liveSize(c.now) > 1<<20 && had.liveSize(c.now) >= 10*max(master.size(), master.beganSize):
 		c.t.Fatalf("%s has the last copy of a large value, but resyncs from %s", r.addr, master.addr)
 	case c.isImported(&master.data):
-	case !c.isPlaced(had, first.at) || !c.isPlaced(&master.data, first.at):
+	case !c.isPlaced(had, first.at) || !c.isPlaced(&master.data, first.at) || c.wasPromotedTwice(master):
 	default:
 		c.t.Fatalf("offsets show that only %s has some writes, but it resyncs from %s", r.addr, master.addr)
 	}
@@ -183,6 +184,13 @@ func (c *cluster) isPlaced(d *data, since time.Time) bool {
 	return d.unplacedAt.Before(since) && slices.ContainsFunc(c.master().Lineage, func(b raftfsm.Branch) bool {
 		return b.ReplID == d.id || b.ReplID == d.former
 	})
+}
+
+// wasPromotedTwice reports whether a master came from a history that it had begun itself, without ever being the
+// committed master. Redis remembers only one earlier history, so nothing shows where it left the group's.
+func (c *cluster) wasPromotedTwice(master *redis) bool {
+	return strings.HasPrefix(master.former, master.name) &&
+		!slices.ContainsFunc(c.master().Lineage, func(b raftfsm.Branch) bool { return b.ReplID == master.former })
 }
 
 // checkQuarantine fails if r is about to be quarantined after ordinary events.

@@ -204,11 +204,21 @@ func forceFailover(c *cluster) string {
 	case failed && len(c.otherMasters()) > 1:
 		return c.forceBest(c.otherMasters())
 	case failed:
-		return cmp.Or(c.forceBest(c.promotable()), c.forceBest(members))
+		return cmp.Or(c.forceBest(c.promotable()), c.forceBest(members), c.forceBest(c.formerMasters()))
 	case m.Sync != nil && head.runID != m.Sync.MasterRunID:
 		return c.forceBest(members)
 	}
 	return ""
+}
+
+// formerMasters returns the replicas with keys that a failover or an adoption has replaced as the master.
+func (c *cluster) formerMasters() (out []*redis) {
+	for _, x := range c.ledger.replacements {
+		if x.of.role == raftfsm.RoleReplica && x.of.keys > 0 && c.majorityReaches(x.of) {
+			out = append(out, x.of)
+		}
+	}
+	return out
 }
 
 // otherMasters returns the instances with keys and the master role that the leader reaches, except the

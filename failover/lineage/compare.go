@@ -175,7 +175,7 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
 			c.Base.Offset = 0
-		case s.Loaded.Keys <= s.Before.Keys:
+		case s.Loaded.Keys <= s.Before.Keys && !s.Loaded.Exceeds(s.Before.Baseline()):
 		case s.Crashed && !i.AOF: // the RDB file may be from before the extra keys were deleted
 			c.Base.Offset = -1
 		default:

@@ -37,10 +37,10 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 	return None
 }
 
-// awaitsMaster reports whether a replica is configured with the master's address, or with none: it was detached, or
-// started as the chart starts it.
+// awaitsMaster reports whether a replica is configured with the address of a present or former master, or with
+// none: it was detached, or started as the chart starts it.
 func awaitsMaster(v observed.View, i *detector.Info) bool {
-	return TargetsMaster(v.Master, i) || IsIsolated(i)
+	return TargetsMaster(v.Master, i) || FollowsReplica(v, i) || IsIsolated(i)
 }
 
 // loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group

@@ -187,5 +187,7 @@ func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info)
 	case Follows(v, in.Addr, i, master):
 		return raftfsm.EndDataGone, true
 	}
-	return raftfsm.EndMasterHasData, continuesAfter(master, i)
+	// This end grants no waiver, so the instance would be quarantined again unless the decision agrees.
+	return raftfsm.EndMasterHasData, continuesAfter(master, i) &&
+		discard.Decide(lineage.EvidenceOf(v, in, i)) != discard.None
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/ctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // checkDiscardable returns a failed check if the pod at addr is still loading, or if the data from its volume must
@@ -29,10 +28,7 @@ func (h *Hooks) checkDiscardable(ctx context.Context, addr string, own *detector
 	if err != nil {
 		return fmt.Errorf("cannot compare the data of %s with the master %s: %w", addr, client.HostPort(at), err)
 	}
-	baseline := detector.Baseline{
-		Keys: raftfsm.KeyCount{Total: master.Keys}, Size: master.Size, Libraries: master.Libraries,
-	}
-	e := discard.Evidence{Data: own.Dataset(), Position: discard.Unknown, Baseline: baseline}
+	e := discard.Evidence{Data: own.Dataset(), Position: discard.Unknown, Baseline: master.Dataset().Baseline()}
 	if discard.Decide(e) != discard.None {
 		return nil
 	}
