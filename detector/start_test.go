@@ -16,11 +16,13 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 	tests := []struct {
 		name      string
 		linkUp    bool
+		aof       bool
 		parent    raftfsm.Position
 		estimated bool
 	}{
-		{name: "already resynced", linkUp: true, parent: raftfsm.Position{ReplID: current, Offset: 900}},
-		{name: "never connected", parent: raftfsm.Position{ReplID: before, Offset: 500}, estimated: true},
+		{name: "already resynced", linkUp: true, aof: true, parent: raftfsm.Position{ReplID: current, Offset: 900}},
+		{name: "loaded an RDB file", parent: raftfsm.Position{ReplID: current, Offset: 900}},
+		{name: "never connected", aof: true, parent: raftfsm.Position{ReplID: before, Offset: 500}, estimated: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -30,11 +32,11 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 				{RunID: "old", Role: raftfsm.RoleMaster, ReplID: before, Offset: 500, Keys: 100},
 				{
 					RunID: "new", Role: raftfsm.RoleReplica, ReplID: current, Offset: 800, Keys: 100,
-					MasterLinkUp: tt.linkUp,
+					MasterLinkUp: tt.linkUp, AOF: tt.aof,
 				},
 				{
 					RunID: "new", Role: raftfsm.RoleMaster, ReplID: promoted, Offset: 900, Keys: 100,
-					ReplID2: current, SecondOffset: 901,
+					ReplID2: current, SecondOffset: 901, AOF: tt.aof,
 				},
 			} {
 				at = at.Add(10 * time.Second)
