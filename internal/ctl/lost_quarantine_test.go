@@ -75,7 +75,10 @@ func TestCopyKeepsTheQuarantineForAFunctionLibrary(t *testing.T) {
 	c := g.client(1)
 	defer func() { _ = c.Close() }()
 	if err := c.Do(t.Context(), "FUNCTION", "LIST").Err(); err != nil {
-		t.Skipf("the server has no functions: %v", err)
+		if !strings.Contains(err.Error(), "unknown command") {
+			t.Fatal(err)
+		}
+		t.Skip("function libraries need Redis 7 or later")
 	}
 	g.must(c.FunctionLoad(t.Context(), "#!lua name=jobs\nredis.register_function('f', function() end)").Err())
 	g.lost(line+" --yes", exit.OK, "missing on the master: jobs\n", "stays quarantined", " FUNCTION LIST WITHCODE\n")

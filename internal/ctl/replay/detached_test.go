@@ -104,7 +104,10 @@ func TestScoresAreComparedAsNumbers(t *testing.T) {
 func TestDetachedCopyComparesLibraries(t *testing.T) {
 	r := newRig(t)
 	if _, err := r.start("master", harness.RedisOptions{}).Do(t.Context(), "FUNCTION", "LIST"); err != nil {
-		t.Skipf("the server has no functions: %v", err)
+		if !strings.Contains(err.Error(), "unknown command") {
+			t.Fatal(err)
+		}
+		t.Skip("function libraries need Redis 7 or later")
 	}
 	c := Copy{
 		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
