@@ -272,7 +272,7 @@ var optionTable = []Option{
 		Level:   QuarantineLevel,
 		allowed: yesNo,
 		Pointer: func(o *Options) any { return &o.Quarantine },
-		Help: "If yes, sentineld does not resync an instance if the resync would delete a significant amount of data that the master never had. The instance is quarantined (kept read-only) instead. " +
+		Help: "If yes, sentineld does not resync an instance if the resync may delete data that the master never had. The instance is quarantined (kept read-only) instead. " +
 			"If you set the option to no, all quarantined instances of this master are resynced, and data that exists only on them is lost.",
 	},
 	{

@@ -21,7 +21,7 @@ func quarantineCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",
 		Short: "Manage quarantined instances",
-		Long: `sentineld quarantines an instance that has a significant amount of data that the master never had,
+		Long: `sentineld quarantines an instance that may have data that the master never had,
 because a resync would delete that data. A quarantined instance is not resynced and gets no client
 traffic. To list quarantined instances, run "sentinelctl status".
 
