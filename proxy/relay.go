@@ -64,6 +64,9 @@ func closeBoth(client, server net.Conn) {
 // returns nil at EOF. replies is the link if its replies are copied, and nil for its commands.
 func forward(to, from net.Conn, count *atomic.Int64, replies *link) error {
 	write := socket.WriterTo(to)
+	if replies == nil {
+		write = announceReplica(write, from, to)
+	}
 	r, err := newReader(from)
 	for err == nil {
 		err = r.read()
