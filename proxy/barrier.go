@@ -51,8 +51,9 @@ type barrier struct {
 	conn   BarrierConn
 	// set is the adopted set, under which the rounds run.
 	set *SyncSet
-	// lastOffset is the master's offset at the last round or idle check.
-	lastOffset int64
+	// dueOffset is the offset that the replicas must have acknowledged by the next idle check. It is
+	// the goal of the last round, or the master's offset at the last idle check.
+	dueOffset int64
 	// slow is set if the last ordinary round suggests that tryRound would fail, as over a long link.
 	slow bool
 
@@ -228,10 +229,12 @@ func (b *barrier) tryRound() bool {
 		return false
 	}
 	offset, acks, ok := b.conn.TryBegin(len(b.set.Replicas), waitTimeout)
-	if !ok || len(b.set.lagging(acks, offset)) > 0 {
+	goal := roundGoal(offset)
+	if !ok || len(b.set.lagging(acks, goal)) > 0 {
 		return false
 	}
-	b.markPassed(offset)
+	b.dueOffset = goal
+	b.markPassed()
 	return true
 }
 
@@ -266,8 +269,9 @@ func (b *barrier) adopt() error {
 }
 
 // runRound releases the replies that are held now, once every replica in the set has acknowledged
-// the master's current offset. It gives up without an error if the set becomes blocked, or if the
-// round has stalled and no reply is held any more.
+// more than the master's current offset. It gives up without an error if the set becomes blocked, or if
+// the round has stalled and no reply is held any more. It waits at least once before it gives up on a
+// stall, so that the master's offset reaches the goal.
 func (b *barrier) runRound() error {
 	b.markPending()
 	if b.queue.length() > 1 {
@@ -276,24 +280,26 @@ func (b *barrier) runRound() error {
 	}
 	round, began := b.queue.begin(), time.Now()
 	offset, acks, err := b.begin()
-	b.slow = time.Since(began) > waitTimeout/2 || len(b.set.lagging(acks, offset)) > 0
-	for err == nil {
-		lagging := b.set.lagging(acks, offset)
+	goal := roundGoal(offset)
+	b.dueOffset = goal
+	b.slow = time.Since(began) > waitTimeout/2 || len(b.set.lagging(acks, goal)) > 0
+	for waited := false; err == nil; waited = true {
+		lagging := b.set.lagging(acks, goal)
 		if len(lagging) == 0 {
 			b.queue.pass(round)
-			b.markPassed(offset)
+			b.markPassed()
 			return nil
 		}
 		b.update(func(s *barrierState) { s.lagging, s.lastReply = lagging, time.Now() })
-		if b.snapshot().isStalled() && !b.queue.needsRound() {
+		if waited && b.snapshot().isStalled() && !b.queue.needsRound() {
 			return nil
 		}
 		if err = b.adopt(); err != nil || b.set.Blocked {
 			return err
 		}
 		// The master counts any replica, so it must also wait for those that have already acknowledged.
-		if missing := len(b.set.lagging(acks, offset)); missing > 0 {
-			acks, err = b.conn.Wait(countAcknowledged(acks, offset)+missing, waitTimeout)
+		if missing := len(b.set.lagging(acks, goal)); missing > 0 {
+			acks, err = b.conn.Wait(countAcknowledged(acks, goal)+missing, waitTimeout)
 		}
 	}
 	return err
@@ -308,8 +314,8 @@ func (b *barrier) begin() (offset int64, acks []Ack, err error) {
 	return b.conn.Begin(len(b.set.Replicas), waitTimeout)
 }
 
-// checkIdle checks the connection, and runs a round only if a replica lags or the last round failed.
-// Replicas acknowledge once a second, so they are compared with the offset of the previous check.
+// checkIdle checks the connection, and runs a round only if a replica lags. Replicas acknowledge once
+// a second, so they are compared with an earlier offset. The check itself releases no replies.
 func (b *barrier) checkIdle() error {
 	wasPending := !b.snapshot().pendingSince.IsZero()
 	b.markPending()
@@ -317,12 +323,16 @@ func (b *barrier) checkIdle() error {
 	if err != nil {
 		return err
 	}
-	previous := b.lastOffset
-	b.lastOffset = offset
-	if !b.set.Blocked && (wasPending || len(b.set.lagging(acks, previous)) > 0) {
+	lagging := b.set.lagging(acks, b.dueOffset)
+	b.dueOffset = offset
+	switch {
+	case !b.set.Blocked && len(lagging) > 0:
 		return b.runRound()
+	case !b.set.Blocked && wasPending:
+		b.markPassed() // The replicas have reached the goal of the round that stalled.
+	default:
+		b.update(func(s *barrierState) { s.pendingSince, s.lagging, s.lastReply = time.Time{}, nil, time.Now() })
 	}
-	b.update(func(s *barrierState) { s.pendingSince, s.lagging, s.lastReply = time.Time{}, nil, time.Now() })
 	return nil
 }
 
@@ -335,9 +345,8 @@ func (b *barrier) markPending() {
 	})
 }
 
-// markPassed records that a round has passed under the adopted set, at the master's offset.
-func (b *barrier) markPassed(offset int64) {
-	b.lastOffset = offset
+// markPassed records that a round has passed under the adopted set.
+func (b *barrier) markPassed() {
 	b.gate.rounds.Add(1)
 	b.update(func(s *barrierState) {
 		s.passedVersion, s.pendingSince, s.lagging, s.lastReply = b.set.Version, time.Time{}, nil, time.Now()

@@ -83,6 +83,12 @@ func (s *syncSite) addReplicas(configs ...string) {
 	poll.True(s.t, "the replicas to be online", func() bool {
 		return strings.Count(s.direct("INFO", "replication"), "state=online") == len(s.replicas)
 	})
+	// The master lists a replica as online while it still loads the RDB file.
+	for _, r := range s.replicas {
+		poll.True(s.t, "the replica to load its data", func() bool {
+			return strings.Contains(s.directAt(r, "INFO", "replication"), "master_link_status:up")
+		})
+	}
 }
 
 func must(t *testing.T, err error) {
@@ -108,9 +114,14 @@ func (s *syncSite) startRedis(o harness.RedisOptions) *harness.Redis {
 // direct runs a command on the master without the proxy.
 func (s *syncSite) direct(args ...string) string {
 	s.t.Helper()
+	return s.directAt(s.master, args...)
+}
+
+func (s *syncSite) directAt(server *harness.Redis, args ...string) string {
+	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
-	conn, err := new(redisconn.Dialer).Dial(ctx, targetAt(s.master.Addr()), "")
+	conn, err := new(redisconn.Dialer).Dial(ctx, targetAt(server.Addr()), "")
 	must(s.t, err)
 	defer func() { _ = conn.Close() }()
 	reply, err := conn.Do(ctx, args...)

@@ -37,16 +37,22 @@ type BarrierConn interface {
 	SetVersion(version uint64) error
 	// Offsets returns the master's current offset and the acknowledgements, without changing them.
 	Offsets() (offset int64, acks []Ack, err error)
-	// Begin returns the master's current offset, and the acknowledgements after any n replicas have
-	// reached that offset or the timeout has expired.
+	// Begin returns the master's current offset, and tries to advance it. It also returns the
+	// acknowledgements after any n replicas have passed that offset, at the latest after the timeout.
 	Begin(n int, timeout time.Duration) (offset int64, acks []Ack, err error)
 	// TryBegin is like Begin, but gives up shortly after the timeout, and on any error. The next call
 	// of another method then returns the error, if there is one.
 	TryBegin(n int, timeout time.Duration) (offset int64, acks []Ack, ok bool)
-	// Wait continues to wait for the offset of the last Begin.
+	// Wait continues the wait of the last Begin. It advances the offset if Begin could not.
 	Wait(n int, timeout time.Duration) ([]Ack, error)
 	Close() error
 }
+
+// roundGoal returns the offset that the replicas must acknowledge in a round that began at the
+// master's offset. The last byte of the goal did not exist when the round began, so its acknowledgement
+// proves that the replica had not been promoted by then. An acknowledgement of the offset itself would
+// prove only that the replica has the data: it may be older than a failover, even if it arrives later.
+func roundGoal(offset int64) int64 { return offset + 1 }
 
 // lagging returns the replicas of the set that have not acknowledged offset.
 func (s *SyncSet) lagging(acks []Ack, offset int64) (addrs []string) {

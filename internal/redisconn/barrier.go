@@ -5,16 +5,24 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// busyRetryDelay is the delay before commands are sent again to a master that runs a long script.
-const busyRetryDelay = 10 * time.Millisecond
+const (
+	// busyRetryDelay is the delay before commands are sent again to a master that runs a long script.
+	busyRetryDelay = 10 * time.Millisecond
+	// advanceTimeout is the timeout of a WAIT whose only purpose is to advance the master's offset.
+	advanceTimeout = time.Millisecond
+	// tooManyReplicas is a number of replicas for which WAIT always blocks.
+	tooManyReplicas = math.MaxInt32
+)
 
 var errNotMaster = errors.New("it is not a master")
 
@@ -35,12 +43,14 @@ type Barrier struct {
 	proxy   string
 	runID   string
 	version uint64
-	// role and publish are the encoded commands. publish is empty if the server does not need it.
+	// role and publish are the encoded commands. publish is empty if the barrier cannot use SPUBLISH.
 	role, publish []byte
 	waitName      string
 	wire          *wakingConn
 	acks          []Ack
 	scratch       []byte
+	// beginOffset is the offset that the last Begin returned, and lastOffset is from the last ROLE.
+	beginOffset, lastOffset int64
 	// abandoned is set while the replies of a failed TryBegin have not been consumed.
 	abandoned bool
 }
@@ -67,7 +77,7 @@ func (d *Dialer) DialBarrier(ctx context.Context, t Target, version uint64, prox
 	return b, nil
 }
 
-// identify names the connection, and then reads the master's run ID and version.
+// identify names the connection, reads the master's run ID, and chooses how to advance the offset.
 func (b *Barrier) identify(ctx context.Context) error {
 	if err := b.conn.SetName(ctx, BarrierName(b.version, b.proxy)); err != nil {
 		return b.nameRefusal("CLIENT SETNAME", err)
@@ -80,10 +90,24 @@ func (b *Barrier) identify(ctx context.Context) error {
 		return fmt.Errorf("instance %s: %w", b.conn.addr, errNotMaster)
 	}
 	b.runID = info.RunID
-	if waitNeedsOwnWrite(info.Version) {
+	usable, err := b.canPublish(ctx, info.Version)
+	if usable {
 		b.publish = appendCommand(nil, b.conn.commandName("SPUBLISH"), []string{BarrierChannel, ""})
 	}
-	return nil
+	return err
+}
+
+// canPublish reports whether the barrier uses SPUBLISH. Redis 7.2 and later require the command, and
+// Redis 6 does not have it. On Redis 7.0 it is optional, so canPublish tries it once.
+func (b *Barrier) canPublish(ctx context.Context, version string) (bool, error) {
+	if !strings.HasPrefix(version, "7.0.") {
+		return waitNeedsOwnWrite(version), nil
+	}
+	_, err := b.conn.Do(ctx, "SPUBLISH", BarrierChannel, "")
+	if _, refused := errors.AsType[ReplyError](err); refused && !isBusy(err) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // waitNeedsOwnWrite reports whether WAIT only waits for the writes of its own connection, as it does
@@ -136,9 +160,9 @@ func (b *Barrier) Offsets() (offset int64, acks []Ack, err error) {
 	return offset, b.acks, err
 }
 
-// Begin returns the master's current offset, and the acknowledgements after n replicas have reached
-// that offset or the timeout has expired. It sends ROLE, SPUBLISH if necessary, WAIT and ROLE in one
-// write.
+// Begin returns the master's current offset, and tries to advance it. It also returns the
+// acknowledgements after n replicas have passed that offset or the timeout has expired. It returns
+// earlier if the offset could not be advanced. All commands are sent in one write.
 func (b *Barrier) Begin(n int, timeout time.Duration) (offset int64, acks []Ack, err error) {
 	b.encodeBegin(n, timeout)
 	err = b.exchange(timeout, func() (err error) {
@@ -180,8 +204,22 @@ func (b *Barrier) consumeAbandoned() error {
 
 // encodeBegin puts the commands of Begin into the output buffer.
 func (b *Barrier) encodeBegin(n int, timeout time.Duration) {
-	b.conn.out = append(append(b.conn.out[:0], b.role...), b.publish...)
+	b.conn.out = append(b.conn.out[:0], b.role...)
+	b.appendAdvance(n)
 	b.appendWait(n, timeout)
+}
+
+// appendAdvance appends commands that add bytes to the replication stream.
+//
+// Without SPUBLISH, it uses a WAIT for n replicas. If that WAIT blocks, the master adds REPLCONF GETACK
+// to the stream. A replica's response does not count those bytes, so only the response to the next
+// WAIT does. The ROLE in between makes that WAIT wait for the new offset.
+func (b *Barrier) appendAdvance(n int) {
+	if b.publish != nil {
+		b.conn.out = append(b.conn.out, b.publish...)
+	} else {
+		b.appendWait(n, advanceTimeout)
+	}
 }
 
 // Wait continues after [Barrier.Begin]. It returns the acknowledgements after n replicas have caught
@@ -189,8 +227,15 @@ func (b *Barrier) encodeBegin(n int, timeout time.Duration) {
 // those that have connected in the meantime.
 func (b *Barrier) Wait(n int, timeout time.Duration) ([]Ack, error) {
 	b.conn.out = b.conn.out[:0]
+	firstTimeout, read := timeout, b.readWait
+	if b.lastOffset == b.beginOffset {
+		// Usually, the replicas of an idle master had acknowledged everything, so no WAIT has blocked.
+		// Begin does not force a WAIT to block, because that WAIT always lasts until its timeout.
+		b.appendAdvance(tooManyReplicas)
+		firstTimeout, read = advanceTimeout, b.readAdvanceAndWait
+	}
 	b.appendWait(n, timeout)
-	err := b.exchange(timeout, b.readWait)
+	err := b.exchange(firstTimeout, read)
 	return b.acks, err
 }
 
@@ -201,7 +246,7 @@ func (b *Barrier) appendWait(n int, timeout time.Duration) {
 }
 
 // exchange sends the output buffer, and calls read to consume the replies. waitTimeout is the
-// timeout of the WAIT among the commands, or 0 if there is none.
+// timeout of a WAIT among the commands, or 0 if there is none.
 func (b *Barrier) exchange(waitTimeout time.Duration, read func() error) error {
 	if err := b.consumeAbandoned(); err != nil {
 		return err

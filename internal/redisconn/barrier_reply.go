@@ -16,12 +16,21 @@ func (b *Barrier) readBegin() (offset int64, err error) {
 	if offset, err = b.readRole(); err != nil && !isBusy(err) {
 		return 0, err
 	}
+	b.beginOffset = offset
+	return offset, worseError(err, b.readAdvanceAndWait())
+}
+
+// readAdvanceAndWait reads the replies to the commands of appendAdvance and appendWait.
+func (b *Barrier) readAdvanceAndWait() (err error) {
 	if b.publish != nil {
-		if err = worseError(err, b.readCount("SPUBLISH")); err != nil && !isBusy(err) {
-			return 0, err
-		}
+		err = b.readCount("SPUBLISH")
+	} else {
+		err = b.readWait()
 	}
-	return offset, worseError(err, b.readWait())
+	if err != nil && !isBusy(err) {
+		return err
+	}
+	return worseError(err, b.readWait())
 }
 
 // readWait reads the replies to WAIT and ROLE.
@@ -56,6 +65,7 @@ func (b *Barrier) readRole() (offset int64, err error) {
 	if offset, err = in.readHeader(':'); err != nil {
 		return 0, err
 	}
+	b.lastOffset = offset
 	replicas, err := in.readHeader('*')
 	b.acks = b.acks[:0]
 	for i := 0; err == nil && int64(i) < replicas; i++ {

@@ -155,11 +155,15 @@ var mutants = []mutant{
 	},
 	{
 		"a barrier counts acknowledgements instead of checking the replicas by name", "proxy/barrier.go",
-		"if len(lagging) == 0 {", "if countAcknowledged(acks, offset) >= len(b.set.Replicas) {",
+		"if len(lagging) == 0 {", "if countAcknowledged(acks, goal) >= len(b.set.Replicas) {",
 	},
 	{
 		"a relay that runs its own round counts acknowledgements", "proxy/barrier.go",
-		"len(b.set.lagging(acks, offset)) > 0 {", "countAcknowledged(acks, offset) < len(b.set.Replicas) {",
+		"len(b.set.lagging(acks, goal)) > 0 {", "countAcknowledged(acks, goal) < len(b.set.Replicas) {",
+	},
+	{
+		"a barrier accepts acknowledgements that are older than the reply", "proxy/sync_set.go",
+		"return offset + 1", "return offset",
 	},
 	{
 		"a relay runs its own round although strict mode has no member", "proxy/barrier.go",
