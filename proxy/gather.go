@@ -17,14 +17,26 @@ type largeBuffer [256 << 10]byte
 var largeBuffers = sync.Pool{New: func() any { return new(largeBuffer) }}
 
 // gather extends r.data with the bytes that have already arrived, if the last read filled its
-// buffer. Otherwise a large reply would need one round of the barrier for each small buffer. The
-// next read reports a closed connection again.
+// buffer. Otherwise a large reply would need one round of the barrier for each small buffer.
 func (r *reader) gather() {
-	if len(r.data) < cap(r.data) {
-		return
+	if len(r.data) == cap(r.data) {
+		r.gatherArrived()
 	}
-	r.large = largeBuffers.Get().(*largeBuffer)
-	size := copy(r.large[:], r.data)
+}
+
+// enlarge moves r.data into a large buffer, unless it is already there.
+func (r *reader) enlarge() {
+	if r.large == nil {
+		r.large = largeBuffers.Get().(*largeBuffer)
+		r.data = r.large[:copy(r.large[:], r.data)]
+	}
+}
+
+// gatherArrived extends r.data with the bytes that have already arrived. The next read reports a
+// closed connection again.
+func (r *reader) gatherArrived() {
+	r.enlarge()
+	size := len(r.data)
 	for err := error(nil); err == nil && size < len(r.large); {
 		// With an expired deadline, a TLS connection still returns the bytes that it has buffered.
 		deadline := time.Unix(1, 0)

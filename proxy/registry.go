@@ -45,6 +45,8 @@ type link struct {
 	// barrier must release each reply. It is nil outside synchronous mode.
 	barrier          atomic.Pointer[barrier]
 	closed, draining atomic.Bool
+	// echo belongs to the goroutine that forwards the replies.
+	echo echoLimiter
 }
 
 // close aborts the dial and closes both connections, even if data is in flight.

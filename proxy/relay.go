@@ -91,6 +91,8 @@ func forward(to, from net.Conn, count *atomic.Int64, replies *link) error {
 // meantime, which limits the memory and keeps EOF behind the held bytes.
 func (l *link) awaitRelease(b *barrier, r *reader) error {
 	r.gather()
+	l.echo.beforeRound(r, l.draining.Load)
+	defer l.echo.afterRound(r)
 	var err error
 	if !b.tryRound() {
 		err = b.queue.hold(l, l.gate.proxy.settings.Load().Wait)
