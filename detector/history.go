@@ -99,6 +99,13 @@ func (i *Info) InSync() bool {
 	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.hasCompleteData()
 }
 
+// ReplicatesFromUnusedAddr reports whether the instance is a replica of [raftfsm.QuarantineAddr]. The
+// cluster has isolated it, or it has started that way and has no role yet.
+func (i *Info) ReplicatesFromUnusedAddr() bool {
+	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host &&
+		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
+}
+
 // Promotable reports whether a replica has a complete dataset, so that promoting it would not empty
 // the group. syncedID is the replication ID under which the replica was last known to be in sync,
 // or "" if it never was. reached is the highest known offset of the group, or -1 if it is unknown.

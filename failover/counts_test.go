@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -33,7 +32,7 @@ func (c *cluster) count(request observed.CountRequest) observed.Count {
 		return result
 	}
 	switch i := r.info(c.servers, c.now); {
-	case !lineage.IsIsolated(i) || i.Loading || observed.DataVersionOf(i) != request.Data:
+	case !i.ReplicatesFromUnusedAddr() || i.Loading || observed.DataVersionOf(i) != request.Data:
 		result.Failure = observed.CountFailed
 		c.refreshInfo(r.addr)
 	case r.deniesScan:

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -29,7 +28,7 @@ func detachRemoteReplica(v observed.View) steps.Step {
 		}
 		record := recordable && !in.Detached
 		i, fresh := v.Info(in.Addr)
-		isolated := fresh && lineage.IsIsolated(i) && i.Keys > 0 && m.IsMember(in.Addr)
+		isolated := fresh && i.ReplicatesFromUnusedAddr() && i.Keys > 0 && m.IsMember(in.Addr)
 		if isolated && record || topology.AwaitsFailedMaster(v, in.Addr) {
 			return steps.Isolate{Instance: in.Addr, Detach: record}
 		}

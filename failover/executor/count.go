@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
@@ -174,7 +173,7 @@ func checkUnchanged(ctx context.Context, s *group, c Conn, r observed.CountReque
 	if err != nil {
 		return err
 	}
-	if !lineage.IsIsolated(i) || i.Loading || observed.DataVersionOf(i) != r.Data {
+	if !i.ReplicatesFromUnusedAddr() || i.Loading || observed.DataVersionOf(i) != r.Data {
 		s.recordInfo(r.Instance, i)
 		return errDataChanged
 	}

@@ -40,7 +40,7 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 // awaitsMaster reports whether a replica is configured with the address of a present or former master, or with
 // none: it was detached, or started as the chart starts it.
 func awaitsMaster(v observed.View, i *detector.Info) bool {
-	return TargetsMaster(v.Master, i) || FollowsReplica(v, i) || IsIsolated(i)
+	return TargetsMaster(v.Master, i) || FollowsReplica(v, i) || i.ReplicatesFromUnusedAddr()
 }
 
 // loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group

@@ -182,9 +182,3 @@ func TargetsMaster(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	return i.Role == raftfsm.RoleReplica && err == nil && at == m.Address
 }
-
-// IsIsolated reports whether an instance replicates from [raftfsm.QuarantineAddr].
-func IsIsolated(i *detector.Info) bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.QuarantineAddr.Host &&
-		i.MasterPort == int(raftfsm.QuarantineAddr.Port)
-}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -66,7 +65,7 @@ func countableInfo(v observed.View, in raftfsm.Instance) *detector.Info {
 	if in.Quarantine == nil || v.Master.PausedOrHeld() || v.State.FeatureLevel() < raftfsm.DataEvidenceLevel {
 		return nil
 	}
-	if i, _ := v.Info(in.Addr); i != nil && lineage.IsIsolated(i) && !i.Loading && i.Keys > 0 {
+	if i, _ := v.Info(in.Addr); i != nil && i.ReplicatesFromUnusedAddr() && !i.Loading && i.Keys > 0 {
 		return i
 	}
 	return nil

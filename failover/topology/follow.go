@@ -248,7 +248,7 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 		return "it reported that it was a master", true
 	case i.Role != raftfsm.RoleReplica || err == nil && at == m.Address:
 		return "", false
-	case lineage.IsIsolated(i):
+	case i.ReplicatesFromUnusedAddr():
 		return fmt.Sprintf("it was trying to replicate from %s", at), true
 	case i.MasterLinkUp && lineage.FollowsReplica(v, i):
 		return fmt.Sprintf("it was replicating from %s, which is not the master", at), true
@@ -284,7 +284,7 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 		lineage.ReplacedAsMaster(v, in.Addr)
 	// A new replica that restarts as a replica of the unused address before its first resync has no data to
 	// show where it belongs, and none to lose.
-	unassigned := lineage.IsIsolated(i) && i.Keys == 0 && !m.Restored
+	unassigned := i.ReplicatesFromUnusedAddr() && i.Keys == 0 && !m.Restored
 	return !lineage.IsForeign(v, in, i) &&
 		(lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i) || unassigned)
 }

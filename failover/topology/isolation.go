@@ -36,7 +36,7 @@ func MaintainIsolation(v observed.View) steps.Step {
 		case in.Isolated() && NeedsIsolation(v, in.Addr):
 			return steps.Isolate{Instance: in.Addr}
 		case !masterServes:
-		case in.Detached && fresh && !lineage.IsIsolated(i):
+		case in.Detached && fresh && !i.ReplicatesFromUnusedAddr():
 			return steps.EndDetachment{Instance: in.Addr}
 		default:
 			if reason := ReattachReason(v, in.Addr, i, master); reason != "" {
@@ -57,7 +57,7 @@ func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
 		return v.State.MayBeDetached(v.Master, a) && AwaitsFailedMaster(v, a)
 	}
 	i, _ := v.Info(a)
-	return i != nil && !i.Loading && !lineage.IsIsolated(i) && !IsSuspended(v.Master)
+	return i != nil && !i.Loading && !i.ReplicatesFromUnusedAddr() && !IsSuspended(v.Master)
 }
 
 // AwaitsFailedMaster reports whether the replica at a has data, and would resync from the failed master
@@ -83,7 +83,7 @@ func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 // Maintenance mode does not delay the return from a quarantine either.
 func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) string {
 	m := v.Master
-	if !lineage.IsIsolated(i) || i.Loading || !isServing(master) || v.MasterInDoubt() ||
+	if !i.ReplicatesFromUnusedAddr() || i.Loading || !isServing(master) || v.MasterInDoubt() ||
 		m.Hold != nil || m.Restored || m.Unverified || m.Failover != nil {
 		return ""
 	}

@@ -134,7 +134,7 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 		return !i.MasterLinkUp && !(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
 	}
 	// Maintenance mode only stops the cluster from repointing an instance.
-	detached := lineage.IsIsolated(i) && v.State.MayBeDetached(v.Master, in.Addr)
+	detached := i.ReplicatesFromUnusedAddr() && v.State.MayBeDetached(v.Master, in.Addr)
 	reconnects := detached || resyncsAutomatically(v, in.Addr, i)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
 }
