@@ -408,7 +408,8 @@ func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	}
 	its := candidates.BestRelation(v, sel)
 	bothOlder := own == lineage.Older && its == lineage.Older
-	if own == lineage.None || own > its || bothOlder && looksNewer(best, master) {
+	replicaIsBetter := own > its && !(own == lineage.FromAOF && lineage.AOFHasWritesMissedBy(v, sel.Best))
+	if own == lineage.None || replicaIsBetter || bothOlder && looksNewer(best, master) {
 		return planFailover(v, since, reason, "")
 	}
 	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.FromAOF &&

@@ -238,6 +238,10 @@ var events = []event{
 	{form("full resyncs never finish"), func(c *cluster, _ eventArgs) { c.copiesTake(-1) }},
 
 	{form("I is manually promoted"), func(_ *cluster, w eventArgs) { w.redis(0).promote(); w.redis(0).rewrite() }},
+	{form("I is manually repointed to an unused address"), func(c *cluster, w eventArgs) {
+		w.redis(0).follow(unusedAddr)
+		w.redis(0).lost = c.now // Redis reports when the command closed the link.
+	}},
 	{form("I is manually repointed to I"), func(_ *cluster, w eventArgs) {
 		w.redis(0).follow(w.redis(1).addr)
 		w.redis(0).rewrite()

@@ -44,6 +44,20 @@ func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	return fileIsCurrent && (unsyncedReplica || unusedMaster) && loadedFromAOF
 }
 
+// AOFHasWritesMissedBy reports whether the committed master has restarted with about as much data as it
+// had, and the replica at a was disconnected before then and is behind that data. The caller checks
+// that the data comes from the master's AOF. A member of the in-sync set has every acknowledged write,
+// which an AOF may not, so the result is false for it.
+func AOFHasWritesMissedBy(v observed.View, a raftfsm.Addr) bool {
+	master, _ := v.Observe(v.Master.Address)
+	replica, _ := v.Observe(a)
+	s, i := master.Start, replica.Info
+	if !s.Estimated || i == nil || HasAcknowledgedWrites(v, a, i) {
+		return false
+	}
+	return !replica.InSyncUntil(s.Exited) && i.ReplID == s.Parent.ReplID && i.Offset < s.Parent.Offset
+}
+
 // EmptyWhileOthersHaveKeys reports whether an instance has no keys while another member that is not
 // down has some.
 func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {

@@ -186,9 +186,14 @@ func switchedDespiteHold(m *raftfsm.Master) bool {
 
 // IgnoredForMaintenance reports whether an instance must not be reconfigured because it is in
 // maintenance mode. An instance with the master role is never ignored, because writes to a second
-// master are lost.
+// master are lost. Neither is an instance that has started as a replica of the unused address, because
+// it waits for the cluster to assign its role.
 func IgnoredForMaintenance(in raftfsm.Instance, i *detector.Info) bool {
-	return in.Maintenance != nil && (i == nil || i.Role != raftfsm.RoleMaster)
+	if in.Maintenance == nil || i == nil {
+		return in.Maintenance != nil
+	}
+	awaitsRole := i.ReplicatesFromUnusedAddr() && i.MasterLinkDown < 0 && !in.Isolated()
+	return i.Role != raftfsm.RoleMaster && !awaitsRole
 }
 
 // Follows reports whether an instance replicates directly from the master: its link is up and it
