@@ -182,6 +182,8 @@ const (
 	DataEvidenceLevel = 13
 	// DetachLevel adds the Detach command.
 	DetachLevel = 13
+	// SafeStartLevel records that an instance started as a replica of the unused address.
+	SafeStartLevel = 13
 	// quarantinedMemberLevel lets an automatic failover promote a quarantined member of the in-sync
 	// set.
 	quarantinedMemberLevel = 13

@@ -126,6 +126,9 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	case *raftlogv1.Command_Detach:
 		return DetachLevel, "recording a detached replica"
 	case *raftlogv1.Command_StateFacts:
+		if slices.ContainsFunc(op.StateFacts.GetInstances(), (*raftlogv1.InstanceFacts).GetSafeStart) {
+			return SafeStartLevel, "recording how an instance started"
+		}
 		if op.StateFacts.GetBranch() != nil {
 			return QuarantineLevel, "recording the replication history of a master"
 		}

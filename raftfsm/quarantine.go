@@ -9,7 +9,8 @@ import (
 )
 
 // QuarantineAddr is the address that a quarantined or detached instance replicates from. Nothing
-// listens there, so the instance is read-only and keeps its data.
+// listens there, so the instance is read-only and keeps its data. An instance that is set up for safe
+// restarts starts as a replica of the same address.
 var QuarantineAddr = Addr{Host: "127.0.0.1", Port: 1}
 
 // Quarantine is the evidence that an instance has significant data that the master never had.

@@ -305,6 +305,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(),
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
+			SafeStartRunId: in.SafeStartRunID,
 		})
 	}
 	if m.Failover != nil {
@@ -344,6 +345,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Maintenance = pauseOf(in.GetMaintenance())
 		i.Quarantine, i.Waiver, i.Detached = quarantineOf(in.GetQuarantine()), in.GetWaiver(), in.GetDetached()
 		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
+		i.SafeStartRunID = in.GetSafeStartRunId()
 		i.internReplIDs(m.Instances)
 		m.Instances = append(m.Instances, i)
 	}

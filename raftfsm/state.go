@@ -179,6 +179,10 @@ type Instance struct {
 	// role. It is reset to RoleUnknown when the instance has that role again, or takes part in a
 	// change of master.
 	RoleBefore Role
+	// SafeStartRunID is the run ID of the last process that a node saw start as a replica of the unused
+	// address, [QuarantineAddr]. It is empty if there was none, or if a later start has shown that the
+	// instance no longer starts that way.
+	SafeStartRunID string
 	// Replaced is set if a different process has taken over the address since the group's data was
 	// seen there, and that process has shown none of the data.
 	Replaced bool

@@ -241,6 +241,7 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 			if reported.ReportedZone != in.ReportedZone {
 				facts.ReportedZone = new(reported.ReportedZone)
 			}
+			facts.SafeStart = reported.SafeStartRunID != in.SafeStartRunID
 			out.Instances = append(out.Instances, facts)
 		case in.Unconfirmed:
 			out.Instances = append(out.Instances, factsProto(in))
@@ -366,6 +367,9 @@ func (s *snapshot) facts() raftfsm.Instance {
 	}
 	if s.plan.recordsZone {
 		in.ReportedZone = info.Zone
+	}
+	if s.plan.recordsSafeStart && s.startedSafely {
+		in.SafeStartRunID = info.RunID
 	}
 	if s.plan.recordsKeptReplID {
 		in.KeptReplID = s.keptReplID(info)

@@ -49,6 +49,46 @@ func TestFactsAreStatedOnce(t *testing.T) {
 	})
 }
 
+func TestOnlyAStartAtTheUnusedAddressIsRecorded(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		in := r.at(replica)
+		r.net.Add(raftfsm.QuarantineAddr.String()).Crash()
+		check := func(after, want string) {
+			r.t.Helper()
+			time.Sleep(2 * InfoEvery)
+			m := must(r.fakeCluster.State().Master("m"))
+			if got := m.InstanceRef(in.Addr()).SafeStartRunID; got != want {
+				r.t.Errorf("after %s: got run ID %q, want %q", after, got, want)
+			}
+		}
+		in.Restart(false)
+		check("a restart as a replica of the master", "")
+		in.Replicate(raftfsm.QuarantineAddr)
+		check("a REPLICAOF command", "")
+		in.Restart(false)
+		check("a restart as a replica of the unused address", in.State().RunID)
+	})
+}
+
+func TestWhichReadingShowsASafeStart(t *testing.T) {
+	i := &detector.Info{RunID: "new", Role: raftfsm.RoleReplica, MasterHost: "127.0.0.1", MasterPort: 1}
+	for _, c := range []struct {
+		what   string
+		record raftfsm.Instance
+		want   bool
+	}{
+		{"a new instance", raftfsm.Instance{}, true},
+		{"a restarted instance", raftfsm.Instance{RunID: "old"}, true},
+		{"a process that is older than this node", raftfsm.Instance{RunID: "new"}, false},
+		{"a quarantined instance", raftfsm.Instance{RunID: "old", Quarantine: &raftfsm.Quarantine{}}, false},
+		{"a detached replica", raftfsm.Instance{RunID: "old", Detached: true}, false},
+	} {
+		if got := showsSafeStart(i, &c.record); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.what, got, c.want)
+		}
+	}
+}
+
 func TestNewReplicaIsFoundFromTheMasterAlone(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.net.Add("10.0.0.4:6379").Replicate(addrOf(replica)) // a replica's replica

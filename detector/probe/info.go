@@ -90,6 +90,7 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 		savedNothing := w.inspection != nil && w.inspection.savesNothing
 		if w.info == nil || w.info.RunID != i.RunID {
 			w.inspection = nil
+			w.startedSafely = showsSafeStart(i, asked.record)
 		}
 		if i.RunID != w.began.RunID && !i.Loading {
 			w.began = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
@@ -117,6 +118,13 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 			w.infoDue = now.Add(InfoEvery)
 		}
 	}
+}
+
+// showsSafeStart reports whether i, this node's first reading of a process, shows that the process
+// started as a replica of the unused address. If the state already knows the process, a command may
+// have set that address since the start. An isolated instance has the address from the cluster.
+func showsSafeStart(i *detector.Info, record *raftfsm.Instance) bool {
+	return i.ReplicatesFromUnusedAddr() && record.RunID != i.RunID && !record.Isolated()
 }
 
 // refreshMasterIfStale refreshes the master if a replica's INFO suggests that the master's reading

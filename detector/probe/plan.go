@@ -35,6 +35,8 @@ type plan struct {
 	recordsLineage bool
 	// recordsZone is true if the feature level lets the state record the zone that an instance reports.
 	recordsZone bool
+	// recordsSafeStart is true if the feature level lets the state record how a process started.
+	recordsSafeStart bool
 	// restartGuarded is true if the instance is the master and the restart guard would replace it
 	// after a restart without data.
 	restartGuarded bool
@@ -52,6 +54,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		recordsKeptReplID: f.featureLevel >= raftfsm.AOFTrackingLevel,
 		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
 		recordsZone:       f.featureLevel >= raftfsm.ZonesLevel,
+		recordsSafeStart:  f.featureLevel >= raftfsm.SafeStartLevel,
 	}
 	// Both exist, because only members of a group are probed.
 	p.record, p.masterRecord = m.InstanceRef(a), m.InstanceRef(m.Address)

@@ -54,6 +54,8 @@ type watch struct {
 	roleChangedAt time.Time // When the role was last seen to change.
 	began         detector.FirstReading
 	start         *detector.Start
+	// startedSafely is true if this node saw the current process start as a replica of the unused address.
+	startedSafely bool
 	// syncedReplID is the replication ID under which the instance was seen in sync, if it has
 	// reported that ID ever since.
 	syncedReplID  string
@@ -86,6 +88,7 @@ type snapshot struct {
 	plan, infoPlan *plan
 	inspection     *inspection
 	syncedReplID   string
+	startedSafely  bool
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -360,7 +363,7 @@ func (w *watch) publish() {
 	was := w.snapshot.Load()
 	next := &snapshot{
 		obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, inspection: w.inspection,
-		syncedReplID: w.syncedReplID,
+		syncedReplID: w.syncedReplID, startedSafely: w.startedSafely,
 	}
 	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info,
 		w.infoAt, w.roleSince, w.writes

@@ -3411,7 +3411,9 @@ type InstanceFacts struct {
 	// The replication id under which the instance was last in sync with its append-only file complete since; empty for never. Level 5.
 	KeptReplId string `protobuf:"bytes,8,opt,name=kept_repl_id,json=keptReplId,proto3" json:"kept_repl_id,omitempty"`
 	// Level 12. availability_zone of INFO server. If it is absent, the recorded value stays.
-	ReportedZone  *string `protobuf:"bytes,9,opt,name=reported_zone,json=reportedZone,proto3,oneof" json:"reported_zone,omitempty"`
+	ReportedZone *string `protobuf:"bytes,9,opt,name=reported_zone,json=reportedZone,proto3,oneof" json:"reported_zone,omitempty"`
+	// Level 13. The proposer saw this process start as a replica of the unused address.
+	SafeStart     bool `protobuf:"varint,10,opt,name=safe_start,json=safeStart,proto3" json:"safe_start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3507,6 +3509,13 @@ func (x *InstanceFacts) GetReportedZone() string {
 		return *x.ReportedZone
 	}
 	return ""
+}
+
+func (x *InstanceFacts) GetSafeStart() bool {
+	if x != nil {
+		return x.SafeStart
+	}
+	return false
 }
 
 // StateFacts commits what one reading of the instances of a set showed.
@@ -6671,9 +6680,11 @@ type InstanceRecord struct {
 	Zone       string     `protobuf:"bytes,12,opt,name=zone,proto3" json:"zone,omitempty"`
 	ZoneSource ZoneSource `protobuf:"varint,13,opt,name=zone_source,json=zoneSource,proto3,enum=raftlog.v1.ZoneSource" json:"zone_source,omitempty"`
 	// Level 13.
-	Detached      bool `protobuf:"varint,14,opt,name=detached,proto3" json:"detached,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Detached bool `protobuf:"varint,14,opt,name=detached,proto3" json:"detached,omitempty"`
+	// Level 13.
+	SafeStartRunId string `protobuf:"bytes,15,opt,name=safe_start_run_id,json=safeStartRunId,proto3" json:"safe_start_run_id,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
@@ -6802,6 +6813,13 @@ func (x *InstanceRecord) GetDetached() bool {
 		return x.Detached
 	}
 	return false
+}
+
+func (x *InstanceRecord) GetSafeStartRunId() string {
+	if x != nil {
+		return x.SafeStartRunId
+	}
+	return ""
 }
 
 // FailoverRecord is an open or past failover.
@@ -7769,7 +7787,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02up\x18\x04 \x03(\v2\x13.raftlog.v1.VerdictR\x02up\"7\n" +
 	"\rExpireReports\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04base\x18\x02 \x01(\x04R\x04base\"\xe0\x02\n" +
+	"\x04base\x18\x02 \x01(\x04R\x04base\"\xff\x02\n" +
 	"\rInstanceFacts\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x15\n" +
 	"\x06run_id\x18\x02 \x01(\tR\x05runId\x12,\n" +
@@ -7780,7 +7798,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0esynced_repl_id\x18\a \x01(\tR\fsyncedReplId\x12 \n" +
 	"\fkept_repl_id\x18\b \x01(\tR\n" +
 	"keptReplId\x12(\n" +
-	"\rreported_zone\x18\t \x01(\tH\x00R\freportedZone\x88\x01\x01B\x10\n" +
+	"\rreported_zone\x18\t \x01(\tH\x00R\freportedZone\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"safe_start\x18\n" +
+	" \x01(\bR\tsafeStartB\x10\n" +
 	"\x0e_reported_zone\"\xd2\x01\n" +
 	"\n" +
 	"StateFacts\x12\x16\n" +
@@ -8084,7 +8105,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xa6\x04\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xd1\x04\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -8104,7 +8125,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04zone\x18\f \x01(\tR\x04zone\x127\n" +
 	"\vzone_source\x18\r \x01(\x0e2\x16.raftlog.v1.ZoneSourceR\n" +
 	"zoneSource\x12\x1a\n" +
-	"\bdetached\x18\x0e \x01(\bR\bdetached\"\xca\n" +
+	"\bdetached\x18\x0e \x01(\bR\bdetached\x12)\n" +
+	"\x11safe_start_run_id\x18\x0f \x01(\tR\x0esafeStartRunId\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
