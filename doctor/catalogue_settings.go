@@ -83,11 +83,13 @@ var settingsEntries = map[string]Entry{
 		Effect:   effectNone,
 		Condition: "A master has replicas but no persistence, and is configured to start a full resync as soon as a replica requests one. " +
 			"Redis starts the resync without delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
-			"`repl-diskless-sync-max-replicas`. Pods of the Helm chart are exempt, because they restart as replicas.",
+			"`repl-diskless-sync-max-replicas`. " +
+			"A master that is known to [restart safely](../guides/safe-restarts.md) is exempt, and so are the pods of " +
+			"the Helm chart.",
 		Why: "if the master restarts, it comes back empty. Its replicas may then resync from it and lose their data before sentineld can promote one of them",
 		Advice: "enable persistence on the master (appendonly or save). Alternatively, delay full resyncs so that " +
 			"sentineld has time to fail over: set repl-diskless-sync yes, repl-diskless-sync-delay 5 and " +
-			"repl-diskless-sync-max-replicas 0",
+			"repl-diskless-sync-max-replicas 0. Safe restarts (docs/guides/safe-restarts.md) remove the risk",
 	},
 	"version_older": {
 		Severity: Problem, Effect: effectAfterFailover,

@@ -76,6 +76,7 @@ func checkGroup(r *report, f Facts, g Group) {
 		rep.skipped = readable == 0
 		checkSettings(rep, g)
 	})
+	check("restarts", describeSafeStarts(g), func(rep *reporter) { checkSafeStarts(rep, g) })
 	if m.Sync != nil {
 		check("sync", "the proxies, clients and settings are suitable for synchronous mode", func(rep *reporter) {
 			checkSyncSetup(rep, f, g)

@@ -50,8 +50,8 @@ func checkSettings(rep *reporter, g Group) {
 // checkRestartSafety reports a master that has no persistence and starts a full resync without
 // delay. If such a master restarts, its replicas immediately resync from its empty dataset.
 func checkRestartSafety(rep *reporter, g Group, master Instance) {
-	if master.ChartConfigFile && podAt(master.Addr.Host) != (pod{}) {
-		return // The chart's pods restart as replicas without a master, and so refuse resyncs.
+	if g.startsSafely(master) {
+		return // It restarts as a replica without a master, and so refuses resyncs.
 	}
 	save, known := master.Settings["save"]
 	diskless, delay := master.Settings["repl-diskless-sync"], master.Settings["repl-diskless-sync-delay"]

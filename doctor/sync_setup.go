@@ -19,13 +19,35 @@ type Routes struct {
 	Direct []ClientHost
 }
 
-// checkSyncSetup reports what weakens the promise of synchronous mode for a group.
+// CheckSyncSetup returns the findings about the proxies, clients, settings and restarts that weaken the
+// promise of synchronous mode for a group.
+func CheckSyncSetup(f Facts, g Group) []Finding {
+	rep := &reporter{report: &report{}, subject: Subject{Master: g.Master.Name}, master: g.Master}
+	rep.noConfigFile = g.noConfigFile
+	checkSyncSetup(rep, f, g)
+	checkSafeStarts(rep, g)
+	return rep.report.findings
+}
+
+// SyncSetupUnknown describes the facts that [CheckSyncSetup] needs but g does not have.
+func (g Group) SyncSetupUnknown() (unknown []string) {
+	if g.master().Routes == nil {
+		unknown = append(unknown, "the clients of "+g.Master.Address.String())
+	}
+	for _, in := range g.Instances {
+		if in.Settings["repl-backlog-size"] == "" {
+			unknown = append(unknown, "the settings of "+in.Addr.String())
+		}
+	}
+	return unknown
+}
+
+// checkSyncSetup reports the proxies, clients and settings that weaken the promise of synchronous mode.
 func checkSyncSetup(rep *reporter, f Facts, g Group) {
 	rep.skipped = g.master().Routes == nil
 	rep.skipIfKnown("sync_no_member", "sync_strict_no_member", "sync_master_restarted")
 	checkRoutes(rep, f, g)
 	checkBacklog(rep, g)
-	checkStartAsReplica(rep, g)
 }
 
 // checkRoutes reports a master without a proxy, or else the clients that bypass its proxies.
@@ -67,21 +89,5 @@ func checkBacklog(rep *reporter, g Group) {
 	if len(small) > 0 {
 		rep.add("sync_backlog_small", "repl-backlog-size is too small for synchronous mode: %s",
 			text.JoinFirstFew(small, ", ")).Commands = commands
-	}
-}
-
-// checkStartAsReplica reports the instances that may restart as a master, from which the members
-// would resync.
-func checkStartAsReplica(rep *reporter, g Group) {
-	var unsafe []string
-	for _, in := range g.instancesToConfigure() {
-		if in.inspected() && !in.ChartConfigFile {
-			unsafe = append(unsafe, in.Addr.String())
-		}
-	}
-	if len(unsafe) > 0 {
-		rep.add("sync_restart_unsafe",
-			"synchronous mode does not fully cover a restart of the master, because Redis may start as a master on %s",
-			text.JoinFirstFew(unsafe, ", "))
 	}
 }

@@ -148,7 +148,8 @@ func syncSetupFindings(change func(f *Facts, master *Instance)) []Finding {
 	g.Master.Options.SyncReplication = raftfsm.SyncOn
 	g.Master.Sync = &raftfsm.SyncSet{Replicas: []raftfsm.SyncReplica{{Addr: at("r2")}}}
 	for i := range g.Instances {
-		g.Instances[i].ChartConfigFile, g.Instances[i].Settings["repl-backlog-size"] = true, "16777216"
+		g.Instances[i].Settings["repl-backlog-size"] = "16777216"
+		g.Master.Instances[i].SafeStartRunID = "run"
 	}
 	g.Instances[0].Routes = &Routes{Barriers: 1}
 	change(&f, &g.Instances[0])
@@ -178,9 +179,9 @@ func syncSetupCases() []findingCase {
 		{"a small backlog on a replica", syncSetupFindings(func(f *Facts, _ *Instance) {
 			f.Groups[0].Instances[2].Settings["repl-backlog-size"] = "1048576"
 		}), "sync_backlog_small/", "redis-cli -h r3 -p 6379 CONFIG SET repl-backlog-size 16mb"},
-		{"an instance that may start as a master", syncSetupFindings(func(_ *Facts, master *Instance) {
-			master.ChartConfigFile = false
-		}), "sync_restart_unsafe/", "as a master on r1:6379"},
+		{"an instance that may start as a master", syncSetupFindings(func(f *Facts, _ *Instance) {
+			f.Groups[0].Master.Instances[1].SafeStartRunID = ""
+		}), "sync_restart_unsafe/", "have not seen r2:6379 start"},
 	}
 }
 
