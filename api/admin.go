@@ -50,6 +50,8 @@ type adminService struct {
 	users           *userManager
 	proxyChecker    *proxyChecker
 	standalone      *standaloneProxies
+	// examiner is nil unless [Server.SetExaminer] was called.
+	examiner Examiner
 	// lookupHost returns the addresses of a host name.
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
@@ -97,6 +99,9 @@ func (s *adminService) MonitorMaster(
 		return nil, err
 	}
 	s.committer.logChange(ctx, "monitor", name, out, req.GetValidateOnly())
+	if opts.Synchronous() && out.changed && !req.GetValidateOnly() {
+		report.Warnings = append(report.Warnings, syncSetupUnchecked(name))
+	}
 	return &sentinelv1.MonitorMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,
 		Master:   s.committer.masterAfter(out, name),
@@ -255,6 +260,7 @@ func (s *adminService) UpdateMaster(
 			}
 			report.Warnings = append(report.Warnings, unmet.Text)
 		}
+		report.Warnings = append(report.Warnings, s.syncSetupWarnings(ctx, m.Name)...)
 	}
 	return &sentinelv1.UpdateMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed,

@@ -83,6 +83,9 @@ type Examiner interface {
 	// CheckCandidates inspects a master and the given replicas, and returns the problems that each
 	// replica would cause if it became the master.
 	CheckCandidates(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding
+	// CheckSyncSetup inspects a group in synchronous mode. It returns the findings that weaken the
+	// promise, and descriptions of the facts that it could not read.
+	CheckSyncSetup(ctx context.Context, st *raftfsm.State, m *raftfsm.Master) (found []doctor.Finding, unknown []string)
 }
 
 // Contact describes whether a member is reachable.

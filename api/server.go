@@ -176,7 +176,9 @@ func New(o Options) (*Server, error) {
 // SetExaminer sets the examiner, which is not in [Options] because creating the examiner needs the
 // server. Call SetExaminer before serving. Without an examiner, a status has only the findings from
 // the state and the probes.
-func (s *Server) SetExaminer(e Examiner) { s.reporter.examiner, s.starter.examiner = e, e }
+func (s *Server) SetExaminer(e Examiner) {
+	s.reporter.examiner, s.starter.examiner, s.admin.examiner = e, e, e
+}
 
 // GRPCOptions returns the options that the gRPC server must be created with: the interceptors that
 // authorize and forward calls, the codec, keepalives and limits. They do not include transport

@@ -144,6 +144,34 @@ func (s *adminService) awaitPromise(ctx context.Context, name string) *apierror.
 	return nil
 }
 
+// syncSetupWarnings returns a warning for each of the doctor's findings that keeps the promise from
+// applying to the named master, and one for the facts that could not be checked.
+func (s *adminService) syncSetupWarnings(ctx context.Context, name string) (warnings []string) {
+	st := s.node.State()
+	m, ok := st.Master(name)
+	if !ok || m.Sync == nil || s.examiner == nil {
+		return nil
+	}
+	found, unknown := s.examiner.CheckSyncSetup(ctx, st, m)
+	for _, f := range found {
+		warnings = append(warnings, fmt.Sprintf("%s (%s)", f.What, f.Code))
+	}
+	if len(unknown) > 0 {
+		warnings = append(warnings, "could not check "+text.JoinFirstFew(unknown, ", "))
+	}
+	if len(warnings) == 0 {
+		return nil
+	}
+	return append(warnings, "for the impact and the fixes, run: sentinelctl doctor "+text.Args(name))
+}
+
+// syncSetupUnchecked returns the warning for a new master in synchronous mode. Its replicas have not
+// been discovered yet, so the list of [adminService.syncSetupWarnings] would be incomplete.
+func syncSetupUnchecked(name string) string {
+	return "direct clients, unsafe restarts and a small backlog weaken synchronous mode; to check for them, run: " +
+		"sentinelctl doctor " + text.Args(name)
+}
+
 // promiseObstacle returns why a failover of the named master could still lose acknowledged writes,
 // or nil if the set has a member and every proxy has passed a barrier under the current set.
 func (s *adminService) promiseObstacle(ctx context.Context, name string) error {

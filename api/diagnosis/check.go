@@ -15,6 +15,8 @@ const (
 	maxConcurrentChecks = 32
 	// successorTimeout limits the checks that a switchover or an explanation waits for.
 	successorTimeout = 200 * time.Millisecond
+	// syncSetupTimeout limits the checks that follow a change of sync-replication.
+	syncSetupTimeout = 2 * time.Second
 )
 
 // checkInstances calls check for each instance of a group, in parallel. An instance whose check has
@@ -74,4 +76,28 @@ func (s *Service) CheckCandidates(ctx context.Context, m *raftfsm.Master, replic
 		}
 		return in
 	}))
+}
+
+// CheckSyncSetup implements [api.Examiner]. The facts of an instance are unknown if it is down, or does
+// not respond within syncSetupTimeout.
+func (s *Service) CheckSyncSetup(
+	ctx context.Context,
+	st *raftfsm.State,
+	m *raftfsm.Master,
+) (found []doctor.Finding, unknown []string) {
+	limit := syncSetupTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2) // The change is committed, so its request must not time out.
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	g := checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+		if s.observation(a).Down {
+			return doctor.Instance{Addr: a, Unvisited: true}
+		}
+		return s.inspector.CheckUp(ctx, m, a, CheckOptions{Scope: SyncSetup})
+	})
+	facts := s.baseFacts(st)
+	facts.SyncErrors = s.syncErrorsFor(m)
+	return doctor.CheckSyncSetup(facts, g), g.SyncSetupUnknown()
 }

@@ -59,6 +59,8 @@ const (
 	SettingsOnly
 	// Comparison reads the data that [doctor.Compare] needs.
 	Comparison
+	// SyncSetup reads the data that [doctor.CheckSyncSetup] needs.
+	SyncSetup
 )
 
 // Process is this node's process and the machine that it runs on.

@@ -95,6 +95,12 @@ func (c *Checker) checkNewMaster(
 	if err := checkNotMonitored(st, name, a, seen.Info.RunID); err != nil {
 		return err
 	}
+	if seen.Info.ReplicatesFromUnusedAddr() && st.FeatureLevel() >= raftfsm.UnverifiedLevel {
+		v.warn("%s is a replica of the unused address %s, so it is read-only until the cluster has promoted it",
+			a, raftfsm.QuarantineAddr)
+		v.unverified = true
+		return nil
+	}
 	if seen.Info.Role == raftfsm.RoleReplica {
 		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
 		if err == nil && st.FeatureLevel() >= raftfsm.UnverifiedLevel {

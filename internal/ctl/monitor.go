@@ -24,7 +24,7 @@ import (
 // monitorCmd returns "monitor", which adds a master and waits briefly for the discovery of its
 // replicas.
 func monitorCmd(a *app) *cobra.Command {
-	var pairs []string
+	var pairs, replicas []string
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "monitor NAME HOST PORT QUORUM",
@@ -40,7 +40,10 @@ defaults to 0, which disables crash detection.`,
 
   # Use a shorter timeout, and read the Redis password from a file
   sentinelctl monitor mymaster 10.0.0.5 6379 2 \
-    --set down-after-milliseconds=5000 --set auth-pass=@/etc/sentineld/redis-password`,
+    --set down-after-milliseconds=5000 --set auth-pass=@/etc/sentineld/redis-password
+
+  # Start a new group whose instances have all started as replicas of 127.0.0.1:1 (safe restarts)
+  sentinelctl monitor mymaster 10.0.0.5 6379 2 --replica 10.0.0.6:6379 --replica 10.0.0.7:6379`,
 		Args:        argsBetween(4, 4),
 		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,6 +51,13 @@ defaults to 0, which disables crash detection.`,
 			var err error
 			if q.Address, err = session.NewAddress(args[1], args[2]); err != nil {
 				return err
+			}
+			for _, replica := range replicas {
+				address, err := session.ParseAddress(replica)
+				if err != nil {
+					return err
+				}
+				q.Replicas = append(q.Replicas, address)
 			}
 			if _, err := setOptions(a.console, q.GetOptions(),
 				append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
@@ -71,6 +81,8 @@ defaults to 0, which disables crash detection.`,
 	}
 	cmd.Flags().StringArrayVar(&pairs, "set", nil,
 		"set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
+	cmd.Flags().StringArrayVar(&replicas, "replica", nil,
+		"add the replica at `HOST:PORT` to a new master, even if it is not connected to the master yet (repeatable)")
 	cmd.Flags().BoolVar(&force, "force", false,
 		"add the master even if a check fails: the instance is a replica, it rejects the password, or it has a loopback address although its replicas are on other hosts")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)

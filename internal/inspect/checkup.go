@@ -130,6 +130,10 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if err != nil || c.visit.Scope == diagnosis.SettingsOnly {
 		return err
 	}
+	if c.visit.Scope == diagnosis.SyncSetup {
+		c.listRoutes(ctx, conn)
+		return nil
+	}
 	if out.Requirepass, out.Masterauth, out.Masteruser, err = conn.Credentials(ctx); err != nil {
 		return err
 	}
@@ -141,9 +145,7 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 		return err
 	}
 	c.listClients(ctx, conn)
-	if c.syncMaster {
-		c.listRoutes(ctx, conn)
-	}
+	c.listRoutes(ctx, conn)
 	_ = c.detectSentinels(ctx, conn) // the other findings do not depend on it
 	c.readSlowlog(ctx, conn)
 	c.checkPermissions(ctx, conn) // must be last: it leaves the connection unusable

@@ -15,9 +15,12 @@ var dataFreeCommands = strings.Fields(
 	"NULL auth hello ping info role client config command slowlog latency memory dbsize lastsave module cluster",
 )
 
-// listRoutes records how clients reach a master in synchronous mode. It records nothing if the
-// master has too many clients to list, or denies CLIENT LIST.
+// listRoutes records how clients reach a master in synchronous mode. It records nothing for any other
+// instance, or if the master has too many clients to list or denies CLIENT LIST.
 func (c *checkUp) listRoutes(ctx context.Context, conn *redisconn.Conn) {
+	if !c.syncMaster {
+		return
+	}
 	if list := listClientsIfFew(ctx, conn, func(o redisconn.Client) bool { return !o.Replicates }); list != nil {
 		c.out.Routes = routesOf(list)
 	}
