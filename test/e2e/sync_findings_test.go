@@ -71,6 +71,8 @@ func (s *syncGroup) checkNotFound(codes ...string) {
 func (s *syncGroup) checkSetupFindings() {
 	master := s.Servers[0]
 	s.waitDoctorFinding("sync_restart_unsafe", master.Addr())
+	turnOn := []string{"set", s.Name, "sync-replication", "strict"}
+	s.start(turnOn...).expectExit(0, "(sync_restart_unsafe)", "(sync_backlog_small)", "sentinelctl doctor m")
 	s.runCommands(s.waitDoctorFinding("sync_backlog_small", master.Addr()))
 	s.must(s.proxies[0].Set(s.t.Context(), "k", "through a proxy", 0).Err())
 	s.checkNotFound("sync_backlog_small", "sync_direct_clients", "sync_no_proxy")
@@ -79,6 +81,7 @@ func (s *syncGroup) checkSetupFindings() {
 	direct := redis.NewClient(&redis.Options{Addr: master.Addr(), Dialer: otherHost.DialContext})
 	defer direct.Close()
 	s.must(direct.Set(s.t.Context(), "k", "direct", 0).Err())
+	s.start(turnOn...).expectExit(0, "127.0.0.9", "(sync_direct_clients)")
 	s.runCommands(s.waitDoctorFinding("sync_direct_clients", "127.0.0.9", "1 connection"))
 }
 
