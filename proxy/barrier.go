@@ -351,6 +351,7 @@ func (b *barrier) markPassed() {
 	b.update(func(s *barrierState) {
 		s.passedVersion, s.pendingSince, s.lagging, s.lastReply = b.set.Version, time.Time{}, nil, time.Now()
 	})
+	b.gate.resumeAdmission()
 }
 
 // covers reports whether a connection to an instance leads to the same host and port as the barrier
@@ -386,6 +387,9 @@ func (b *barrier) update(edit func(*barrierState)) {
 func (s barrierState) isStalled() bool {
 	return !s.pendingSince.IsZero() && time.Since(s.pendingSince) > stallAfter
 }
+
+// isReleasing reports whether a round has passed, and nothing keeps the next one from passing.
+func (s barrierState) isReleasing() bool { return s.passedVersion != 0 && s.whyHeld() == nil }
 
 // whyHeld returns the reason why replies cannot be released now, or nil if they can.
 func (s barrierState) whyHeld() error {

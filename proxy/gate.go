@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,9 @@ type gate struct {
 	log   *slog.Logger
 	// rounds counts the rounds that passed, and stalls those that took longer than stallAfter.
 	rounds, stalls atomic.Int64
-	running        sync.WaitGroup
+	// awaitingRelease is set if a new client waits until replies can be released.
+	awaitingRelease atomic.Bool
+	running         sync.WaitGroup
 
 	mu sync.Mutex
 	// registries belong to the services that use the gate.
@@ -87,7 +90,8 @@ func (g *gate) observe(group Group) {
 }
 
 // admit reports whether a new client may be connected to the master of the group. In synchronous
-// mode, it also returns the barrier for that client, which is open before the client is dialed.
+// mode, it also returns the barrier for that client, which is open before the client is dialed. A
+// client waits while replies cannot be released, because a pop whose reply is dropped destroys a job.
 func (g *gate) admit(group Group) (*barrier, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -95,7 +99,20 @@ func (g *gate) admit(group Group) (*barrier, bool) {
 		return nil, g.stop == nil
 	}
 	b := g.barrier
-	return b, b != nil && g.drained == nil && b.master.Addr == group.Master.Addr && b.snapshot().problem == nil
+	if b == nil || g.drained != nil || b.master.Addr != group.Master.Addr {
+		return nil, false
+	}
+	if !b.snapshot().isReleasing() {
+		g.awaitingRelease.Store(true)
+	}
+	return b, b.snapshot().isReleasing() // A round may have passed before the flag was set.
+}
+
+// resumeAdmission wakes the clients that wait because replies could not be released.
+func (g *gate) resumeAdmission() {
+	if g.awaitingRelease.Load() && g.awaitingRelease.Swap(false) {
+		g.wakeClients()
+	}
 }
 
 // join adds a connected link. It returns false if the barrier has changed since admit.
@@ -127,6 +144,21 @@ func (g *gate) remove(l *link) {
 	}
 }
 
+// drain drains the links because a failover has started. The returned channel is closed when their
+// replies have been forwarded. No link can join until the barrier has ended.
+func (g *gate) drain(master Backend) <-chan struct{} {
+	drained := make(chan struct{})
+	g.mu.Lock()
+	g.drained = drained
+	links := slices.Collect(maps.Keys(g.links))
+	if len(links) == 0 {
+		close(drained)
+	}
+	g.mu.Unlock()
+	g.running.Go(g.proxy.beginDrain(g.name, target{master, true}, links, syncFailoverDrain).run)
+	return drained
+}
+
 // dropLinks closes and removes the selected links. They stay bound to their barrier, so no later
 // barrier can release the bytes that they have read.
 func (g *gate) dropLinks(which func(*link) bool) {
@@ -139,9 +171,7 @@ func (g *gate) dropLinks(which func(*link) bool) {
 		}
 	}
 	g.mu.Unlock()
-	for _, l := range dropped {
-		l.close()
-	}
+	closeLinks(dropped)
 }
 
 func everyLink(*link) bool { return true }

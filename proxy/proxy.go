@@ -24,6 +24,9 @@ type Options struct {
 	// Confirm returns the named group with every change that was committed before the call. Without
 	// DialBarrier and Confirm, a master in synchronous mode is not served.
 	Confirm func(ctx context.Context, name string) (Group, error)
+	// DialInspector connects to the master of the named group for a drain. If it is nil or fails,
+	// blocked clients are closed without being unblocked.
+	DialInspector func(ctx context.Context, name string, master Backend) (Inspector, error)
 	// Limit returns the current maximum number of clients, for all services together.
 	Limit func() int
 	Log   *slog.Logger
@@ -94,12 +97,14 @@ func (p *Proxy) Reopen(which Service) {
 		_ = s.listener.Close()
 	}
 	s.mu.Unlock()
-	s.registry.closeAll()
+	for _, links := range s.registry.removeAll() {
+		closeLinks(links)
+	}
 }
 
 // Run serves until ctx is done. It then closes the ports, and returns when all connections have
-// closed, at the latest after the grace period. It always returns nil; [Proxy.Status] reports the
-// ports that cannot be opened.
+// closed, at the latest after the grace period and a drain. It always returns nil; [Proxy.Status]
+// reports the ports that cannot be opened.
 func (p *Proxy) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()

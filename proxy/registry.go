@@ -29,10 +29,13 @@ func (a target) acceptsNew(g Group) bool {
 // master is unknown, no target is obsolete. In synchronous mode, the gate drains a leaving master.
 func (a target) isObsolete(g Group) bool {
 	if a.isMaster {
-		return g.Master.Addr != "" && (g.Master.Addr != a.Addr || g.Leaving && g.Sync == nil)
+		return a.isReplaced(g) || g.Master.Addr != "" && g.Leaving && g.Sync == nil
 	}
 	return g.Master.Addr == a.Addr
 }
+
+// isReplaced reports whether another instance than the target is known to be the master.
+func (a target) isReplaced(g Group) bool { return g.Master.Addr != "" && g.Master.Addr != a.Addr }
 
 // link is the connection of one client to an instance. It is registered before the dial starts.
 type link struct {
@@ -43,10 +46,16 @@ type link struct {
 	// gate is nil for a link to a replica.
 	gate *gate
 	// barrier must release each reply. It is nil outside synchronous mode.
-	barrier          atomic.Pointer[barrier]
-	closed, draining atomic.Bool
+	barrier atomic.Pointer[barrier]
 	// echo belongs to the goroutine that forwards the replies.
-	echo echoLimiter
+	echo    echoLimiter
+	traffic traffic
+	// drain is set when commands are no longer forwarded. It sets halfClosed when it sends the FIN,
+	// and abandoned if the master has been replaced.
+	drain                 atomic.Pointer[drain]
+	halfClosed, abandoned atomic.Bool
+	// finished is set after the last reply, and closed by close.
+	finished, closed atomic.Bool
 }
 
 // close aborts the dial and closes both connections, even if data is in flight.
@@ -70,9 +79,9 @@ func underlyingConn(c net.Conn) net.Conn {
 
 // registry tracks the links of a service by target.
 //
-// Every decision about a link queries the source while holding mu, and closeObsolete runs after
+// Every decision about a link queries the source while holding mu, and removeObsolete runs after
 // every change of the source. So a link that races with a change is either refused, or found by the
-// closeObsolete that follows.
+// removeObsolete that follows.
 type registry struct {
 	group func() Group
 	role  Role
@@ -218,52 +227,52 @@ func (r *registry) release(l *link) {
 	}
 }
 
-// closeObsolete closes the links to obsolete targets. If another instance is available, it also
-// closes the links to unresponsive replicas. It wakes the waiting clients if the group has changed,
-// and returns the number of disconnected clients.
-func (r *registry) closeObsolete() int {
+// removeObsolete unregisters the links to obsolete targets. If another instance is available, it also
+// unregisters the links to unresponsive replicas. It wakes the waiting clients if the group has
+// changed. The result is that of removeLinks.
+func (r *registry) removeObsolete() map[target][]*link {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	g := r.refresh()
 	_, another := r.choose(g, anyBackend)
-	ended := r.removeLinks(func(at target) bool {
+	return r.removeLinks(func(at target) bool {
 		return at.isObsolete(g) || another && !at.isMaster && slices.Contains(g.Unresponsive, at.Addr)
 	})
-	r.mu.Unlock()
-	return closeLinks(ended)
 }
 
-// closeAll disconnects all clients that have a link, and aborts the dials in progress. The registry
-// still accepts new links afterwards.
-func (r *registry) closeAll() {
+// removeAll is removeLinks for every target. The registry still accepts new links afterwards.
+func (r *registry) removeAll() map[target][]*link {
 	r.mu.Lock()
-	all := r.removeLinks(func(target) bool { return true })
-	r.mu.Unlock()
-	closeLinks(all)
+	defer r.mu.Unlock()
+	return r.removeLinks(func(target) bool { return true })
 }
 
-// removeLinks unregisters and returns the links of the selected targets. The caller must hold mu,
-// and should close the links after unlocking, because closing many takes a while.
-func (r *registry) removeLinks(which func(target) bool) []map[*link]struct{} {
-	var out []map[*link]struct{}
+// removeLinks unregisters the links of the selected targets. It aborts the dials in progress, and
+// returns the attached links, which must be drained or closed. The caller must hold mu.
+func (r *registry) removeLinks(which func(target) bool) map[target][]*link {
+	var attached map[target][]*link
 	for at, links := range r.links {
-		if which(at) {
-			out = append(out, links)
-			delete(r.links, at)
+		if !which(at) {
+			continue
 		}
+		if attached == nil {
+			attached = map[target][]*link{}
+		}
+		for l := range links {
+			if l.client == nil {
+				l.cancel()
+			} else {
+				attached[at] = append(attached[at], l)
+			}
+		}
+		delete(r.links, at)
 	}
-	return out
+	return attached
 }
 
-// closeLinks closes the links and returns how many of them had a client attached. Drained
-// links are counted by their service instead.
-func closeLinks(ended []map[*link]struct{}) (clients int) {
-	for _, links := range ended {
-		for l := range links {
-			if l.client != nil && !l.draining.Load() {
-				clients++
-			}
-			l.close()
-		}
+// closeLinks closes the links, even if data is in flight.
+func closeLinks(links []*link) {
+	for _, l := range links {
+		l.close()
 	}
-	return clients
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,8 @@ const (
 	handshakeTimeout = 3 * time.Second
 	// warnInterval is the minimum time between two warnings about unserved clients.
 	warnInterval = time.Minute
+	// stopLingerTimeout replaces lingerTimeout when a service stops, because idle clients never close.
+	stopLingerTimeout = 100 * time.Millisecond
 )
 
 var (
@@ -43,6 +46,7 @@ type service struct {
 	registry *registry
 	count    counters
 	clients  sync.WaitGroup
+	drains   sync.WaitGroup
 	// serving is canceled when the service stops taking new clients.
 	serving      context.Context
 	stopServing  context.CancelFunc
@@ -79,7 +83,7 @@ func (s *service) stop() {
 }
 
 // run accepts clients until stop is called, and reopens the port if necessary. It then waits for
-// the remaining clients, and disconnects them when the grace period expires. Canceling ctx does not
+// the remaining clients, and drains them when the grace period expires. Canceling ctx does not
 // stop the service.
 func (s *service) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -90,24 +94,59 @@ func (s *service) run(ctx context.Context) {
 			s.accept(l)
 		}
 	}
-	grace := time.AfterFunc(s.proxy.settings.Load().Grace, s.registry.closeAll)
-	s.clients.Wait()
-	grace.Stop()
+	s.awaitClients()
 	cancel()
 	watching.Wait()
+	s.drains.Wait()
 	if g := s.registry.gate; g != nil {
 		s.proxy.releaseGate(g, s.registry)
 	}
 }
 
-// watchSource closes the obsolete connections after every change of the source, until ctx is done.
+// awaitClients returns when the clients of a stopped service have left. It drains those that outlast
+// the grace period.
+func (s *service) awaitClients() {
+	left := make(chan struct{})
+	go func() {
+		defer close(left)
+		s.clients.Wait()
+	}()
+	wait(context.Background(), s.proxy.settings.Load().Grace, left)
+	var drains sync.WaitGroup
+	for at, links := range s.registry.removeAll() {
+		plan := replicaStopDrain
+		if at.isMaster {
+			plan = stopDrain
+		}
+		d := s.proxy.beginDrain(s.Name, at, links, plan)
+		drains.Go(func() {
+			d.run()
+			wait(context.Background(), stopLingerTimeout, left)
+			closeLinks(slices.DeleteFunc(links, func(l *link) bool { return !l.finished.Load() }))
+		})
+	}
+	drains.Wait()
+	<-left
+}
+
+// retire drains the links to a master that is being replaced, and closes those to a replica.
+func (s *service) retire(at target, links []*link) {
+	s.log.Info("closing connections to an instance that is no longer a valid target", "connections", len(links),
+		"instance", at.Addr)
+	if at.isMaster {
+		s.drains.Go(s.proxy.beginDrain(s.Name, at, links, asyncFailoverDrain).run)
+		return
+	}
+	s.count.switched.Add(int64(len(links)))
+	closeLinks(links)
+}
+
+// watchSource retires the obsolete connections after every change of the source, until ctx is done.
 func (s *service) watchSource(ctx context.Context) {
 	for {
 		changed := s.proxy.options.Source.Changed()
-		if n := s.registry.closeObsolete(); n > 0 {
-			s.count.switched.Add(int64(n))
-			s.log.Info("closed connections to an instance that is no longer a valid target", "connections", n, "master",
-				s.proxy.options.Source.Group(s.Name).Master.Addr)
+		for at, links := range s.registry.removeObsolete() {
+			s.retire(at, links)
 		}
 		select {
 		case <-ctx.Done():
@@ -228,11 +267,7 @@ func (s *service) serve(client net.Conn) {
 		return
 	}
 	defer s.registry.release(l)
-	l.relay(&s.count.sent, &s.count.received)
-	_ = underlyingConn(l.server).Close()
-	if l.draining.Load() {
-		s.count.switched.Add(1)
-	}
+	l.relay(&s.count)
 }
 
 // handshake performs the TLS handshake with a client, and returns the TLS connection. It gives up

@@ -92,7 +92,7 @@ func (g *gate) supervise(ctx context.Context, b *barrier) error {
 			break
 		}
 		if group.Leaving && drained == nil {
-			drained, drainExpired = g.drain(), time.After(drainTimeout)
+			drained, drainExpired = g.drain(b.master), time.After(syncFailoverDrain.limit)
 		}
 		select {
 		case <-ctx.Done():
@@ -107,6 +107,9 @@ func (g *gate) supervise(ctx context.Context, b *barrier) error {
 			b.queue.wakeAll()
 			state := b.snapshot()
 			stalled = g.logStall(state, stalled)
+			if state.isReleasing() {
+				g.resumeAdmission() // An idle check can end a stall without a round.
+			}
 			if time.Since(state.lastReply) > max(minUnresponsive, g.proxy.settings.Load().Wait) {
 				stop(errUnresponsive)
 			}

@@ -34,6 +34,8 @@ type syncSite struct {
 	source, leader *truth
 	proxy          *Proxy
 	addr           string
+	// stop does to the proxy what SIGTERM does. It does not wait.
+	stop func()
 	// options and settings may be changed before start.
 	options  Options
 	settings Settings
@@ -63,9 +65,19 @@ func newSyncSite(t *testing.T, replicaConfigs ...string) *syncSite {
 			return new(redisconn.Dialer).DialBarrier(ctx, targetAt(master.Addr), version, "test")
 		},
 	}
+	s.options.DialInspector = inspectAs("", "")
 	s.master = s.startMaster()
 	s.addReplicas(replicaConfigs...)
 	return s
+}
+
+// inspectAs returns a DialInspector that authenticates with the given credentials, if there are any.
+func inspectAs(user, password string) func(context.Context, string, Backend) (Inspector, error) {
+	return func(ctx context.Context, _ string, master Backend) (Inspector, error) {
+		target := targetAt(master.Addr)
+		target.User, target.Pass = user, raftfsm.NewSecret(password)
+		return new(redisconn.Dialer).Dial(ctx, target, redisconn.InspectorName("test"))
+	}
 }
 
 func (s *syncSite) startMaster(config ...string) *harness.Redis {
@@ -184,6 +196,7 @@ func (s *syncSite) start() {
 	ctx, stop := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.proxy.Run(ctx) })
+	s.stop = stop
 	s.t.Cleanup(func() {
 		stop()
 		running.Wait()

@@ -8,6 +8,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
+	"io"
 	"math/big"
 	"net"
 	"os"
@@ -51,23 +53,33 @@ func (s *syncSite) enableTLS() (addr string, client, server *tls.Config) {
 		&tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 }
 
+// useTLS makes the proxy reach the master over TLS, and optionally terminate the TLS of its clients.
+// It returns the master's TLS address and a configuration for clients.
+func (s *syncSite) useTLS(terminate bool) (addr string, client *tls.Config) {
+	addr, client, server := s.enableTLS()
+	dialer := redisconn.Dialer{TLSDefault: true, TLS: func(string) *tls.Config { return client }}
+	s.options.DialBarrier = func(ctx context.Context, _ string, _ Backend, v uint64) (BarrierConn, error) {
+		return dialer.DialBarrier(ctx, targetAt(addr), v, "test")
+	}
+	s.options.DialInspector = func(ctx context.Context, _ string, _ Backend) (Inspector, error) {
+		return dialer.Dial(ctx, targetAt(addr), "")
+	}
+	if terminate {
+		s.settings.TLS = server
+		s.options.Dial = func(ctx context.Context, addr string, _ bool) (net.Conn, error) {
+			return (&tls.Dialer{Config: client}).DialContext(ctx, "tcp", addr)
+		}
+	}
+	return addr, client.Clone()
+}
+
 // Replies are held, gathered and drained both with end-to-end TLS and if the proxy terminates TLS.
 func TestSyncTLS(t *testing.T) {
 	for _, mode := range []string{"end-to-end", "terminated"} {
 		t.Run(mode, func(t *testing.T) {
 			s := newSyncSite(t)
-			addr, clientTLS, serverTLS := s.enableTLS()
+			addr, clientTLS := s.useTLS(mode == "terminated")
 			s.addReplicas("")
-			dialer := redisconn.Dialer{TLSDefault: true, TLS: func(string) *tls.Config { return clientTLS }}
-			s.options.DialBarrier = func(ctx context.Context, _ string, _ Backend, v uint64) (BarrierConn, error) {
-				return dialer.DialBarrier(ctx, targetAt(addr), v, "test")
-			}
-			if mode == "terminated" {
-				s.settings.TLS = serverTLS
-				s.options.Dial = func(ctx context.Context, addr string, _ bool) (net.Conn, error) {
-					return (&tls.Dialer{Config: clientTLS}).DialContext(ctx, "tcp", addr)
-				}
-			}
 			g := s.syncGroup(1, s.replicas...)
 			g.Master = Backend{Addr: addr, TLS: true}
 			s.commit(g)
@@ -87,6 +99,28 @@ func TestSyncTLS(t *testing.T) {
 			s.commit(g)
 			c.expect("+OK")
 			c.expectClosed()
+		})
+	}
+}
+
+// A drained TLS client gets EOF, instead of the alert with which Redis responds to a half-close.
+func TestDrainClosesTLSCleanly(t *testing.T) {
+	for _, mode := range []string{"TLS 1.2", "TLS 1.3", "terminated"} {
+		t.Run(mode, func(t *testing.T) {
+			forEvents(t, drainEvents, func(t *testing.T, s *drainSite) {
+				addr, clientTLS := s.useTLS(mode == "terminated")
+				s.group.Master = Backend{Addr: addr, TLS: true}
+				s.serve()
+				if mode == "TLS 1.2" {
+					clientTLS.MaxVersion = tls.VersionTLS12
+				}
+				c := s.wrap(tls.Client(dial(t, s.addr), clientTLS))
+				c.send("PING").expect("+PONG")
+				s.beginDrain()
+				if got, err := c.in.Peek(1); !errors.Is(err, io.EOF) {
+					t.Errorf("got %q, %v; want EOF", got, err)
+				}
+			})
 		})
 	}
 }

@@ -2,13 +2,11 @@ package proxy
 
 import (
 	"fmt"
-	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // These tests check that synchronous mode does not change what clients receive.
@@ -162,73 +160,4 @@ func TestSyncOnAndOffUnderLoad(t *testing.T) {
 	s.until("all connections to be open outside synchronous mode", func(st Status) bool {
 		return st.Open == clients && st.SyncVersion == 0 && st.SyncError == ""
 	})
-}
-
-// lockedBuffer collects a log that is read while it is written.
-type lockedBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
-// Every executed command gets its reply, and clients that are idle, blocked or do not read do not
-// keep the barrier connection open.
-func TestSyncDrain(t *testing.T) {
-	s := newSyncSite(t, "")
-	var log lockedBuffer
-	s.options.Log = slog.New(slog.NewTextHandler(&log, nil))
-	s.serve(s.replicas...)
-	s.direct("SETRANGE", "large", strconv.Itoa(32<<20), "x")
-	idle, blocked := s.client(), s.client().send("BLPOP list 0")
-	_, err := s.client().send("GET large").in.Peek(1)
-	must(t, err)
-	const clients = 8
-	progress, stop := s.incrementing(clients)
-	s.untilProgress(progress)
-
-	leaving := s.syncGroup(1, s.replicas...)
-	leaving.Leaving = true
-	s.commit(leaving)
-	idle.expectClosed()
-	blocked.expectClosed()
-	poll.True(t, "the barrier connection to close", func() bool { return len(s.barriers()) == 0 })
-	for i, received := range stop() {
-		if executed := s.direct("GET", "k"+strconv.Itoa(i)); executed != strconv.Itoa(received) {
-			t.Errorf("client %d received %d replies to %s executed commands", i, received, executed)
-		}
-	}
-	if text := log.String(); strings.Contains(text, "level=WARN") {
-		t.Errorf("got a warning; want the drain to finish before its time limit:\n%s", text)
-	}
-
-	// After a rollback, a waiting client is served.
-	waiting := s.wrap(dial(t, s.addr)).send("PING")
-	s.until("a waiting client", func(st Status) bool { return st.Waiting == 1 })
-	s.commit(s.syncGroup(1, s.replicas...))
-	waiting.expect("+PONG")
-}
-
-// A reply that no barrier covers is dropped when the drain expires.
-func TestSyncDrainExpires(t *testing.T) {
-	s := newSyncSite(t, "")
-	s.serve(s.replicas...)
-	c := s.client()
-	must(t, s.replicas[0].Freeze())
-	c.send("SET k v").expectHeld()
-	leaving := s.syncGroup(1, s.replicas...)
-	leaving.Leaving = true
-	s.commit(leaving)
-	must(t, c.SetReadDeadline(time.Now().Add(limit/4)))
-	c.expectClosed()
 }

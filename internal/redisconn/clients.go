@@ -13,8 +13,8 @@ import (
 type Client struct {
 	ID   int64
 	Name string
-	// Host is the client's address without the port.
-	Host string
+	// Addr is the client's HOST:PORT, and Host is that address without the port.
+	Addr, Host string
 	// Subscribed is true for a Pub/Sub subscriber.
 	Subscribed bool
 	// Replicates is true for a replication link, to either a replica or the master.
@@ -25,6 +25,8 @@ type Client struct {
 	Idle    time.Duration
 	// Command is the client's last command, in lower case.
 	Command string
+	// HasOutput is true if the instance has more replies than it can write to the socket at once.
+	HasOutput bool
 }
 
 var clientList = []string{"CLIENT", "LIST"}
@@ -54,12 +56,17 @@ func (c *Conn) parseClients(reply any, keep func(Client) bool) ([]Client, error)
 			case "name":
 				o.Name = value
 			case "addr":
+				o.Addr = value
 				o.Host, _, _ = net.SplitHostPort(value)
 			case "cmd":
 				o.Command = value
 			case "idle":
 				seconds, _ := strconv.ParseInt(value, 10, 32)
 				o.Idle = time.Duration(seconds) * time.Second
+			case "oll":
+				o.HasOutput = o.HasOutput || value != "0"
+			case "events":
+				o.HasOutput = o.HasOutput || strings.Contains(value, "w")
 			case "flags":
 				o.Blocked = strings.Contains(value, "b")
 				o.Subscribed, o.Replicates = strings.Contains(value, "P"), strings.ContainsAny(value, "SM")
@@ -67,7 +74,8 @@ func (c *Conn) parseClients(reply any, keep func(Client) bool) ([]Client, error)
 		}
 		if o.ID > 0 && keep(o) {
 			// Copy the strings, so that they do not keep the whole list in memory.
-			o.Name, o.Host, o.Command = strings.Clone(o.Name), strings.Clone(o.Host), strings.Clone(o.Command)
+			o.Name, o.Addr, o.Command = strings.Clone(o.Name), strings.Clone(o.Addr), strings.Clone(o.Command)
+			o.Host = strings.Clone(o.Host)
 			found = append(found, o)
 		}
 	}
@@ -95,17 +103,21 @@ const ownNamePrefix = "sentineld-"
 // IsOwn reports whether the connection is one that a node or a proxy uses for its own commands.
 func (o Client) IsOwn() bool { return strings.HasPrefix(o.Name, ownNamePrefix) }
 
+// isApplication reports whether the connection is neither a replication link nor sentineld's own.
+func (o Client) isApplication() bool { return !o.Replicates && !o.IsOwn() }
+
 // Applications returns the IDs of all connections except replication links and sentineld's own.
 func (c *Conn) Applications(ctx context.Context) ([]int64, error) {
-	list, err := c.Clients(ctx, func(o Client) bool { return !o.Replicates && !o.IsOwn() })
-	if err != nil {
-		return nil, err
-	}
+	list, err := c.Clients(ctx, Client.isApplication)
+	return idsOf(list), err
+}
+
+func idsOf(list []Client) []int64 {
 	ids := make([]int64, len(list))
 	for i, o := range list {
 		ids[i] = o.ID
 	}
-	return ids, nil
+	return ids
 }
 
 // SetName sets the connection's client name. It sends nothing if an earlier call has set the same
@@ -125,8 +137,12 @@ func (c *Conn) SetName(ctx context.Context, name string) error {
 // [Conn.Unpause] is called. Reads and replication continue. Redis before 6.2 does not support this
 // and returns a [ReplyError].
 func (c *Conn) PauseWrites(ctx context.Context, lease time.Duration) error {
-	_, err := c.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE")
+	_, err := c.Do(ctx, pauseCommand(lease)...)
 	return err
+}
+
+func pauseCommand(lease time.Duration) []string {
+	return []string{"CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"}
 }
 
 // Unpause resumes the writes that [Conn.PauseWrites] has blocked.

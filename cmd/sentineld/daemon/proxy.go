@@ -22,33 +22,55 @@ const portCheckInterval = time.Second
 // configuration file's and the cluster's proxy ports.
 func (d *Daemon) newProxy(dialer *redisconn.Dialer) (err error) {
 	d.proxySource = source.NewLocal(d.node, d.observations(), d.fleet.Changed, d.live.Load)
+	masters := masterDialer{d, dialer}
 	d.proxy, err = proxy.New(proxy.Options{
 		Source: d.proxySource, Listen: d.listenAndAnnounce, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
-		DialBarrier: barrierDialer{d, dialer}.dial, Confirm: d.proxySource.Confirm,
+		DialBarrier: masters.dialBarrier, DialInspector: masters.dialInspector, Confirm: d.proxySource.Confirm,
 		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
 }
 
-// barrierDialer opens the barrier connections of a node's proxy.
-type barrierDialer struct {
+// masterDialer opens the connections on which a node's proxy sends commands of its own.
+type masterDialer struct {
 	daemon *Daemon
 	dialer *redisconn.Dialer
 }
 
-// dial connects to the master of the named group, with the group's credentials and options.
-func (b barrierDialer) dial(
+// target returns the credentials and options of the named group, for the given master.
+func (m masterDialer) target(name string, master proxy.Backend) (redisconn.Target, error) {
+	group, ok := m.daemon.node.State().Master(name)
+	if !ok || group.Address.String() != master.Addr {
+		return redisconn.Target{}, fmt.Errorf("%s is no longer the master", master.Addr)
+	}
+	return redisconn.TargetOf(group, group.Address), nil
+}
+
+// dialBarrier implements [proxy.Options.DialBarrier].
+func (m masterDialer) dialBarrier(
 	ctx context.Context,
 	name string,
 	master proxy.Backend,
 	version uint64,
 ) (proxy.BarrierConn, error) {
-	st := b.daemon.node.State()
-	m, ok := st.Master(name)
-	if !ok || m.Address.String() != master.Addr {
-		return nil, fmt.Errorf("%s is no longer the master", master.Addr)
+	target, err := m.target(name, master)
+	if err != nil {
+		return nil, err
 	}
-	conn, err := b.dialer.DialBarrier(ctx, redisconn.TargetOf(m, m.Address), version, b.daemon.config.NodeID)
+	conn, err := m.dialer.DialBarrier(ctx, target, version, m.daemon.config.NodeID)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}
+
+// dialInspector implements [proxy.Options.DialInspector].
+func (m masterDialer) dialInspector(ctx context.Context, name string, master proxy.Backend) (proxy.Inspector, error) {
+	target, err := m.target(name, master)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := m.dialer.Dial(ctx, target, redisconn.InspectorName(m.daemon.config.NodeID))
 	if err != nil {
 		return nil, err
 	}

@@ -79,9 +79,10 @@ func Run(ctx context.Context, o Options) error {
 	}
 	dns := dnscache.New(net.DefaultResolver.LookupHost)
 	dial := dns.Dialer(new(net.Dialer).DialContext)
+	masters := masterDialer{srv, dial}
 	srv.proxy, err = proxy.New(proxy.Options{
 		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(dial, srv.certs),
-		DialBarrier: barrierDialer{srv, dial}.dial, Confirm: srv.source.Confirm,
+		DialBarrier: masters.dialBarrier, DialInspector: masters.dialInspector, Confirm: srv.source.Confirm,
 		Limit: maxClients, Log: srv.log,
 	}, setup.ProxySettings(c, srv.certs))
 	if err != nil {

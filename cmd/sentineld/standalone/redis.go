@@ -16,8 +16,8 @@ import (
 var errNoRedisCredentials = errors.New("the master is in synchronous mode, but this proxy has no Redis credentials; " +
 	"restart it with --redis-password-file FILE, or with --redis-no-password if Redis requires no password")
 
-// RedisCredentials authenticate the proxy's barrier connections. The nodes never reveal their own
-// Redis passwords. The zero value means that the proxy cannot serve a master in synchronous mode.
+// RedisCredentials authenticate the proxy's barrier and drain connections. The nodes never reveal
+// their own Redis passwords. The zero value means that the proxy cannot serve a master in synchronous mode.
 type RedisCredentials struct {
 	// User is the ACL user, or "" for the default user.
 	User string
@@ -61,36 +61,56 @@ func (c RedisCredentials) password() (raftfsm.Secret, error) {
 	return raftfsm.NewSecret(password), nil
 }
 
-// barrierDialer opens the barrier connections of a standalone proxy.
-type barrierDialer struct {
+// masterDialer opens the connections on which a standalone proxy sends commands of its own.
+type masterDialer struct {
 	server  *server
 	dialTCP certs.DialFunc
 }
 
-// dial connects to the master of the named group, with the proxy's own credentials.
-func (b barrierDialer) dial(
+// prepare returns the dialer and the target for the master of the named group, with the proxy's own
+// credentials.
+func (m masterDialer) prepare(name string, master proxy.Backend) (*redisconn.Dialer, redisconn.Target, error) {
+	credentials := m.server.options.Redis
+	password, err := credentials.password()
+	if err != nil {
+		return nil, redisconn.Target{}, err
+	}
+	addr, err := raftfsm.ParseAddr(master.Addr)
+	dialer := &redisconn.Dialer{DialContext: m.dialTCP, TLS: m.server.certs.Client, TLSDefault: master.TLS}
+	return dialer, redisconn.Target{
+		Addr: addr, User: credentials.User, Pass: password, Rename: m.server.source.RenamedCommands(name),
+	}, err
+}
+
+// dialBarrier implements [proxy.Options.DialBarrier].
+func (m masterDialer) dialBarrier(
 	ctx context.Context,
 	name string,
 	master proxy.Backend,
 	version uint64,
 ) (proxy.BarrierConn, error) {
-	options := b.server.options
-	if !options.Redis.Configured() {
+	if !m.server.options.Redis.Configured() {
 		return nil, errNoRedisCredentials
 	}
-	password, err := options.Redis.password()
+	dialer, target, err := m.prepare(name, master)
 	if err != nil {
 		return nil, err
 	}
-	addr, err := raftfsm.ParseAddr(master.Addr)
+	conn, err := dialer.DialBarrier(ctx, target, version, clientNameOf(m.server.options.Config.NodeID))
 	if err != nil {
 		return nil, err
 	}
-	dialer := redisconn.Dialer{DialContext: b.dialTCP, TLS: b.server.certs.Client, TLSDefault: master.TLS}
-	target := redisconn.Target{
-		Addr: addr, User: options.Redis.User, Pass: password, Rename: b.server.source.RenamedCommands(name),
+	return conn, nil
+}
+
+// dialInspector implements [proxy.Options.DialInspector]. It also tries without credentials, because
+// a failure only makes the drain less exact.
+func (m masterDialer) dialInspector(ctx context.Context, name string, master proxy.Backend) (proxy.Inspector, error) {
+	dialer, target, err := m.prepare(name, master)
+	if err != nil {
+		return nil, err
 	}
-	conn, err := dialer.DialBarrier(ctx, target, version, clientNameOf(options.Config.NodeID))
+	conn, err := dialer.Dial(ctx, target, redisconn.InspectorName(clientNameOf(m.server.options.Config.NodeID)))
 	if err != nil {
 		return nil, err
 	}
