@@ -16,7 +16,7 @@ const (
 	lanExchange   = 300 * time.Millisecond
 	lanCatchUp    = 500 * time.Millisecond
 	lanFinalCheck = 300 * time.Millisecond
-	lanProxyWait  = 100 * time.Millisecond
+	lanReplyWait  = 100 * time.Millisecond
 	// shortCatchUp replaces lanCatchUp if the master is replaced whether or not the handover
 	// succeeds.
 	shortCatchUp = 100 * time.Millisecond
@@ -37,8 +37,9 @@ type HandoverLimits struct {
 	MasterExchange, CandidateExchange time.Duration
 	// Reconnect limits a new control connection to the candidate after an unconfirmed promotion.
 	Reconnect time.Duration
-	// ProxyWait is how long the proxies have to release their replies in synchronous mode.
-	ProxyWait time.Duration
+	// ReplyWait is how long outstanding replies have to reach their clients: before the pause in
+	// synchronous mode, and otherwise during the pause, out of its slack.
+	ReplyWait time.Duration
 	// CatchUp is how long the candidate has to catch up while writes are paused. FinalCheck is how
 	// long it has after the old master has stepped down.
 	CatchUp, FinalCheck time.Duration
@@ -98,7 +99,7 @@ func (r Route) limits(catchUp time.Duration) HandoverLimits {
 		MasterExchange:    lanExchange + 2*r.Master,
 		CandidateExchange: lanExchange + 2*r.Candidate,
 		Reconnect:         lanExchange + reconnectRoundTrips*r.Candidate,
-		ProxyWait:         lanProxyWait + r.readBoth(),
+		ReplyWait:         lanReplyWait + r.readBoth(),
 		CatchUp:           catchUp + r.readBoth(),
 		FinalCheck:        lanFinalCheck + r.readBoth(),
 	}

@@ -8,7 +8,7 @@ import (
 func TestLimitsInALAN(t *testing.T) {
 	const ms = time.Millisecond
 	want := HandoverLimits{
-		MasterExchange: 300 * ms, CandidateExchange: 300 * ms, Reconnect: 300 * ms, ProxyWait: 100 * ms,
+		MasterExchange: 300 * ms, CandidateExchange: 300 * ms, Reconnect: 300 * ms, ReplyWait: 100 * ms,
 		CatchUp: 500 * ms, FinalCheck: 300 * ms, Lease: 1300 * ms, Reserve: 300 * ms,
 	}
 	if got := (Route{Master: ms, Candidate: 9 * ms}).SwitchoverLimits(); got != want {

@@ -98,6 +98,8 @@ type Conn interface {
 	KillUser(ctx context.Context, user string) (int64, error)
 	Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error)
 	PauseWrites(ctx context.Context, lease time.Duration) error
+	PauseAndListReceiving(ctx context.Context, lease time.Duration) ([]int64, error)
+	Receiving(ctx context.Context) ([]int64, error)
 	Unpause(ctx context.Context) error
 	Applications(ctx context.Context) ([]int64, error)
 	KillClients(ctx context.Context, ids []int64, pause time.Duration) (int, error)

@@ -207,7 +207,7 @@ func (h *handover) proceed(ctx context.Context, both infoPair) (*detector.Info, 
 		if err := h.commitHistory(ctx, both.old); err != nil {
 			return nil, err
 		}
-		if err := h.stepDown(ctx); err != nil {
+		if err := h.stepDown(ctx, both.old); err != nil {
 			return nil, err
 		}
 	case candidates.StageDemoted:
@@ -297,15 +297,17 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 
 // stepDown pauses writes, waits for the candidate to catch up, and makes the old master
 // a replica of the candidate. It does not lift the pause, even after an error.
-func (h *handover) stepDown(ctx context.Context) error {
+func (h *handover) stepDown(ctx context.Context, old *detector.Info) error {
 	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.prepareNonMember(ctx); err != nil {
 		return err
 	}
 	h.awaitProxies(ctx)
-	if err := h.pause(ctx); err != nil {
+	receiving, err := h.pause(ctx, old)
+	if err != nil {
 		return err
 	}
+	h.awaitReplies(ctx, receiving)
 	// This is needed even without a pause. Any writes that the candidate is missing must already be
 	// in transit, or the old master would lose them in a resync.
 	began := time.Now()
@@ -334,24 +336,28 @@ func (h *handover) stepDown(ctx context.Context) error {
 }
 
 // pause pauses writes on the old master. A refusal is not an error: writes then fail briefly during
-// the handover instead of waiting.
-func (h *handover) pause(ctx context.Context) error {
+// the handover instead of waiting. pause returns the clients to pass to awaitReplies.
+func (h *handover) pause(ctx context.Context, old *detector.Info) (receiving []int64, err error) {
 	began := time.Now()
 	h.d.e.passPoint(BeforePause)
 	within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
 	h.pausedUntil = began.Add(h.limits.Lease)
-	err := h.old.PauseWrites(within, h.limits.Lease)
+	if h.m.Sync == nil && old.Clients.Connected <= maxListedClients {
+		receiving, err = h.old.PauseAndListReceiving(within, h.limits.Lease)
+	} else {
+		err = h.old.PauseWrites(within, h.limits.Lease)
+	}
 	h.d.e.passPoint(AfterPause)
 	detail := ""
 	if refusal, refused := errors.AsType[redisconn.ReplyError](err); refused {
 		detail = "writes fail instead of waiting because CLIENT PAUSE WRITE is unavailable (Redis before 6.2, or no ACL permission): " + refusal.Text
 	} else if err != nil {
-		return fmt.Errorf("master %s does not respond: %w", h.f.From, err)
+		return nil, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
 	h.paused, h.unpausable = detail == "", detail != ""
 	h.t.add(raftfsm.StepPause, h.f.From, began, sanitize(detail))
-	return nil
+	return receiving, nil
 }
 
 // waitForCatchUp polls both instances until the candidate has all the data that the old master was

@@ -231,19 +231,3 @@ func (h *handover) prepareNonMember(ctx context.Context) error {
 	}
 	return nil
 }
-
-// awaitProxies gives the proxies of a master in synchronous mode time to release the replies that
-// they hold, because a write pause would block their barriers. A proxy closes its barrier connection
-// when it is done. The handover is safe whether or not they finish.
-func (h *handover) awaitProxies(ctx context.Context) {
-	if h.m.Sync == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, h.limits.ProxyWait+h.limits.MasterExchange)
-	defer cancel()
-	left, err := awaitBarriersGone(ctx, h.old, h.limits.ProxyWait, func(string) bool { return true })
-	if err != nil || len(left) > 0 {
-		h.d.e.o.Log.Warn("some proxies may not have released their replies before the handover", "master", h.m.Name,
-			"clients", slices.Sorted(maps.Values(left)), "error", err)
-	}
-}
