@@ -35,7 +35,7 @@ func (d *Daemon) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) error
 func (d *Daemon) Reload(ctx context.Context) (ok bool) {
 	d.reloadMu.Lock()
 	defer d.reloadMu.Unlock()
-	d.reopenLogFile()
+	d.logSink.Reopen(d.live.Load().LogFile, d.log)
 	if d.options.Reload == nil {
 		return true
 	}
@@ -84,21 +84,6 @@ func (d *Daemon) setLive(c *conf.Config, reading uint64) {
 	d.usersReadSeq = max(d.usersReadSeq, reading)
 	d.live.Store(c)
 	d.access.SetFileUsers(c.Users)
-}
-
-// reopenLogFile reopens the current log file, if there is one, so that it can be rotated. On
-// failure, it logs the error and keeps the old file.
-func (d *Daemon) reopenLogFile() {
-	path := d.live.Load().LogFile
-	if path == "" {
-		return
-	}
-	f, err := logging.OpenFile(path)
-	if err != nil {
-		d.log.Error("failed to reopen the log file", "error", err)
-		return
-	}
-	d.logSink.SetFile(f)
 }
 
 // applyConfig applies the reloadable differences between the live configuration and next. It runs

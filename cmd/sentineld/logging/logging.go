@@ -44,6 +44,20 @@ func OpenFile(path string) (*os.File, error) {
 	return f, nil
 }
 
+// Reopen continues the log in the file that is now at path, so that the old file can be rotated. If
+// that fails, it logs the error and keeps the old file. It does nothing if path is empty.
+func (l *Sink) Reopen(path string, log *slog.Logger) {
+	if path == "" {
+		return
+	}
+	f, err := OpenFile(path)
+	if err != nil {
+		log.Error("failed to reopen the log file", "error", err)
+		return
+	}
+	l.SetFile(f)
+}
+
 // SetFile closes the current file and continues the log in f, or on standard error if f is nil.
 func (l *Sink) SetFile(f *os.File) {
 	l.mu.Lock()

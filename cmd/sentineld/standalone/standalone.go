@@ -47,6 +47,7 @@ type Options struct {
 type server struct {
 	options Options
 	log     *slog.Logger
+	logSink *logging.Sink
 	certs   *certs.Store
 	source  *source.Remote
 	proxy   *proxy.Proxy
@@ -55,6 +56,9 @@ type server struct {
 // Run runs a standalone proxy until ctx is done or its HTTP server fails. It keeps no state on
 // disk.
 func Run(ctx context.Context, o Options) error {
+	hup := make(chan os.Signal, 1)
+	signal.Notify(hup, syscall.SIGHUP)
+	defer signal.Stop(hup)
 	c := o.Config
 	output, err := logging.Open(o.Stderr, c.LogFile)
 	if err != nil {
@@ -63,7 +67,7 @@ func Run(ctx context.Context, o Options) error {
 	defer func() { _ = output.Close() }()
 	var level slog.LevelVar
 	level.Set(logging.Level(c.LogLevel))
-	srv := &server{options: o, log: logging.NewLogger(output, c, &level)}
+	srv := &server{options: o, log: logging.NewLogger(output, c, &level), logSink: output}
 	if srv.certs, err = certs.New(setup.CertFiles(c.TLS)); err != nil {
 		return setup.ConfigError(c, "tls-cert-file", err)
 	}
@@ -113,7 +117,7 @@ func Run(ctx context.Context, o Options) error {
 	serving.Go(func() { srv.source.Run(ctx) })
 	serving.Go(func() { dns.Run(ctx, srv.source.Hosts) })
 	serving.Go(func() { srv.reportStatus(ctx, sentinelv1.NewSentinelServiceClient(cluster)) })
-	serving.Go(func() { srv.reloadOnSignal(ctx) })
+	serving.Go(func() { srv.reloadOnSignal(ctx, hup) })
 	err = srv.proxy.Run(ctx)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		err = errors.Join(err, cause)
@@ -133,18 +137,16 @@ func (srv *server) dialOptions() (opts []grpc.DialOption) {
 	return opts
 }
 
-// reloadOnSignal applies the proxy directives and reloads the certificates on each SIGHUP, until
-// ctx is done. Unlike a node, it does not reopen the log file.
-func (srv *server) reloadOnSignal(ctx context.Context) {
-	hup := make(chan os.Signal, 1)
-	signal.Notify(hup, syscall.SIGHUP)
-	defer signal.Stop(hup)
+// reloadOnSignal reopens the log file, applies the proxy directives and reloads the certificates on
+// each SIGHUP, until ctx is done.
+func (srv *server) reloadOnSignal(ctx context.Context, hup <-chan os.Signal) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-hup:
 		}
+		srv.logSink.Reopen(srv.options.Config.LogFile, srv.log)
 		next, _, err := srv.options.Reload()
 		if err == nil {
 			err = srv.certs.Use(setup.CertFiles(next.TLS))
