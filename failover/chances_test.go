@@ -123,6 +123,7 @@ var chances = withPatterns([]chance{
 	{1, "I rejects REPLICAOF NO ONE", always, nil},
 	{2, "I is manually promoted", isUp, nil},
 	{2, "I is manually repointed to I", isAnother, nil},
+	{1, "I is manually repointed to I using hostname proxy.example.com", isAnother, nil},
 	{3, "the leader will crash after promoting a replica", always, nil},
 	{3, "the leader will crash after demoting the old master", always, nil},
 	{3, "the leader changes after every step", always, nil},

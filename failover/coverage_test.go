@@ -29,7 +29,6 @@ var irrelevantOptions = map[string]string{
 	"tls":                    onlyConnects,
 	"notification-script":    onlyNotifies,
 	"client-reconfig-script": onlyNotifies,
-	"announce-proxy":         "it only affects the address that Sentinel clients get",
 }
 
 func TestSchedulesDrawEveryOption(t *testing.T) {

@@ -27,6 +27,7 @@ var optionValues = map[string][]string{
 	"restart-guard":                   {"yes", "yes", "yes", "yes", "no"},
 	"quarantine":                      {"yes", "yes", "yes", "yes", "no"},
 	"sync-replication":                {"off", "off", "on", "strict"},
+	"announce-proxy":                  {"no", "no", "proxy.example.com:6379"},
 	"home-zone":                       {"east", "east", "west"},
 	"failback-after-milliseconds":     {"0", "2000"},
 	"cross-zone-failover":             {"auto", "manual"},

@@ -439,37 +439,18 @@ func moduleWarnings(v observed.View) []Blocker {
 }
 
 // duplicateAddressWarnings returns a warning for each replica that announces the address of another
-// instance, for example because of a copied configuration file. The master may also list an
-// abandoned connection under the same address. Such an entry is ignored because of its lag: a live
-// replica acknowledges every second.
+// instance, for example because of a copied configuration file.
 func duplicateAddressWarnings(v observed.View) []Blocker {
 	var out []Blocker
 	master, _ := v.Info(v.Master.Address)
 	if master == nil || master.Role != raftfsm.RoleMaster {
 		return nil
 	}
-	for i, line := range master.Replicas {
-		if line.State != observed.Online || line.Lag > time.Second {
-			continue
-		}
-		other := func(l detector.ReplicaLine) bool {
-			return l.Addr == line.Addr && l.State == observed.Online && l.Lag <= time.Second
-		}
-		if line.Addr == v.Master.Address || slices.ContainsFunc(master.Replicas[:i], other) {
-			out = append(
-				out,
-				Blocker{
-					BlockCopiedAddress,
-					fmt.Sprintf(
-						"a replica of %s announces the address of another instance, %s, and cannot be monitored; "+
-							"find it with CLIENT LIST TYPE replica on %s, then correct its replica-announce-ip and replica-announce-port",
-						v.Master.Address,
-						line.Addr,
-						v.Master.Address,
-					),
-				},
-			)
-		}
+	for _, a := range observed.CopiedAddresses(v.Master, master) {
+		out = append(out, Blocker{BlockCopiedAddress, fmt.Sprintf(
+			"a replica of %s announces the address of another instance, %s, and cannot be monitored; "+
+				"find it with CLIENT LIST TYPE replica on %s, then correct its replica-announce-ip and replica-announce-port",
+			v.Master.Address, a, v.Master.Address)})
 	}
 	return out
 }

@@ -87,5 +87,19 @@ func ReplicaLine(master *detector.Info, a raftfsm.Addr) (detector.ReplicaLine, b
 	return master.Replicas[i], true
 }
 
+// CopiedAddresses returns the address of each replica that the master lists under its own address, or
+// under the address of another replica. The master may also list an abandoned connection under the same
+// address. Such an entry is ignored because of its lag: a live replica acknowledges every second.
+func CopiedAddresses(m *raftfsm.Master, master *detector.Info) (copied []raftfsm.Addr) {
+	isLive := func(l detector.ReplicaLine) bool { return l.State == Online && l.Lag <= time.Second }
+	for i, line := range master.Replicas {
+		same := func(l detector.ReplicaLine) bool { return l.Addr == line.Addr && isLive(l) }
+		if isLive(line) && (line.Addr == m.Address || slices.ContainsFunc(master.Replicas[:i], same)) {
+			copied = append(copied, line.Addr)
+		}
+	}
+	return copied
+}
+
 // Online is the state that a master reports for a replica that receives its replication stream.
 const Online = "online"

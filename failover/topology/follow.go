@@ -205,11 +205,12 @@ func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
 		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master) && !mayUseProxy(v, i)
 }
 
-// mayUseProxy reports whether a promotable replica of a master in synchronous mode is configured
-// with an address that may belong to a proxy. It cannot join the in-sync set, because the proxy would
-// hold the replication stream until the replica acknowledged it.
+// mayUseProxy reports whether a replica is configured with the address of an announced proxy. In
+// synchronous mode, any address but the master's counts for a promotable replica. Such a replica cannot
+// join the in-sync set, because a proxy would hold the replication stream until the replica
+// acknowledged it.
 func mayUseProxy(v observed.View, i *detector.Info) bool {
-	return v.Master.Sync != nil && i.Priority > 0 && !lineage.NamesMaster(v, i)
+	return lineage.NamesProxy(v, i) || v.Master.Sync != nil && i.Priority > 0 && !lineage.NamesMaster(v, i)
 }
 
 // listedElsewhere reports whether the instance at address a is missing from the master's list of
@@ -259,6 +260,9 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 		return fmt.Sprintf("it was replicating from %s, which is not the master", at), true
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && listedElsewhere(v, a, master):
 		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
+	case i.MasterLinkUp && i.History().SameHistory(master.History()) && lineage.NamesProxy(v, i):
+		return fmt.Sprintf("it was replicating through the proxy at %s, which announce-proxy returns to "+
+			"Sentinel clients; start it with the address from sentinelctl get-master-addr", at), true
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && mayUseProxy(v, i):
 		return fmt.Sprintf("it was replicating from %s:%d, but synchronous mode needs the master's own address",
 			i.MasterHost, i.MasterPort), true
@@ -267,6 +271,8 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 			i.MasterPort), true
 	case !member && lineage.ProcessReplaced(v, in, i) && (i.SyncInProgress || justStarted):
 		return "", false // whose data it is loading is known only after the resync
+	case m.Sync.HasMember(a) && lineage.NamesProxy(v, i): // the proxy holds its handshake until it acknowledges
+		return fmt.Sprintf("it was trying to replicate through the proxy at %s", at), true
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
 		return fmt.Sprintf("it was trying to replicate from %s:%d", i.MasterHost, i.MasterPort), true
 	}
