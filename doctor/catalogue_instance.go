@@ -48,6 +48,30 @@ var instanceEntries = map[string]Entry{
 		Why:       "the replica is not monitored, and is never promoted",
 		Advice:    "correct replica-announce-ip and replica-announce-port on the replica",
 	},
+	"replica_through_proxy": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A replica is configured with the address that `announce-proxy` returns to Sentinel clients. The " +
+			"leader repoints such a replica automatically, unless the master is paused or held, or the replica is " +
+			"in maintenance mode.",
+		Why: "replication stops whenever the proxy stops. In synchronous mode, the replica cannot join the " +
+			"in-sync set",
+		Advice:   "make the replica connect directly to the master" + startScriptAdvice,
+		Commands: run("{redis-cli} REPLICAOF {value}", configRewriteCommand),
+	},
+	"replica_behind_proxy": {
+		Severity: Problem,
+		Effect:   effectNone,
+		Condition: "A master has `announce-proxy`, and lists a replica on a host that may run a proxy. That address " +
+			"has always refused connections, or belongs to another instance. A proxy passes the real address of a " +
+			"replica to the master, but cannot do so if it passes TLS through, or if a load balancer hides the address.",
+		Why: "the replica is not monitored, and is never promoted. In synchronous mode, a member with the same " +
+			"address is kept out of the in-sync set",
+		Advice: "find the replica whose master_host is a proxy, and set its replica-announce-ip to its own address. " +
+			"Then restart it, or repoint it to the master with REPLICAOF" + startScriptAdvice +
+			". If no replica uses a proxy, check replica-announce-ip and replica-announce-port on the replicas",
+		Commands: run("sentinelctl get-master-addr {master}"),
+	},
 	"former_login": {
 		Severity:  Warning,
 		Effect:    effectNone,

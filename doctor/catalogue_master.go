@@ -215,7 +215,8 @@ var masterEntries = map[string]Entry{
 	"master_silent": {
 		Severity: Problem, Effect: effectNoWrites,
 		Condition: "A master has sent no valid reply for more than 5 seconds, but is not considered down yet. " +
-			"The finding also appears if a master did not respond to a health check.",
+			"The finding also appears if a master did not respond to a health check. If a script or function is " +
+			"blocking the master, the finding shows the commands that stop it.",
 		Why: "clients probably cannot reach the master either. However, the master may be healthy if only the " +
 			"queried node has a network problem",
 		Advice: "check that Redis is running at that address. Then check which sentineld nodes can reach the " +

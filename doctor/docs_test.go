@@ -47,6 +47,7 @@ var placeholders = map[string][]string{
 	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all", "zone_quorum_lost", "zone_quorum_alone"},
 	"ZONE":          {"zone_majority", "zone_no_replica", "zone_strict_no_member", "zone_drained"},
 	"BYTES":         {"maxmemory_smaller", "master_full"},
+	"MASTER PORT":   {"replica_through_proxy"},
 	"SETTING VALUE": {"persistence_missing"},
 	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown"},
 }
@@ -71,9 +72,12 @@ var guides = map[string][]string{
 	},
 	"[DNS outages](../guides/proxy.md#dns-outages)": {"dns_unavailable"},
 	"[Proxy](../guides/proxy.md)":                   {"proxy_closed", "proxy_unknown"},
-	"[Lost writes](../guides/lost-writes.md)":       {"lost_writes", "replica_written"},
-	"[Quarantine](../guides/quarantine.md)":         {"quarantined"},
-	"[Split-brain](../concepts/split-brain.md)":     {"held", "fence_denied"},
+	"[Replicas and announced proxies](../guides/proxy.md#send-sentinel-clients-to-the-proxy)": {
+		"replica_through_proxy", "replica_behind_proxy",
+	},
+	"[Lost writes](../guides/lost-writes.md)":   {"lost_writes", "replica_written"},
+	"[Quarantine](../guides/quarantine.md)":     {"quarantined"},
+	"[Split-brain](../concepts/split-brain.md)": {"held", "fence_denied"},
 	"[Failure detection](../concepts/failure-detection.md)": {
 		"master_down", "failovers_repeat", "verdicts_withheld",
 	},

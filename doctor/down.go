@@ -51,7 +51,11 @@ func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) b
 	noLastingBlocker := len(blockers) == 0 || isTransient(blockers[0]) && !w.awaitsIndefinitely()
 	f.Settling = m.IsODown() && !m.PausedOrHeld() && noLastingBlocker &&
 		elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
-	adviseOnDown(f, rep, w, blockers)
+	if isRunningScript(seen) {
+		adviseOnScript(f, rep, w)
+	} else {
+		adviseOnDown(f, rep, w, blockers)
+	}
 	return true
 }
 
@@ -64,10 +68,13 @@ func checkMasterUnresponsive(rep *reporter, w MasterView, o detector.Observation
 		silence = w.Now.Sub(o.LastReply)
 	}
 	if !o.Down && !o.AuthRejected && silence > detector.UnresponsiveAfter {
-		rep.addVerbatim(m.Address, "master_silent", "master_silent",
+		f := rep.addVerbatim(m.Address, "master_silent", "master_silent",
 			"master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
-			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o),
-			m.Options.DownAfter).Settling = !m.PausedOrHeld()
+			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o), m.Options.DownAfter)
+		f.Settling = !m.PausedOrHeld()
+		if isRunningScript(o) {
+			adviseOnScript(f, rep, w)
+		}
 	}
 }
 

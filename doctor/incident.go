@@ -43,6 +43,7 @@ var incidents = map[string]map[string]Relation{
 	"saving_fails":          {"master_silent": Deferred},
 	"writes_blocked":        {"failover_blocked": Deferred},
 	"masterauth_wrong":      {"replication_down": Deferred},
+	"replica_behind_proxy":  {"instance_silent": Deferred, "copied_address": Related},
 	"node_silent":           {"leader_unanswered": Related},
 }
 

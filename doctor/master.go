@@ -93,6 +93,7 @@ func CheckMaster(w MasterView) []Finding {
 				cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
 		checkProbedInstances(rep, w)
+		checkProxiedReplicas(rep, w)
 		checkSlowMembers(rep, w)
 		checkMasterZones(rep, w)
 	}
@@ -281,10 +282,13 @@ func checkProbedInstances(rep *reporter, w MasterView) {
 		switch o := w.Seen(in.Addr); {
 		case o.Down && o.Refusal == detector.ReplyMisconf:
 			reportSaveFailure(rep, in.Addr)
+		case o.Down && in.RunID == "" && w.mayHideProxiedReplica(in): // checkProxiedReplicas reports it.
 		case o.Down && raftfsm.CountsAsDown(o.Cause):
 			f := rep.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr,
 				o.DownReason())
-			if o.CurrentCause() == raftfsm.CauseError {
+			if isRunningScript(o) {
+				adviseOnScript(f, rep, w)
+			} else if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:

@@ -123,7 +123,7 @@ func masterCases() []findingCase {
 	}
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
 	const dead = "master_down/master_down"
-	return append(quarantineCases(), []findingCase{
+	return append(slices.Concat(quarantineCases(), proxiedReplicaCases(), busyScriptCases()), []findingCase{
 		{"well", masterFindings(), "", ""},
 		{"loading", masterFindings(func(s *scene) {
 			s.master.Connected = true

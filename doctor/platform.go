@@ -36,9 +36,11 @@ type Deployment struct {
 	Platform Platform
 	// Host is the host that the node announces.
 	Host string
-	// RedisCAFile is the CA bundle if Redis uses TLS by default. The chart mounts the file at the
-	// same path in all pods.
-	RedisCAFile string
+	// RedisTLS is set if Redis uses TLS by default.
+	RedisTLS bool
+	// These are the files with which the node connects to Redis over TLS. Each may be empty. The chart
+	// mounts RedisCAFile at the same path in all pods.
+	RedisCAFile, RedisCADir, RedisCertFile, RedisKeyFile string
 }
 
 // pod identifies a Kubernetes pod. The zero value means that the pod is unknown.
@@ -69,6 +71,9 @@ func (p pod) exec(command string) string {
 // Adapt rewrites the advice and the commands of findings for the platform.
 func (d Deployment) Adapt(st *raftfsm.State, findings []Finding) {
 	if d.Platform == OnHost {
+		for i := range findings {
+			d.addTLSFlags(st, &findings[i])
+		}
 		return
 	}
 	pods := map[string]pod{}
@@ -85,6 +90,8 @@ func (d Deployment) Adapt(st *raftfsm.State, findings []Finding) {
 		if d.Platform == InKubernetes && slices.Contains(secretCodes, f.Code) {
 			f.Advice = secretAdvice + f.Advice
 		}
+		direct := "-h " + f.Instance.Host + " "
+		f.Advice = strings.ReplaceAll(f.Advice, "redis-cli "+direct, d.adaptRedisCLI(f, direct))
 		var commands []string // the original slice may belong to a cached finding
 		for _, command := range f.Commands {
 			if command = d.adaptCommand(f, pods[f.Subject.Node], command); command != "" {
@@ -92,6 +99,37 @@ func (d Deployment) Adapt(st *raftfsm.State, findings []Finding) {
 			}
 		}
 		f.Commands = commands
+	}
+}
+
+// addTLSFlags adds the node's TLS files to the redis-cli commands of f, if its master uses TLS. Redis
+// requires a client certificate by default.
+func (d Deployment) addTLSFlags(st *raftfsm.State, f *Finding) {
+	m, known := st.Master(f.Subject.Master)
+	if !known || f.Code == "sentinels_active" { // the latter connects to Redis Sentinel
+		return
+	}
+	words := []string{"redis-cli"}
+	switch {
+	case m.Options.TLS == "yes": // redisCLI has added --tls
+	case m.Options.TLS == "" && d.RedisTLS:
+		words = append(words, "--tls")
+	default:
+		return
+	}
+	for _, flag := range [][]string{
+		{"--cacert", d.RedisCAFile}, {"--cacertdir", d.RedisCADir}, {"--cert", d.RedisCertFile},
+		{"--key", d.RedisKeyFile},
+	} {
+		if flag[1] != "" {
+			words = append(words, flag...)
+		}
+	}
+	withFlags := strings.NewReplacer("redis-cli -h ", shellJoin(words...)+" -h ")
+	f.Advice = withFlags.Replace(f.Advice)
+	f.Commands = slices.Clone(f.Commands) // the original slice may belong to a cached finding
+	for i, command := range f.Commands {
+		f.Commands[i] = withFlags.Replace(command)
 	}
 }
 
@@ -129,7 +167,7 @@ func (d Deployment) adaptRedisCLI(f *Finding, args string) string {
 		return "redis-cli " + args
 	case strings.HasSuffix(args, " PING"): // the pod may not be running
 		return p.kubectl("describe pod")
-	case d.RedisCAFile != "":
+	case d.RedisTLS && d.RedisCAFile != "":
 		args = shellJoin("--tls", "--cacert", d.RedisCAFile) + " " + args
 	}
 	// The root file system of the pod is read-only.

@@ -38,7 +38,7 @@ func TestAdviceInContainers(t *testing.T) {
 		for code := range Catalogue {
 			rep.addForInstance(at(redisPod), code, "fails")
 		}
-		d := Deployment{Platform: platform, Host: nodePod, RedisCAFile: "/ca"}
+		d := Deployment{Platform: platform, Host: nodePod, RedisTLS: true, RedisCAFile: "/ca"}
 		d.Adapt(stateWithVoters("a"), rep.report.findings)
 		for _, f := range rep.report.findings {
 			got := f.Advice + "\n" + strings.Join(f.Commands, "\n")

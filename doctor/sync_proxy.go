@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -20,6 +21,8 @@ const barrierChannel = "__sentineld__:barrier"
 type BlockedProxy struct {
 	Master, Reason string
 	Since          time.Time
+	// Seen is this node's observation of the master. It is zero on an observer.
+	Seen detector.Observation
 }
 
 // CheckBlockedProxies returns at most one finding, about the proxies of a node that have been
@@ -28,7 +31,7 @@ func CheckBlockedProxies(st *raftfsm.State, node string, blocked []BlockedProxy,
 	var each, grants []string
 	for _, p := range blocked {
 		m, known := st.Master(p.Master)
-		if known && now.Sub(p.Since) >= proxyBlockedTooLong && !explainsHeldReplies(m) {
+		if known && now.Sub(p.Since) >= proxyBlockedTooLong && !explainsHeldReplies(m) && !isRunningScript(p.Seen) {
 			each = append(each, fmt.Sprintf("master %s (%s)", p.Master, p.Reason))
 			grants = append(grants, barrierGrantCommands(m, p.Reason)...)
 		}

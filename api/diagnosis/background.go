@@ -52,6 +52,7 @@ func (s *Service) Run(ctx context.Context) error {
 		}
 		if s.syncErrors != nil {
 			proxies := blocked.update(s.syncErrors(), now)
+			s.observeMasters(proxies)
 			own = append(own, doctor.CheckBlockedProxies(s.node.State(), status.NodeID, proxies, now)...)
 		}
 		s.cache.update(func() { s.cache.own = own })

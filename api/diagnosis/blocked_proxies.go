@@ -37,3 +37,12 @@ func (b *blockedSince) update(reasons map[string]string, now time.Time) (all []d
 	*b = current
 	return all
 }
+
+// observeMasters adds this node's observation of its master to each blocked proxy.
+func (s *Service) observeMasters(blocked []doctor.BlockedProxy) {
+	for i, p := range blocked {
+		if m, known := s.node.State().Master(p.Master); known && s.fleet != nil {
+			blocked[i].Seen, _ = s.fleet.Observe(m.Address)
+		}
+	}
+}

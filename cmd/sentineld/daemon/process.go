@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,11 +28,12 @@ import (
 
 // deployment describes how this node runs, for the advice of findings.
 func (d *Daemon) deployment() doctor.Deployment {
-	out := doctor.Deployment{Platform: d.options.Platform, Host: d.announcedHost}
-	if d.config.TLS.Replication {
-		out.RedisCAFile = d.config.TLS.CAFile
+	t := d.config.TLS
+	return doctor.Deployment{
+		Platform: d.options.Platform, Host: d.announcedHost,
+		RedisTLS: t.Replication, RedisCAFile: t.CAFile, RedisCADir: t.CADir,
+		RedisCertFile: cmp.Or(t.ClientCert, t.Cert), RedisKeyFile: cmp.Or(t.ClientKey, t.Key),
 	}
-	return out
 }
 
 // processInfo describes this process, its files and its machine, for diagnoses and bug reports.
