@@ -39,13 +39,19 @@ func (f *secureLab) file(name ...string) string {
 	return filepath.Join(append([]string{f.certs}, name...)...)
 }
 
+// passwordFile returns the path of a new file that contains the password.
+func (f *secureLab) passwordFile(password string) string {
+	f.t.Helper()
+	path := filepath.Join(f.t.TempDir(), "password")
+	f.must(os.WriteFile(path, []byte(password+"\n"), 0o600))
+	return path
+}
+
 // ctl runs sentinelctl with the client certificate and the given credentials. An empty user means
 // the default user.
 func (f *secureLab) ctl(user, password string, args ...string) (string, error) {
 	f.t.Helper()
-	secret := filepath.Join(f.t.TempDir(), "password")
-	f.must(os.WriteFile(secret, []byte(password+"\n"), 0o600))
-	global := []string{"--endpoints", strings.Join(f.endpoints, ","), "--password-file", secret}
+	global := []string{"--endpoints", strings.Join(f.endpoints, ","), "--password-file", f.passwordFile(password)}
 	if !f.plain {
 		global = append(global, "--cacert", f.file("ca.crt"), "--cert", f.file("client", "client.crt"), "--key",
 			f.file("client", "client.key"))
@@ -124,6 +130,22 @@ func (f *secureLab) waitHealthy(what string) {
 		}
 		return err
 	})
+}
+
+// waitStatus waits until the output of sentinelctl status contains all the words, and returns it.
+func (f *secureLab) waitStatus(words ...string) (out string) {
+	f.t.Helper()
+	f.eventually(fmt.Sprintf("status prints %q", words), waitLimit, func(context.Context) error {
+		out, _ = f.ctl("", "door", "status") // It fails if it finds a problem.
+		for _, w := range words {
+			if !strings.Contains(out, w) {
+				return fmt.Errorf("it prints:\n%s", out)
+			}
+		}
+		return nil
+	})
+	f.t.Logf("$ sentinelctl status\n%s", out)
+	return out
 }
 
 // tlsDirectives returns TLS configuration lines that both Redis and sentineld accept.
