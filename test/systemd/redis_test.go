@@ -26,25 +26,12 @@ const (
 	downAfter = 2 * time.Second
 )
 
-// redisService is like Debian's unit, except that it does not restart a killed server.
-const redisService = `[Unit]
-Description=Redis
-After=network.target
+// redisDropIn keeps the distribution's unit from restarting a killed server.
+const redisDropIn = "/etc/systemd/system/" + redisUnit + ".d/no-restart.conf"
 
-[Service]
-Type=notify
-ExecStart=/usr/bin/redis-server /etc/redis/redis.conf
-StateDirectory=redis
-TimeoutStopSec=30s
-
-[Install]
-WantedBy=multi-user.target
-`
-
+// redisConf is appended to the distribution's configuration file.
 const redisConf = `bind 0.0.0.0
 protected-mode no
-supervised systemd
-dir /var/lib/redis
 appendonly yes
 repl-diskless-sync-delay 0
 `
@@ -53,13 +40,14 @@ repl-diskless-sync-delay 0
 // replicates from it.
 func startRedis(t *testing.T, h, master *host) {
 	t.Helper()
-	config := redisConf
+	const path = "/etc/redis/redis.conf"
+	config := sh(t, h, "cat", path) + "\n" + redisConf
 	if master != nil {
 		config += "replicaof " + master.addr + " " + redisPort + "\n"
 	}
 	must(t, errors.Join(
-		h.write("/etc/redis/redis.conf", config, 0o644),
-		h.write("/etc/systemd/system/"+redisUnit, redisService, 0o644),
+		h.write(path, config, 0o640),
+		h.write(redisDropIn, "[Service]\nRestart=no\n", 0o644),
 	))
 	sh(t, h, "systemctl", "daemon-reload")
 	sh(t, h, "systemctl", "enable", "--now", redisUnit)

@@ -37,6 +37,7 @@ func TestSystemd(t *testing.T) {
 		{"partition", partition},
 		{"replace", replace},
 		{"upgrade", upgrade},
+		{"safe restarts", safeRestarts},
 		{"journals", checkJournals},
 		{"purge", purge},
 	} {
