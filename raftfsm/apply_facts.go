@@ -281,18 +281,20 @@ func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) I
 	if d.s.level >= AddressReuseLevel {
 		out.Replaced = m.processReplaced(in, out)
 	}
-	out.SafeStartRunID = lastSafeStart(in, out, f.GetSafeStart())
+	out.SafeStartRunID = m.lastSafeStart(in, out, f.GetSafeStart())
 	return out
 }
 
 // lastSafeStart computes [Instance.SafeStartRunID]. With safe restarts, no process starts as a
 // master, and a master restarts as a replica of the unused address. A replica that restarts with its
-// own replicaof directive is no evidence either way.
-func lastSafeStart(was, now Instance, startedSafely bool) string {
+// own replicaof directive is no evidence either way, even if a failover has promoted it before its
+// restart was recorded.
+func (m *Master) lastSafeStart(was, now Instance, startedSafely bool) string {
+	promoted := m.Failover != nil && m.Failover.To == was.Addr && was.Role == RoleReplica
 	switch {
 	case startedSafely:
 		return now.RunID
-	case was.RunID != now.RunID && (was.Role == RoleMaster || now.Role == RoleMaster):
+	case was.RunID != now.RunID && (was.Role == RoleMaster || now.Role == RoleMaster) && !promoted:
 		return ""
 	}
 	return was.SafeStartRunID

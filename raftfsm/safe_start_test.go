@@ -3,6 +3,7 @@ package raftfsm_test
 import (
 	"testing"
 
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -40,5 +41,22 @@ func TestSafeStartIsKeptUntilAStartContradictsIt(t *testing.T) {
 		if got := l.master("m").InstanceRef(raftfsm.AddrOf(addr(901))).SafeStartRunID; got != step.want {
 			t.Errorf("after %s: got run ID %q, want %q", step.what, got, step.want)
 		}
+	}
+}
+
+// A failover can promote a restarted replica before any fact about its new process is committed.
+func TestPromotionOfARestartedReplicaKeepsItsSafeStart(t *testing.T) {
+	l := newLog(t)
+	l.ok(raise(raftfsm.SafeStartLevel))
+	l.ok(monitor("m", 1))
+	start := l.facts("m", 901)
+	start.GetStateFacts().GetInstances()[0].SafeStart = true
+	l.ok(start)
+	l.ok(l.beginSwitchover("m", 901))
+	c := switchTo("m", l.master("m").Failover.Epoch, 1, 901)
+	c.GetSwitchMaster().Promoted = &raftlogv1.InstanceFacts{Address: addr(901), RunId: "new", Role: raftfsm.RoleMaster}
+	l.ok(c)
+	if in := l.master("m").InstanceRef(raftfsm.AddrOf(addr(901))); in.RunID != "new" || in.SafeStartRunID != "run901" {
+		t.Errorf("got run ID %q and the safe start of %q, want new and run901", in.RunID, in.SafeStartRunID)
 	}
 }
