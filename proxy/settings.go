@@ -45,7 +45,7 @@ type Settings struct {
 	Services []Service
 	// Wait is how long a client waits for an instance to become available.
 	Wait time.Duration
-	// Grace is how long connections may stay open after their service has stopped.
+	// Grace is how long connections keep working after their service has stopped. They are then drained.
 	Grace time.Duration
 	// Allow lists the networks that clients may connect from. If it is empty, all are allowed.
 	Allow []netip.Prefix

@@ -17,8 +17,7 @@ type Group struct {
 	// successor. Established connections stay open.
 	Unavailable bool
 	// Leaving is set if the master is about to be replaced. New connections wait for the successor.
-	// Established connections are closed, because the master may now reject or lose writes. In
-	// synchronous mode, they are drained first.
+	// Established connections are drained, because the master may now reject or lose writes.
 	Leaving bool
 	// Replicas are the replicas that can serve reads.
 	Replicas []Backend
