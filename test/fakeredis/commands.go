@@ -103,12 +103,17 @@ func (c *client) clientList() string {
 		if len(o.channels) > 0 {
 			flags = "P"
 		}
+		unsent := 0
+		if time.Now().Before(o.outputUntil) {
+			unsent = 1
+		}
 		age := int64(time.Since(o.opened) / time.Second)
 		fmt.Fprintf(&b,
 			"id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=0 flags=%s db=0 sub=%d psub=0 ssub=0 multi=-1 "+
-				"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=1024 rbp=0 obl=0 oll=0 omem=0 tot-mem=1800 events=r "+
+				"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=1024 rbp=0 obl=0 oll=%d omem=0 tot-mem=1800 events=r "+
 				"cmd=ping user=%s redir=-1 resp=2\n",
-			o.id, o.conn.RemoteAddr(), o.conn.LocalAddr(), o.id+5, o.name, age, flags, len(o.channels), o.user)
+			o.id, o.conn.RemoteAddr(), o.conn.LocalAddr(), o.id+5, o.name, age, flags, len(o.channels), unsent,
+			o.user)
 	}
 	return bulk(b.String())
 }

@@ -467,6 +467,17 @@ func (i *Instance) Clients() []string {
 	return names
 }
 
+// DelayOutput makes CLIENT LIST show an unsent reply for the named connection, for the duration d.
+func (i *Instance) DelayOutput(name string, d time.Duration) {
+	i.net.mu.Lock()
+	defer i.net.mu.Unlock()
+	for _, c := range i.clients() {
+		if c.name == name {
+			c.outputUntil = time.Now().Add(d)
+		}
+	}
+}
+
 // Config returns the value of a setting.
 func (i *Instance) Config(name string) string {
 	i.net.mu.Lock()

@@ -25,6 +25,8 @@ type client struct {
 	loggedIn bool
 	closing  bool // close after the reply
 	channels map[string]bool
+	// outputUntil is when the client will have read its last reply.
+	outputUntil time.Time
 
 	multi  bool
 	dirty  bool

@@ -170,6 +170,14 @@ var mutants = []mutant{
 		"b.set != b.latestSet() || b.set.Blocked ||", "b.set != b.latestSet() ||",
 	},
 	{
+		"a drain half-closes a connection while a reply is outstanding", "proxy/drain.go",
+		"(replaced || !d.awaitsReply(l))", "(replaced || d.awaitsReply(l) || true)",
+	},
+	{
+		"new clients are connected while replies cannot be released", "proxy/gate.go",
+		"return b, b.snapshot().isReleasing()", "return b, b.snapshot().problem == nil",
+	},
+	{
 		"a broken barrier connection is redialed for the same clients", "proxy/supervise.go",
 		"g.dropLinks(everyLink)", "",
 	},

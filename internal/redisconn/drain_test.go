@@ -1,0 +1,49 @@
+package redisconn
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+)
+
+// A client counts as receiving only while the instance cannot write its reply. That is also reported
+// if the instance refuses the pause.
+func TestRealPauseAndListReceiving(t *testing.T) {
+	t.Parallel()
+	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
+	mustDial(t, &Dialer{}, target(t, r.Addr()), "idle")
+	if _, err := c.Do(bounded(t), "SETRANGE", "large", strconv.Itoa(32<<20), "x"); err != nil {
+		t.Fatal(err)
+	}
+	slow, err := net.Dial("tcp", r.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = slow.Close() }()
+	if _, err := slow.Write([]byte("GET large\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	var want []int64
+	poll.True(t, "the slow client to have output", func() bool {
+		states, _ := c.ClientStates(bounded(t))
+		for _, state := range states {
+			if state.Addr == slow.LocalAddr().String() && state.HasOutput {
+				want = []int64{state.ID}
+			}
+		}
+		return want != nil
+	})
+
+	if got, err := c.Receiving(bounded(t)); !slices.Equal(got, want) || err != nil {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	got, err := c.PauseAndListReceiving(bounded(t), -limit)
+	if _, refused := errors.AsType[ReplyError](err); !refused || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v and the refusal of a negative lease", got, err, want)
+	}
+}
