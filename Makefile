@@ -217,6 +217,11 @@ test-servers: runner ## the core of e2e with five Redis and Valkey versions, whi
 		$(RUN) PATH=$(CURDIR)/bin/servers/$${upgrade%:*}:$$PATH E2E_NEWER=$(CURDIR)/bin/servers/$${upgrade#*:}/redis-server \
 			TEST_EXTENDED=1 -timeout 6m -run '^TestRollHosts$$' ./test/e2e; \
 	done
+	@set -e; for upgrade in bullseye-redis:bookworm-redis trixie-valkey:sid-valkey; do \
+		echo "synchronous mode from $${upgrade%:*} to $${upgrade#*:}"; \
+		$(RUN) PATH=$(CURDIR)/bin/servers/$${upgrade%:*}:$$PATH E2E_NEWER=$(CURDIR)/bin/servers/$${upgrade#*:}/redis-server \
+			TEST_EXTENDED=1 -timeout 6m -run '^TestSync(OlderMembers|Upgrade|RejectedCommands)$$' ./test/e2e; \
+	done
 
 .PHONY: bench
 bench: redis ## measures many masters against redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment, NODES=1 monitors the 9,000 masters with one node

@@ -10,6 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -79,7 +81,7 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: timestampMessage(m.ODownAtMs),
 		Pause: pauseMessage(m.Pause), Hold: pauseMessage(m.Hold),
 		ReplicaCount: uint32(max(0, len(m.Instances)-1)), HistoryCount: uint32(len(m.History)),
-		SyncSet: syncSetMessage(m.Sync), Zone: m.Zone(),
+		SyncSet: syncSetMessage(m, v.unsuitability), Zone: m.Zone(),
 	}
 	for _, p := range m.FailbackSuspensions {
 		if !p.Expired(v.now.UnixMilli()) {
@@ -99,8 +101,12 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 	return out
 }
 
-// syncSetMessage converts an in-sync set, and returns nil for nil.
-func syncSetMessage(s *raftfsm.SyncSet) *sentinelv1.SyncSet {
+// syncSetMessage converts the in-sync set of m, and returns nil if it has none.
+func syncSetMessage(
+	m *raftfsm.Master,
+	unsuitability func(*raftfsm.Master, raftfsm.Addr) raftfsm.Unsuitability,
+) *sentinelv1.SyncSet {
+	s := m.Sync
 	if s == nil {
 		return nil
 	}
@@ -110,9 +116,24 @@ func syncSetMessage(s *raftfsm.SyncSet) *sentinelv1.SyncSet {
 	for _, r := range s.Replicas {
 		out.Replicas = append(out.Replicas, &sentinelv1.SyncReplica{
 			Address: addressMessage(r.Addr), Listed: addressMessage(r.Listed), RunId: r.RunID, Joining: r.Joining,
+			Unsuitable: !unsuitability(m, r.Addr).IsZero(),
 		})
 	}
 	return out
+}
+
+// unsuitability returns why the replica at a is unsuitable for synchronous mode, according to the state and
+// this node's observations.
+func (v view) unsuitability(m *raftfsm.Master, a raftfsm.Addr) raftfsm.Unsuitability {
+	return lineage.Unsuitability(v.observed(m), a, nil)
+}
+
+// observed returns m in the form that the rules of a failover take, without a leader's memory.
+func (v view) observed(m *raftfsm.Master) observed.View {
+	return observed.View{
+		State: v.st, Master: m, Now: v.now,
+		Observe: func(a raftfsm.Addr) (Observation, bool) { return v.observe(a), true },
+	}
 }
 
 // status returns the most severe status of the recorded master, according to the replicated votes
@@ -170,6 +191,9 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 			Instance: addressMessage(in.Addr),
 			Counts:   raftfsm.CountsAsDown(vote.Cause) && v.st.IsVoter(vote.Node),
 		})
+	}
+	if u := v.unsuitability(m, in.Addr); !u.IsZero() {
+		out.Unsuitability = &sentinelv1.Unsuitability{Code: u.Code, Detail: u.Detail}
 	}
 	out.Observation = v.observation(m, in.Addr)
 	return out

@@ -204,7 +204,8 @@ func (s *adminService) ExplainMaster(
 		PlannedWinner:     addressMessage(x.Planned.Best),
 		PlannedCandidates: predictedCandidates(m, x, x.Planned.Candidates),
 		Warnings:          blockerMessages(x.Warnings),
-		WritesNeed:        needed, SyncSet: syncSetMessage(m.Sync), Zone: m.Zone(), HomeZone: m.Options.HomeZone,
+		WritesNeed:        needed, Zone: m.Zone(), HomeZone: m.Options.HomeZone,
+		SyncSet: syncSetMessage(m, s.reader.view(st).unsuitability),
 	}, nil
 }
 

@@ -86,7 +86,7 @@ func (s *sentinelService) ListReplicas(
 	}
 	return &sentinelv1.ListReplicasResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Replicas: replicas, NextPageToken: more,
-		Epoch: m.Epoch, SyncSet: syncSetMessage(m.Sync),
+		Epoch: m.Epoch, SyncSet: syncSetMessage(m, (*raftfsm.Master).RecordedUnsuitability),
 	}, nil
 }
 

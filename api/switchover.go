@@ -115,14 +115,20 @@ func (fs *failoverStarter) Switchover(
 }
 
 // harmWarnings returns a warning for each harm of the switchover f, according to the profiles that
-// were read for it. before is the group as it was before f began.
+// were read for it, and one if f leaves no suitable replica. before is the group as it was before f began.
 func (fs *failoverStarter) harmWarnings(before *raftfsm.Master, f *sentinelv1.Failover) (warnings []string) {
 	to, err := parseAddress("to", f.GetTo())
 	if err != nil {
 		return nil
 	}
-	for _, h := range fs.failovers.ExplainCached(fs.node.State(), before).Harms[to] {
+	x := fs.failovers.ExplainCached(fs.node.State(), before)
+	for _, h := range x.Harms[to] {
 		warnings = append(warnings, fmt.Sprintf("promoting %s harms clients: %s", to, h.Detail))
+	}
+	if why := x.OnlyUnsuitable[to]; why != "" {
+		warnings = append(warnings, fmt.Sprintf("with %s as the master, every replica may skip writes (%s). "+
+			"Replies continue, but %s is not failed over automatically until a replica is upgraded or resynced; "+
+			"see sentinelctl status", to, why, before.Name))
 	}
 	return warnings
 }

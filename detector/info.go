@@ -138,7 +138,8 @@ func (i *Info) Differs(j *Info) bool {
 	}
 	process := i.RunID != j.RunID || i.Role != j.Role || i.FailoverState != j.FailoverState
 	persisting := i.Loading != j.Loading || i.Saving != j.Saving || i.Rewriting != j.Rewriting
-	data := i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || (i.Size == 0) != (j.Size == 0)
+	data := i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || (i.Size == 0) != (j.Size == 0) ||
+		i.ErrorReplies != j.ErrorReplies
 	master := i.MasterHost != j.MasterHost || i.MasterPort != j.MasterPort
 	link := i.MasterLinkUp != j.MasterLinkUp || i.SyncInProgress != j.SyncInProgress
 	settings := i.Priority != j.Priority || i.Unannounced != j.Unannounced || i.Zone != j.Zone
@@ -204,6 +205,10 @@ func (i *Info) setField(name, value []byte) {
 		i.FailoverState = printableValue(value)
 	case "repl_backlog_first_byte_offset":
 		i.BacklogFrom = parseNumber(value, 0)
+	case "repl_backlog_size":
+		i.BacklogLimit = parseNumber(value, 0)
+	case "unexpected_error_replies":
+		i.ErrorReplies = parseNumber(value, 0)
 	case "repl_backlog_histlen":
 		i.BacklogSize = parseNumber(value, 0)
 	case "min_slaves_good_slaves":

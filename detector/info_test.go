@@ -62,7 +62,7 @@ func TestParseInfo(t *testing.T) {
 		}},
 		{"a backlog", "role:master\r\nrepl_backlog_active:1\r\nrepl_backlog_size:1048576\r\nrepl_backlog_first_byte_offset:15\r\nrepl_backlog_histlen:42\r\n", &Info{
 			Role: raftfsm.RoleMaster, SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1,
-			BacklogFrom: 15, BacklogSize: 42,
+			BacklogFrom: 15, BacklogSize: 42, BacklogLimit: 1048576,
 		}},
 		{"who reads its stream is no replica", "role:master\r\nslave0:ip=10.0.0.9,port=0,state=online,offset=7,lag=0\r\n", &Info{
 			Role: raftfsm.RoleMaster, SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1,

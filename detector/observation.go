@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -61,6 +62,8 @@ type Observation struct {
 	FirstReading FirstReading
 	// Start describes the data at the last restart or promotion. It is nil only if Info is nil.
 	Start *Start
+	// FullResync records the full resyncs of the current process.
+	FullResync FullResync
 	// RoleSince is when the instance first reported its current role, or zero if it never has.
 	RoleSince time.Time
 	// Rebooted is true if the instance has restarted and has not replied +PONG since.
@@ -252,6 +255,11 @@ type Info struct {
 	// BacklogFrom is the first offset in the replication backlog, and BacklogSize is the number of
 	// bytes in it. Both are 0 without a backlog.
 	BacklogFrom, BacklogSize int64
+	// BacklogLimit is repl-backlog-size.
+	BacklogLimit int64
+	// ErrorReplies is unexpected_error_replies, which counts the replicated commands that the process has
+	// rejected. A replica acknowledges them all the same.
+	ErrorReplies int64
 
 	// Only a replica reports the fields from MasterHost to Unannounced.
 	MasterHost     string
@@ -274,6 +282,9 @@ type Info struct {
 	// [MaxInfoText] bytes.
 	Text string
 }
+
+// Release returns the server's version.
+func (i *Info) Release() release.Release { return release.Release{Redis: i.Version, Valkey: i.Valkey} }
 
 // ReplicaLine is one slaveN line of a master's INFO.
 type ReplicaLine struct {

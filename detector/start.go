@@ -65,7 +65,7 @@ func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 // WithInfo returns a copy of o with a new INFO reading that was taken at the given time. Only Info,
 // InfoAt and Start are updated.
 func (o Observation) WithInfo(i *Info, at time.Time) Observation {
-	o.Start = o.nextStart(i, at)
+	o.Start, o.FullResync = o.nextStart(i, at), o.FullResync.Next(o.Info, i, at)
 	o.Info, o.InfoAt = i, at
 	return o
 }

@@ -24,6 +24,41 @@ var syncEntries = map[string]Entry{
 			"Writes are then acknowledged without a second copy, and are lost if the master loses its data",
 		Commands: run("sentinelctl replicas {master}"),
 	},
+	"sync_no_suitable_member": {
+		Severity: Problem,
+		Effect:   effectNoFailover,
+		Condition: "A master is in synchronous mode, and every member of its in-sync set is unsuitable: see " +
+			"`sync_replica_unsuitable` and `sync_resync_needed`. Replies continue, also with " +
+			"`sync-replication strict`. The finding shows the command for a forced failover.",
+		Why: "these replicas acknowledge commands that they reject, so only the master is sure to have the " +
+			"acknowledged writes",
+		Advice: "restart a replica with the master's release and modules, or resync a replica that has rejected " +
+			"commands",
+		Commands: run("sentinelctl replicas {master}"),
+	},
+	"sync_replica_unsuitable": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A replica of a master in synchronous mode may reject the master's commands, because its release " +
+			"is older, or it is missing a module. The finding also appears after the restart of such a replica, " +
+			"until the full resync that the cluster then begins.",
+		Why: unsuitableWhy,
+		Advice: "give the replica the master's release and modules. Only a full resync restores the writes that " +
+			"it has skipped",
+		Commands: run("sentinelctl diff {master}"),
+	},
+	"sync_resync_needed": {
+		Severity: Problem,
+		Effect:   effectAfterFailover,
+		Condition: "A replica of a master in synchronous mode has rejected replicated commands " +
+			"(`unexpected_error_replies`) since its last full resync. The finding shows the command that forces a " +
+			"full resync. A restart of the replica has the same result from feature level 13.",
+		Why: unsuitableWhy,
+		Advice: "find the rejected commands in the replica's log (search for CRITICAL), and fix the cause, such as " +
+			"a renamed command or a direct write to the replica. Then force a full resync, which replaces the " +
+			"replica's data with the master's. Do that only while the master is up",
+		Commands: run("{redis-cli} INFO stats"),
+	},
 	"sync_slow_member": {
 		Severity: Problem,
 		Effect:   effectSlowReplies,
@@ -121,3 +156,7 @@ var syncEntries = map[string]Entry{
 const restoreMemberAdvice = "make sure that a replica is running, replicates directly from the master, and has a " +
 	"replica-priority above 0. It must also announce a unique address, and allow CLIENT LIST and CLIENT KILL. " +
 	"The replica joins the in-sync set automatically when it has caught up"
+
+// unsuitableWhy explains the findings about a replica that may skip writes.
+const unsuitableWhy = "a replica acknowledges a command even if it rejects the command. It is therefore not promoted " +
+	"automatically, and is a member of the in-sync set only while no suitable replica is available"

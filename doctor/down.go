@@ -122,7 +122,7 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote",
 			rep.expand(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockNoSyncReplica):
-		aboutRestart = len(m.Sync.Members()) == 0
+		aboutRestart = len(w.suitableMembers()) == 0
 		adviseOnSyncDown(f, rep, w)
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
 		aboutRestart = true

@@ -67,7 +67,7 @@ func checkGroup(r *report, f Facts, g Group) {
 		rep.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked",
 			"failover_stuck", "no_replica", "no_promotable",
 			"replica_syncing", "replication_down", "command_denied",
-			"sync_no_member", "sync_strict_no_member", "sync_master_restarted")
+			"sync_no_member", "sync_strict_no_member", "sync_no_suitable_member", "sync_master_restarted")
 		checkMasterauth(rep, g)
 		checkResyncLoop(rep, g, f.Now)
 	})

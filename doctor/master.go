@@ -69,6 +69,7 @@ func CheckMaster(w MasterView) []Finding {
 	}
 	if onlyMinority := !m.IsODown() && w.Ready != nil && !w.Ready.MasterInDoubt; !down || onlyMinority {
 		blockers = checkSyncSet(rep, w, blockers)
+		checkUnsuitableReplicas(rep, w)
 	}
 	for _, b := range blockers {
 		switch {

@@ -9,7 +9,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
-	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -28,7 +27,7 @@ var replicaBlockerCodes = []string{
 }
 
 // checkSyncSet reports a master in synchronous mode that has restarted, or whose in-sync set has no
-// working member. It returns the blockers that its finding does not cover. The master must not be
+// working and suitable member. It returns the blockers that its finding does not cover. The master must not be
 // in doubt.
 func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (others []failover.Blocker) {
 	m := w.Master
@@ -50,6 +49,8 @@ func checkSyncSet(rep *reporter, w MasterView, blockers []failover.Blocker) (oth
 		reportNoMember(rep, w, causes)
 	case m.Options.SyncReplication == raftfsm.SyncStrict && !slices.ContainsFunc(m.Sync.Members(), w.mayAcknowledge):
 		reportStalledMembers(rep, w, causes)
+	case len(w.suitableMembers()) == 0:
+		reportNoSuitableMember(rep, w)
 	default:
 		return blockers
 	}
@@ -107,7 +108,8 @@ func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
 func reportStalledMembers(rep *reporter, w MasterView, causes []failover.Blocker) {
 	f := rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member", "failover_blocked",
 		"every member of the in-sync set of master %s has stopped acknowledging (%s), so its proxies release no "+
-			"replies (sync-replication strict)%s", w.Master.Name, joinMembers(w.Master), causeSuffix(causes))
+			"replies (sync-replication strict)%s", w.Master.Name, joinMembers(w.Master.Sync.Members()),
+		causeSuffix(causes))
 	f.Advice += relaxStrictCommand(w.Master)
 }
 
@@ -120,10 +122,10 @@ func causeSuffix(causes []failover.Blocker) string {
 	return ": " + causes[len(causes)-1].Detail
 }
 
-// joinMembers lists the first members of the in-sync set.
-func joinMembers(m *raftfsm.Master) string {
+// joinMembers lists the first few of the given members of the in-sync set.
+func joinMembers(all []raftfsm.SyncReplica) string {
 	var members []string
-	for _, r := range m.Sync.Members() {
+	for _, r := range all {
 		members = append(members, r.Addr.String())
 	}
 	return text.JoinFirstFew(members, ", ")
@@ -149,7 +151,12 @@ func reportSyncRestart(rep *reporter, w MasterView, causes []failover.Blocker) {
 	case len(causes) > 0 && len(m.Sync.Members()) > 0:
 		why := "; " + causes[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
-		f.Advice = recoverMemberAdvice(m) + ". " + giveUpMembersAdvice(m) + ". " + forcePromotionAdvice(w)
+		first := "choose between the master's data and a replica's, because no member is known to have every " +
+			"acknowledged write"
+		if len(w.suitableMembers()) > 0 {
+			first = recoverMemberAdvice(w)
+		}
+		f.Advice = first + ". " + giveUpMembersAdvice(m) + ". " + forcePromotionAdvice(w)
 	case m.Pause != nil:
 		f.setAdvice("resume automatic failover, so that a member is promoted. If you restarted the master with "+
 			"other data on purpose, wait until the replicas have resynced instead",
@@ -166,7 +173,7 @@ func (w MasterView) bestManualMember() (best raftfsm.Addr) {
 	for _, r := range w.Master.Sync.Members() {
 		o := w.Seen(r.Addr)
 		switch i := o.Info; {
-		case o.Down || !lineage.HasAcknowledgedWrites(observed.View{Master: w.Master}, r.Addr, i):
+		case o.Down || !lineage.HasAcknowledgedWrites(w.observed(), r.Addr, i):
 		case i.Priority > 0 && !w.Master.NeedsManualFailover(r.Addr):
 			return raftfsm.Addr{}
 		case i.Offset > most:
@@ -179,8 +186,8 @@ func (w MasterView) bestManualMember() (best raftfsm.Addr) {
 // adviseOnSyncDown sets the advice of a master_down finding if no member of the in-sync set can be
 // promoted. The master must have a replica. The steps that can lose data are not among the commands.
 func adviseOnSyncDown(f *Finding, rep *reporter, w MasterView) {
-	if len(w.Master.Sync.Members()) > 0 {
-		f.Advice = recoverMemberAdvice(w.Master)
+	if len(w.suitableMembers()) > 0 {
+		f.Advice = recoverMemberAdvice(w)
 	} else {
 		adviseWithoutSuccessor(f, rep, w)
 	}
@@ -188,8 +195,8 @@ func adviseOnSyncDown(f *Finding, rep *reporter, w MasterView) {
 }
 
 // recoverMemberAdvice is the advice that loses no acknowledged write if no member can be promoted.
-func recoverMemberAdvice(m *raftfsm.Master) string {
-	return "reconnect or unblock a member of the in-sync set (" + joinMembers(m) +
+func recoverMemberAdvice(w MasterView) string {
+	return "reconnect or unblock a member of the in-sync set (" + joinMembers(w.suitableMembers()) +
 		"), but do not restart it. A member that has kept running has every acknowledged write, " +
 		"and is promoted automatically"
 }
@@ -204,20 +211,33 @@ func giveUpMembersAdvice(m *raftfsm.Master) string {
 		"acknowledged writes that it did not load from disk: " + strings.Join(commands, " && ")
 }
 
-// forcePromotionAdvice describes the manual promotion of a replica outside the in-sync set.
+// forcePromotionAdvice describes the manual promotion of a replica that is outside the in-sync set or unsuitable.
+// It prefers a replica that has skipped no write, and then the highest offset.
 func forcePromotionAdvice(w MasterView) string {
-	const advice = "A manual failover to a replica outside the set permanently loses the acknowledged writes that " +
+	advice := "A manual failover to a replica outside the set permanently loses the acknowledged writes that " +
 		"the replica is missing"
 	var best raftfsm.Addr
-	most := int64(-1)
+	var bestRank []int64
 	for _, in := range w.Master.Replicas() {
-		if i := w.Seen(in.Addr).Info; i != nil && i.Offset > most && w.mayJoinSyncSet(in) &&
-			!w.Master.Sync.HasMember(in.Addr) {
-			best, most = in.Addr, i.Offset
+		i := w.Seen(in.Addr).Info
+		isSuitableMember := w.Master.Sync.HasMember(in.Addr) && w.unsuitability(in.Addr).IsZero()
+		if i == nil || i.Offset < 0 || !w.mayJoinSyncSet(in) || isSuitableMember {
+			continue
+		}
+		rank := []int64{1, i.Offset}
+		if lineage.NeedsFullResync(w.observed(), in.Addr, i) {
+			rank[0] = 0
+		}
+		if slices.Compare(rank, bestRank) > 0 {
+			best, bestRank = in.Addr, rank
 		}
 	}
 	if best.IsZero() {
 		return advice
+	}
+	if !w.unsuitability(best).IsZero() {
+		advice = "If the master fails for good, you can force a failover, which permanently loses the acknowledged " +
+			"writes that the replica has skipped or is missing"
 	}
 	return advice + ": sentinelctl failover " + text.Args(w.Master.Name, "--force", "--to", best.String())
 }

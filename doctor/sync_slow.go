@@ -18,7 +18,8 @@ func checkSlowMembers(rep *reporter, w MasterView) {
 	for _, slow := range w.Ready.SlowMembers {
 		f := rep.addVerbatim(slow.Addr, "sync_slow_member", "", "master %s: %s", w.Master.Name, slow.Detail)
 		hasOtherMember := slices.ContainsFunc(w.Master.Replicas(), func(in raftfsm.Instance) bool {
-			return in.Addr != slow.Addr && w.Master.Sync.HasMember(in.Addr) && w.mayJoinSyncSet(in)
+			return in.Addr != slow.Addr && w.Master.Sync.HasMember(in.Addr) && w.mayJoinSyncSet(in) &&
+				w.unsuitability(in.Addr).IsZero()
 		})
 		if !hasOtherMember {
 			adviseOnLastSlowMember(f, rep, w, slow.Addr)

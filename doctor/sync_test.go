@@ -60,9 +60,23 @@ func syncSetCases() []findingCase {
 		s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")})
 		s.Sync.Replicas = append(s.Sync.Replicas, raftfsm.SyncReplica{Addr: at("r3")})
 	}
+	older := func(s *scene) {
+		s.master.Info.Version, s.master.Info.Role, s.replica.Info.Version = "7.0.15", raftfsm.RoleMaster, "6.0.16"
+	}
+	rejected := func(s *scene) { s.replica.Info.RunID, s.replica.Info.ErrorReplies = "run3", 1 }
+	const onlyUnsuitable = "sync_no_suitable_member/failover_blocked sync_replica_unsuitable/"
 	const alone, restart = "sync_no_member/failover_blocked", "sync_master_restarted/failover_blocked"
 	return []findingCase{
 		{"a member", syncFindings(), "", ""},
+		{"the only member is older", syncFindings(unpromotable, older), onlyUnsuitable, "runs Redis 6.0.16"},
+		{
+			"the only strict member is older", syncFindings(strict, lastAck(0), unpromotable, older), onlyUnsuitable,
+			"is not failed over automatically",
+		},
+		{
+			"one of two members has rejected a command", syncFindings(secondMember, rejected),
+			"sync_resync_needed/", "unexpected_error_replies",
+		},
 		{"a replica is about to join", syncFindings(aloneFor(time.Second)), alone + "~", "continues alone"},
 		{"a replica does not join", syncFindings(aloneFor(time.Minute)), alone, "continues alone"},
 		{

@@ -48,6 +48,11 @@ func isFree(c *cluster, w eventArgs) bool {
 
 func isSynchronous(c *cluster, _ eventArgs) bool { return c.master().Sync != nil }
 
+func replicatesSynchronously(c *cluster, w eventArgs) bool {
+	head := c.server(c.master().Address)
+	return isSynchronous(c, w) && head.responds() && c.replicates(w.redis(0), head)
+}
+
 func hasZones(c *cluster, _ eventArgs) bool { return c.st.ZonesConfigured() }
 
 func areDifferent(_ *cluster, w eventArgs) bool { return w.text[0] != w.text[1] }
@@ -142,6 +147,11 @@ var chances = withPatterns([]chance{
 	{1, "zone Z fails", hasZones, nil},
 	{10, "a client writes through proxy P", isSynchronous, nil},
 	{20, "a client writes through proxy Q", isSynchronous, nil},
+	{4, "I is upgraded", isSynchronous, nil},
+	{3, "I restarts with a module", isSynchronous, nil},
+	{5, "I will reject the next write through a proxy", isSynchronous, nil},
+	{1, "I receives CONFIG RESETSTAT", isSynchronous, nil},
+	{3, "an operator forces a full resync of I", replicatesSynchronously, nil},
 	{8, "proxy Q is disconnected from the nodes", isSynchronous, nil},
 	{8, "proxy Q reconnects to the nodes", isSynchronous, nil},
 	{3, "an operator forces a failover", always, nil},

@@ -76,6 +76,7 @@ func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...s
 		c.raise(level)
 	}
 	for _, r := range servers {
+		r.exiting = c.excuseUnseenErrors
 		if r.zone != "" {
 			c.mapZone(r.zone)
 		}

@@ -14,6 +14,10 @@ type data struct {
 	// cluster sees neither: they are the truth that its decisions are checked against.
 	writes  []string
 	batches []batch
+	// skipped lists the writes that were replicated but rejected, and needs has the requirements of the
+	// writes that were sent through a proxy.
+	skipped []string
+	needs   map[string]requirements
 	// libraries counts the function libraries.
 	libraries int64
 	// previous is the data before the last write, or nil.

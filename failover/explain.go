@@ -24,6 +24,8 @@ type Explanation struct {
 	// Harms has the problems that clients would have after a switchover to each replica. It omits
 	// replicas that could not be compared with the master.
 	Harms map[raftfsm.Addr][]candidates.Harm
+	// OnlyUnsuitable has the result of [candidates.OnlyUnsuitableAfter] for each replica for which it is not "".
+	OnlyUnsuitable map[raftfsm.Addr]string
 	// Loss estimates what a failover would lose now. It is a lower bound or unknown, and never
 	// exact.
 	Loss raftfsm.Loss
@@ -51,11 +53,22 @@ func Explain(v observed.View) Explanation {
 		}
 	}
 	e.Warnings = append(e.Warnings, r.Warnings...)
-	e.Loss, e.Harms = lossOf(e.Choice), harmsOfReplicas(v)
+	e.Loss, e.Harms, e.OnlyUnsuitable = lossOf(e.Choice), harmsOfReplicas(v), onlyUnsuitableAfter(v)
 	if o, ok := v.Observe(v.Master.Address); ok && o.Info != nil {
 		e.MasterAgeMs = v.Now.Sub(o.InfoAt).Milliseconds()
 	}
 	return e
+}
+
+// onlyUnsuitableAfter returns [Explanation.OnlyUnsuitable].
+func onlyUnsuitableAfter(v observed.View) map[raftfsm.Addr]string {
+	reasons := map[raftfsm.Addr]string{}
+	for _, a := range v.ReplicaAddrs() {
+		if why := candidates.OnlyUnsuitableAfter(v, a); why != "" {
+			reasons[a] = why
+		}
+	}
+	return reasons
 }
 
 // harmsOfReplicas returns [Explanation.Harms].

@@ -53,7 +53,7 @@ func failBack(v observed.View) steps.Step {
 			if !isDue(in) {
 				return candidates.RejectZone, "it has not been in sync in the home zone for failback-after-milliseconds"
 			}
-			return candidates.CheckHarmless(v, in, o)
+			return candidates.CheckFailback(v, in, o)
 		})
 	if _, fresh := v.Info(m.Address); !fresh || len(sel.Stale) > 0 {
 		return steps.Measure{Instances: append(due, m.Address), Reason: "a failback is due", For: v.ProbePeriod()}
@@ -116,7 +116,7 @@ func failbackRejection(v observed.View) (why string) {
 			continue
 		}
 		o, _ := v.Observe(in.Addr)
-		switch code, detail := candidates.CheckHarmless(v, in, o); code {
+		switch code, detail := candidates.CheckFailback(v, in, o); code {
 		case candidates.RejectHarmful:
 			if awaitsProfile(v, in.Addr) || awaitsProfile(v, m.Address) {
 				return ""

@@ -148,6 +148,10 @@ func (c *cluster) perform(step steps.Step) {
 		c.limit(step)
 	case steps.ChangeSyncSet:
 		c.changeSyncSet(step)
+	case steps.SetCompatibility:
+		c.setCompatibility(step)
+	case steps.Resync:
+		c.forceResync(step.Instance)
 	case steps.Admit:
 		c.admit(step)
 	default:
@@ -239,8 +243,8 @@ func (c *cluster) notePromotionFailure(a raftfsm.Addr, why string) {
 }
 
 // with returns a copy of m in which a maps to v.
-func with[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
-	out := map[raftfsm.Addr]V{a: v}
+func with[K comparable, V any](m map[K]V, a K, v V) map[K]V {
+	out := map[K]V{a: v}
 	for k, old := range m {
 		if k != a {
 			out[k] = old

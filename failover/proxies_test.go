@@ -68,6 +68,7 @@ func (c *cluster) writeThrough(name string) {
 		return
 	}
 	r.write(1, time.Time{})
+	r.useAllFeatures()
 	r.offset += barrierBytes
 	c.replicate()
 	for _, required := range p.set.Replicas {
@@ -84,7 +85,9 @@ func (c *cluster) writeThrough(name string) {
 
 // hasAcknowledgedWrites reports whether a server has every write that a proxy has acknowledged.
 func (c *cluster) hasAcknowledgedWrites(r *redis) bool {
-	return !slices.ContainsFunc(c.acknowledged, func(write string) bool { return !slices.Contains(r.writes, write) })
+	return !slices.ContainsFunc(c.acknowledged, func(write string) bool {
+		return !slices.Contains(r.writes, write) || slices.Contains(r.skipped, write)
+	})
 }
 
 // checkPromise checks a change of the master or its process against the promise of synchronous mode.
@@ -106,7 +109,8 @@ func (c *cluster) checkPromise(was *raftfsm.Master) {
 	forced := switched && f.Kind == raftfsm.KindForced || c.overruled
 	for _, member := range was.Sync.Members() {
 		r := c.server(member.Addr)
-		if !forced && r.up && r.runID == member.RunID && c.hasAcknowledgedWrites(r) && !c.hasAcknowledgedWrites(head) {
+		if !forced && r.up && r.runID == member.RunID && was.RecordedUnsuitability(r.addr).IsZero() &&
+			c.hasAcknowledgedWrites(r) && !c.hasAcknowledgedWrites(head) {
 			c.t.Fatalf("%s is missing acknowledged writes that the member %s has", head.addr, r.addr)
 		}
 	}

@@ -77,6 +77,9 @@ func random(seed uint64) schedule {
 		return s
 	}
 	kinds := d.kindsOfEvents()
+	if !slices.Contains(s.options, "sync-replication=off") && d.IntN(4) == 0 {
+		kinds = d.mostly(suitabilityEvents)
+	}
 	for range 4 + d.IntN(30) {
 		s.events = append(s.events, d.event(kinds))
 	}
@@ -155,15 +158,25 @@ var blanks = regexp.MustCompile(`\b[INOTWZn]\b`)
 // Rare events then meet far more often, and the faults seldom pile up until no progress can be expected.
 func (d dice) kindsOfEvents() []chance {
 	if d.IntN(4) == 0 {
-		return slices.DeleteFunc(slices.Clone(chances), func(x chance) bool {
-			return !dataEvents.MatchString(x.event) && d.IntN(100) >= 4
-		})
+		return d.mostly(dataEvents)
 	}
 	percent := []int{8, 15, 30, 100}[d.IntN(4)]
 	return slices.DeleteFunc(slices.Clone(chances), func(x chance) bool {
 		return d.IntN(100) >= percent && !slices.Contains(commonEvents, x.event)
 	})
 }
+
+// mostly returns the [chances] that match a pattern, and a few others.
+func (d dice) mostly(events *regexp.Regexp) []chance {
+	return slices.DeleteFunc(slices.Clone(chances), func(x chance) bool {
+		return !events.MatchString(x.event) && d.IntN(100) >= 4
+	})
+}
+
+// suitabilityEvents matches the events that make replicas skip writes, and those that could hide that. One
+// synchronous schedule in four has few others.
+var suitabilityEvents = regexp.MustCompile(`^T later|^I (crashes|starts|restarts)$|upgraded|module|will reject|` +
+	`RESETSTAT|full resync of|writes through proxy P|requests a switchover|becomes the leader`)
 
 // dataEvents matches the events that make copies of the data differ. One schedule in four has few others.
 var dataEvents = regexp.MustCompile(`^T later|^I (receives|saves|starts|crashes|deletes|restarts($| from| without))|` +

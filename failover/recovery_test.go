@@ -208,8 +208,11 @@ func (c *cluster) unpromotable() bool {
 		m.Sync.Members(),
 		func(r raftfsm.SyncReplica) bool { return c.server(r.Addr).absent },
 	)
-	if memberGone && head.runID != m.Sync.MasterRunID {
-		return true // the restarted master waits for that member
+	onlyUnsuitable := len(m.Sync.Members()) > 0 && !slices.ContainsFunc(m.Sync.Members(), func(r raftfsm.SyncReplica) bool {
+		return !c.maySkipWrites(c.server(r.Addr))
+	})
+	if (memberGone || onlyUnsuitable) && head.runID != m.Sync.MasterRunID {
+		return true // the restarted master waits for that member, or for an operator
 	}
 	lost, anyFit := false, false
 	for _, in := range m.Instances {
@@ -217,7 +220,8 @@ func (c *cluster) unpromotable() bool {
 		able := r.priority > 0 && m.IsMember(in.Addr) && in.Quarantine == nil
 		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Includes(in.Addr))
 		member, _ := m.Sync.Replica(in.Addr)
-		fit = fit && (in.Addr == m.Address || m.Sync == nil || member.RunID == r.runID && !member.Joining)
+		fit = fit && (in.Addr == m.Address || m.Sync == nil || member.RunID == r.runID && !member.Joining) &&
+			!c.maySkipWrites(r)
 		if r.keys > 0 && fit {
 			return false
 		}

@@ -75,6 +75,14 @@ type redis struct {
 	// startsUnassigned is set if it is restarted as a replica of [unusedAddr], as in the Helm chart.
 	startsUnassigned bool
 
+	// errorReplies counts the replicated writes that the process has rejected. rejectsNext makes it reject one.
+	errorReplies int64
+	rejectsNext  bool
+	// backlogStart is the offset at which its backlog began.
+	backlogStart int64
+	// exiting is called before a new process replaces the current one. It may be nil.
+	exiting func(*redis)
+
 	saving, rewriting bool
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
@@ -105,6 +113,9 @@ func (r *redis) begin(former string, end int64) {
 
 // start starts the process with the contents of its files.
 func (r *redis) start(now time.Time) {
+	if r.exiting != nil {
+		r.exiting(r)
+	}
 	r.starts++
 	r.formerRunID, r.hadID, r.hadOffset = r.runID, r.id, r.offset
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
@@ -113,7 +124,7 @@ func (r *redis) start(now time.Time) {
 	r.role, r.of, r.link, r.lost, r.heard, r.copyUntil = r.config.role, r.config.of, false, time.Time{},
 		time.Time{}, time.Time{}
 	had := r.data
-	r.volatile, r.unread, r.expired = nil, true, 0
+	r.volatile, r.unread, r.expired, r.errorReplies = nil, true, 0, 0
 	switch {
 	case r.aof: // it has all data, and no history
 		r.offset, r.unplacedAt = 0, now
@@ -140,6 +151,7 @@ func (r *redis) start(now time.Time) {
 	if len(r.writes) == 0 {
 		r.emptyAt = now
 	}
+	r.backlogStart = r.offset
 	r.began, r.beganSize, r.backlog = r.keys, r.size(), r.role == raftfsm.RoleMaster && r.former != ""
 }
 
@@ -300,6 +312,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 		(m.role == raftfsm.RoleMaster || m.link)
 	switch {
 	case serves && r.link && r.id == m.id:
+		r.execute(m)
 		r.take(m, now)
 	case serves && !r.copyUntil.IsZero():
 		if r.copying >= 0 && !now.Before(r.copyUntil) {
@@ -307,6 +320,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 			r.overwritten = &had
 			r.copyUntil, r.link, r.empty = time.Time{}, true, m.keys == 0
 			r.id, r.former, r.formerEnd = m.id, "", -1
+			r.skipped, r.backlogStart = m.skipped, m.offset
 			r.take(m, now)
 			if r.leftover {
 				r.save()
@@ -319,6 +333,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 			r.id, r.former, r.formerEnd = m.id, r.id, r.offset+1
 		}
 		r.link = true
+		r.execute(m)
 		r.take(m, now)
 	case serves:
 		r.unlink(now)
@@ -345,6 +360,7 @@ func (r *redis) unlink(now time.Time) {
 
 func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
+	r.needs = m.needs
 	r.keys, r.flushed, r.offset, r.heard = m.keys, m.flushed, m.offset, now
 	r.writes, r.batches, r.backlog, r.beyondBacklog = m.writes, m.batches, true, false
 	r.libraries, r.previous, r.unplacedAt, r.emptyAt, r.volatile = m.libraries, m.previous, m.unplacedAt, m.emptyAt, nil
@@ -363,9 +379,9 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
 	}
 	i.HasRDB = r.dump != nil && !r.empty && detector.IsRedis7OrLater(r.version)
-	i.Expiring, i.Expired = r.expiring(), r.expired
+	i.Expiring, i.Expired, i.ErrorReplies = r.expiring(), r.expired, r.errorReplies
 	if r.backlog {
-		i.BacklogFrom = 1
+		i.BacklogFrom, i.BacklogSize, i.BacklogLimit = r.backlogStart+1, max(0, r.offset-r.backlogStart), backlogLimit
 	}
 	if i.Loading { // it reports its history once the file is loaded
 		i.Keys, i.Expiring, i.ReplID, i.ReplID2, i.SecondOffset, i.Offset = r.keys/2, 0, "loading-"+r.runID, "", -1, 0

@@ -93,6 +93,8 @@ var rules = []func(observed.View) steps.Step{
 	topology.EndForeignMaintenance,
 	// This applies even during a pause, because the cluster itself demoted the master.
 	undoStepDown,
+	// The evidence that a replica has skipped writes must outlast this leader and the replica's process.
+	fence.RecordCompatibility,
 	// Which replicas may replace a restarted master depends on whether a member is left.
 	fence.DropLostReplicas,
 	// This node can do little for instances that it cannot reach.

@@ -256,6 +256,17 @@ var events = []event{
 	{form("I is set to priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
 	{form("I gets a maxmemory of N keys"), setMaxKeys},
 	{form("I restarts with a maxmemory of N keys"), restartWithMaxKeys},
+	{form("I is upgraded"), func(c *cluster, w eventArgs) {
+		c.restartWith(w.redis(0), func() { w.redis(0).version = newRelease })
+	}},
+	{form("I restarts with a module"), func(c *cluster, w eventArgs) {
+		c.restartWith(w.redis(0), func() { w.redis(0).modules = []string{"json"} })
+	}},
+	{form("I will reject the next write through a proxy"), func(_ *cluster, w eventArgs) {
+		w.redis(0).rejectsNext = true
+	}},
+	{form("I receives CONFIG RESETSTAT"), func(c *cluster, w eventArgs) { c.resetStatistics(w.redis(0)) }},
+	{form("an operator forces a full resync of I"), func(_ *cluster, w eventArgs) { w.redis(0).forceFullResync() }},
 	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) {
 		w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr)
 	}},

@@ -132,6 +132,7 @@ func (s schedule) play() (c *cluster, f *violation) {
 	c.checkProgress()
 	c.liftRestrictions()
 	c.converge()
+	c.checkSuitableMembers()
 	c.rescue()
 	c.predict()
 	c.checkAcknowledgedWrites()

@@ -255,6 +255,8 @@ func (c *cluster) canPromoteAutomatically() bool {
 			return false
 		case r == head:
 			return !needsMember
+		case c.maySkipWrites(r):
+			return false
 		case manual && (m.Zone() == "" || m.ZoneOf(r.addr) != m.Zone()):
 			return false
 		case m.Fence != nil && !m.Fence.Includes(r.addr) && !(demoted && head.keys == 0), needsMember && !c.isMember(r):

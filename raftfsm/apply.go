@@ -170,6 +170,8 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 		return d.beginQuarantine(op.Quarantine)
 	case *raftlogv1.Command_EndQuarantine:
 		return d.endQuarantine(op.EndQuarantine)
+	case *raftlogv1.Command_SetCompatibility:
+		return d.setCompatibility(op.SetCompatibility)
 	case *raftlogv1.Command_Detach:
 		return d.setDetached(op.Detach)
 	case *raftlogv1.Command_Guess:

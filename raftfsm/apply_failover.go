@@ -95,6 +95,8 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 	case automatic && !m.Sync.allowsPromotion(to, lost || master.Role == RoleReplica):
 		return refuse(BadCandidate, "%s is not a member of the in-sync set of master %s (option %s)", to, m.Name,
 			SyncOption)
+	case automatic && !m.RecordedUnsuitability(to).IsZero():
+		return refuse(BadCandidate, "%s may have skipped writes of master %s (option %s)", to, m.Name, SyncOption)
 	case automatic && m.NeedsManualFailover(to):
 		return refuse(BadCandidate, "%s is not in the zone of master %s (option %s)", to, m.Name, CrossZoneOption)
 	case c.GetKind() == KindPlanned && m.IsODown():

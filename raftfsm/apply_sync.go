@@ -152,9 +152,13 @@ func (s *SyncSet) describe() string {
 // durabilityOf returns the durability of a failover that is switching now. The record of the
 // promoted instance must be up to date. The acknowledged writes are safe if that instance is a
 // member and has not restarted, or if the process that acknowledged them handed over all its data.
+// Neither proves anything about an unsuitable replica.
 func (m *Master) durabilityOf(f *Failover) Durability {
 	if m.Sync == nil {
 		return DurabilityUnspecified
+	}
+	if !m.RecordedUnsuitability(f.To).IsZero() {
+		return DurabilityNotGuaranteed
 	}
 	member, _ := m.Sync.Replica(f.To)
 	old, _ := m.Instance(f.From)

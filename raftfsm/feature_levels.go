@@ -184,6 +184,9 @@ const (
 	DetachLevel = 13
 	// SafeStartLevel records that an instance started as a replica of the unused address.
 	SafeStartLevel = 13
+	// SuitabilityLevel adds the SetCompatibility command. A replica that its record shows to be unsuitable is
+	// not promoted automatically in synchronous mode.
+	SuitabilityLevel = 13
 	// quarantinedMemberLevel lets an automatic failover promote a quarantined member of the in-sync
 	// set.
 	quarantinedMemberLevel = 13

@@ -123,6 +123,8 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		return QuarantineLevel, "quarantine"
 	case *raftlogv1.Command_Guess:
 		return QuarantineLevel, "quarantine"
+	case *raftlogv1.Command_SetCompatibility:
+		return SuitabilityLevel, "recording whether a replica is suitable for synchronous mode"
 	case *raftlogv1.Command_Detach:
 		return DetachLevel, "recording a detached replica"
 	case *raftlogv1.Command_StateFacts:

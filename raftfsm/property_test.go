@@ -134,6 +134,13 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 			if l.state.FeatureLevel() >= raftfsm.DetachLevel {
 				return l.detach(name, port, x >= 180)
 			}
+		case 5:
+			if l.state.FeatureLevel() >= raftfsm.SuitabilityLevel && x >= 120 {
+				return l.compatibility(name, port, &raftlogv1.Compatibility{
+					RedisVersion: fmt.Sprint(x%3, ".0.0"), ValkeyVersion: "8.1.0", Modules: "json", ModulesKnown: true,
+					ErrorReplies: int64(x), Exposed: true, Skipped: raftfsm.SkippedWrites(x % 3),
+				})
+			}
 		}
 		return l.quarantine(name, port, raftfsm.QuarantineCause(x/40))
 	case 0:

@@ -208,6 +208,8 @@ type Instance struct {
 	// Detached is set while the replica is kept from resyncing from a failed master. Unlike a
 	// quarantined instance, it stays a candidate and returns automatically. An instance is never both.
 	Detached bool
+	// Compatibility shows whether the instance is suitable for synchronous mode.
+	Compatibility Compatibility
 	// Waiver allows the instance's next resync without a quarantine.
 	Waiver Waiver
 	// Zone is the instance's zone, or empty if it is unknown. ReportedZone is the availability_zone

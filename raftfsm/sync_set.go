@@ -25,7 +25,8 @@ func (o Options) Synchronous() bool {
 
 // SyncSet is the in-sync set of a master in synchronous mode. A proxy releases a reply only after
 // every replica in the set has acknowledged it. A member therefore has every write that a client
-// has seen, and its promotion stops the old master from releasing any more replies.
+// has seen, and its promotion stops the old master from releasing any more replies. The
+// exception is a member that skips commands: see [Unsuitability].
 type SyncSet struct {
 	// Version is the index of the last entry that added a replica, or changed the master or its
 	// process. A proxy that knows this version waits for every replica in the set.

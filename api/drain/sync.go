@@ -47,7 +47,7 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 		switch {
 		case !slices.Contains(promotable, in.Addr):
 			joining = joining || candidates.MayJoinSyncSet(in, d.Cluster.Observe(in.Addr)) &&
-				!m.NeedsManualFailover(in.Addr)
+				!m.NeedsManualFailover(in.Addr) && !m.RecordedUnsuitability(in.Addr).NeedsOperator()
 		case !d.Scope.Has(in):
 			remaining++
 		}
@@ -60,7 +60,11 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 // it returns "".
 func (d *Drain) strictRefusal(m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm.Addr) string {
 	in, _ := m.Instance(a)
-	if m.Options.SyncReplication != raftfsm.SyncStrict || len(promotable) > 0 ||
+	// An unsuitable member is not promotable, but it keeps the replies going.
+	hasUnsuitableMember := slices.ContainsFunc(m.Sync.Members(), func(r raftfsm.SyncReplica) bool {
+		return !m.RecordedUnsuitability(r.Addr).IsZero()
+	})
+	if m.Options.SyncReplication != raftfsm.SyncStrict || len(promotable) > 0 || hasUnsuitableMember ||
 		!candidates.MayJoinSyncSet(in, d.Cluster.Observe(a)) {
 		return ""
 	}

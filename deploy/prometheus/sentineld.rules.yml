@@ -207,7 +207,8 @@ groups:
           max by (job, code, master, node) (job:sentineld_finding:max{
             severity="problem",
             code!~"instance_silent|login_rejected|tls_refused|node_silent|node_unheard|fsync_too_slow",
-            code!~"paused|failover_blocked|no_promotable|replication_down|quorum_unreachable|quorum_unheard|sync_no_member"
+            code!~"paused|failover_blocked|no_promotable|replication_down|quorum_unreachable|quorum_unheard|sync_no_member",
+            code!="sync_no_suitable_member"
           })
           unless on (job, master) ALERTS{alertname=~"RedisMaster(Down|DownWithoutQuorum|Held)|RedisFailoversAgainAndAgain"}
           unless on (job) ALERTS{alertname="SentineldNoLeader"}

@@ -103,7 +103,7 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 		w.start = detector.Observation{
 			Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage(), SavesNothing: savedNothing,
 		}.WithInfo(i, sent).Start
-		w.symptoms = w.symptoms.Next(w.info, i, now)
+		w.symptoms, w.fullResync = w.symptoms.Next(w.info, i, now), w.fullResync.Next(w.info, i, sent)
 		w.info, w.infoAt, w.infoPlan = i, sent, asked
 		w.writes = w.writes.Add(sent, i, w.plan.group.Options)
 		switch {

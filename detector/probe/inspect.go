@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 const (
@@ -38,8 +39,8 @@ type inspection struct {
 	modules []string
 	// memoryLimit is nil if unknown.
 	memoryLimit *detector.MemoryLimit
-	// nextDue is when the next inspection is due.
-	nextDue time.Time
+	// at is when this inspection began, and nextDue is when the next one is due.
+	at, nextDue time.Time
 }
 
 // runInspections periodically inspects every instance until ctx is canceled. It checks whether
@@ -85,7 +86,14 @@ func (f *Fleet) inspectDue(ctx context.Context) {
 func (w *watch) needsInspection(now time.Time) bool {
 	s := w.snapshot.Load()
 	serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
-	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue))
+	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue) || s.awaitsModules(now))
+}
+
+// awaitsModules reports whether a replica is unsuitable for synchronous mode because of missing modules, and
+// has not been inspected for [inspectRetryDelay]. MODULE LOAD leaves no sign in the probes.
+func (s *snapshot) awaitsModules(now time.Time) bool {
+	return now.Sub(s.inspection.at) >= inspectRetryDelay &&
+		s.plan.group.RecordedUnsuitability(s.obs.Addr).Code == raftfsm.UnsuitableModules
 }
 
 // inspect reads the instance's ACL permissions, settings and modules, and publishes the result,
@@ -96,7 +104,7 @@ func (w *watch) inspect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	seen := w.snapshot.Load()
-	known := &inspection{nextDue: time.Now().Add(inspectRetryDelay)}
+	known := &inspection{at: time.Now(), nextDue: time.Now().Add(inspectRetryDelay)}
 	// The connection has no name, because CLIENT SETNAME is one of the permissions to check.
 	conn, err := w.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
 	if err == nil {

@@ -78,6 +78,7 @@ type watch struct {
 	countedUnreachable bool        // The instance is counted in [Fleet.unreachable].
 	inspection         *inspection // Nil if an inspection is needed.
 	profiler           profiler
+	fullResync         detector.FullResync
 }
 
 // snapshot is what a watch publishes. It is immutable.
@@ -368,7 +369,7 @@ func (w *watch) publish() {
 	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info,
 		w.infoAt, w.roleSince, w.writes
 	next.obs.FirstReading, next.obs.Start, next.obs.TLSError, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
-	next.obs.Symptoms, next.obs.Profile = w.symptoms, w.profiler.last
+	next.obs.Symptoms, next.obs.Profile, next.obs.FullResync = w.symptoms, w.profiler.last, w.fullResync
 	next.obs.RoundTrip = w.roundTrips.Estimate()
 	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
 		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.

@@ -60,6 +60,8 @@ func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 			"use addresses that every machine can reach", v.Master.Address, in.Addr)
 	case i.Priority == 0 && i.Role == raftfsm.RoleReplica:
 		return RejectPriority, "replica-priority is 0"
+	case lineage.NeedsFullResync(v, in.Addr, i):
+		return RejectUnsuitable, unsuitableReason(v, in.Addr, i)
 	}
 	return "", ""
 }
@@ -75,7 +77,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectLoading, "it is loading its data"
 	case lineage.OutsideDataReason(v, i) != "":
 		return RejectOtherMaster, lineage.OutsideDataReason(v, i)
-	case lineage.ResyncedAfterLoss(v, i) && !lineage.HasAcknowledgedWrites(v, in.Addr, i):
+	case lineage.ResyncedAfterLoss(v, i) && !lineage.IsIntactMember(v, in.Addr, i):
 		// A master that restarts as a replica takes the members' replication ID from its RDB file.
 		return RejectSyncing, "it resynced from the master after the master lost its data in a restart"
 	case lineage.StillHasLostData(v, in, i):
@@ -108,7 +110,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 // has an isolated member of the in-sync set.
 func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detector.Info) bool {
 	isolated := follows == raftfsm.QuarantineAddr &&
-		(v.State.MayBeDetached(v.Master, a) || lineage.HasAcknowledgedWrites(v, a, i))
+		(v.State.MayBeDetached(v.Master, a) || lineage.IsIntactMember(v, a, i))
 	if follows == v.Master.Address || isolated {
 		return false
 	}
@@ -147,12 +149,15 @@ func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 }
 
 // syncObstacle returns why synchronous mode forbids an automatic failover to the replica at a, or ""
-// if it does not. i is the replica's INFO. Any replica may be promoted if no member is left and the
-// master has lost its data or its role, because no instance is then known to be better.
+// if it does not. i is the replica's INFO. Any suitable replica may be promoted if no member is left and
+// the master has lost its data or its role, because no instance is then known to be better.
 func syncObstacle(v observed.View, a raftfsm.Addr, i *detector.Info) string {
 	m := v.Master
 	if m.Sync == nil || lineage.HasAcknowledgedWrites(v, a, i) {
 		return ""
+	}
+	if why := unsuitableReason(v, a, i); why != "" {
+		return why
 	}
 	masterGone := v.MasterRecord().Role == raftfsm.RoleReplica || !m.IsODown() && lineage.GuardReplacesMaster(v)
 	switch r, inSet := m.Sync.Replica(a); {

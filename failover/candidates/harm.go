@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -30,6 +31,7 @@ const (
 	HarmMaxClients  = "maxclients"   // it has no room for the master's clients
 	HarmDatabases   = "databases"    // it is missing a database that is in use
 	HarmCredentials = "credentials"  // it rejects credentials that the master accepts
+	HarmUnsuitable  = "unsuitable"   // it may be missing acknowledged writes (synchronous mode)
 )
 
 // Harms returns the problems that clients would have if the replica at address a replaced the master
@@ -56,6 +58,7 @@ func Harms(v observed.View, a raftfsm.Addr) (harms []Harm) {
 		{HarmMaxClients, maxClientsHarm(master, target)},
 		{HarmDatabases, databasesHarm(master, target)},
 		{HarmCredentials, cmp.Or(usersHarm(master, target), passwordHarm(v, a, master, target))},
+		{HarmUnsuitable, unsuitableReason(v, a, nil)},
 	}, func(h Harm) bool { return h.Detail == "" })
 }
 
@@ -133,9 +136,7 @@ func behaviorWhenFull(p *detector.Profile) string {
 }
 
 func modulesHarm(master, target *detector.Profile) string {
-	missing := slices.DeleteFunc(slices.Clone(master.Modules), func(name string) bool {
-		return slices.Contains(target.Modules, name)
-	})
+	missing := release.MissingModules(master.Modules, target.Modules)
 	if len(missing) == 0 {
 		return ""
 	}

@@ -4,23 +4,19 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // MissingModules returns the master's modules that a replica has not loaded. Such a replica drops
 // the commands of those modules, although its link and offset look healthy. A replica whose modules
 // are unknown is not missing any.
-func MissingModules(v observed.View, replica raftfsm.Addr) (missing []string) {
+func MissingModules(v observed.View, replica raftfsm.Addr) []string {
 	o, _ := v.Observe(replica)
 	if o.Modules == nil {
 		return nil
 	}
-	for _, name := range masterModules(v) {
-		if !slices.Contains(o.Modules, name) {
-			missing = append(missing, name)
-		}
-	}
-	return missing
+	return release.MissingModules(masterModules(v), o.Modules)
 }
 
 // masterModules returns the master's modules. If this node does not know them, for example because

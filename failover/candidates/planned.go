@@ -1,6 +1,7 @@
 package candidates
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -135,7 +136,8 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 		return false, "it does not belong to this group"
 	}
 	if lineage.SyncCandidateLostData(v, i) {
-		return false, "it has restarted or resynced, so it may be missing acknowledged writes"
+		return false, cmp.Or(unsuitableReason(v, a, i),
+			"it has restarted or resynced, so it may be missing acknowledged writes")
 	}
 	if i.Role == raftfsm.RoleMaster && lineage.PromotedFromGroup(v, in, i) {
 		return true, ""

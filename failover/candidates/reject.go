@@ -23,6 +23,7 @@ const (
 	RejectPriority     = "priority"      // its replica-priority is 0
 	RejectFence        = "fence"         // the master may accept writes without it
 	RejectNotInSync    = "not-in-sync"   // it may be missing acknowledged writes (synchronous mode)
+	RejectUnsuitable   = "unsuitable"    // it may have skipped writes that it acknowledged (synchronous mode)
 	RejectZone         = "zone"          // its zone rules it out
 	RejectBehindRemote = "behind-remote" // a replica in another zone has significantly more data
 	RejectNotAsked     = "not-asked"     // the operator named another replica
@@ -31,7 +32,7 @@ const (
 	RejectOffline      = "not-online"    // switchover only: the master does not stream to it
 	RejectLag          = "lag"           // switchover only: its replication lag is too high
 	RejectTooFar       = "too-far"       // switchover only: the write pause would be too long
-	RejectNoMember     = "no-member"     // switchover only: its strict in-sync set could keep no member
+	RejectNoMember     = "no-member"     // switchover only: its in-sync set could keep no (suitable) member
 	RejectSaving       = "saving"        // switchover only: it is writing its data to disk
 	RejectHarmful      = "harmful"       // failback and harmless switchover only: it has [Harms]
 )

@@ -101,6 +101,9 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 	}
 	// A failover does not wait for a fresh INFO from a replica outside the in-sync set.
 	if code == "" || code == RejectStale && !v.Master.Sync.HasMember(in.Addr) {
+		if why := unsuitableReason(v, in.Addr, o.Info); why != "" {
+			return RejectUnsuitable, why
+		}
 		if why := syncObstacle(v, in.Addr, o.Info); why != "" {
 			return RejectNotInSync, why
 		}

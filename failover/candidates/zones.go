@@ -112,7 +112,7 @@ func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o detector.Obser
 	seen, _ := v.Observe(other.Addr) // Its data still exists while it is unreachable.
 	masterServes := v.Predicted || !v.Master.IsODown() && v.RespondedRecently(v.Master.Address)
 	stillReplicating := masterServes && o.Info.MasterLinkUp && !IsLagging(v, o)
-	if seen.Info == nil || stillReplicating || lineage.HasAcknowledgedWrites(v, in.Addr, o.Info) ||
+	if seen.Info == nil || stillReplicating || lineage.IsIntactMember(v, in.Addr, o.Info) ||
 		lineage.Classify(v, other, seen.Info).Relation > lineage.Classify(v, in, o.Info).Relation {
 		return false
 	}

@@ -93,6 +93,7 @@ type Conn interface {
 	WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error)
 	SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error
 	Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had int64, rewriteErr error, err error)
+	ForceFullResync(ctx context.Context, masterHost string, masterPort int) error
 	ControlClients(ctx context.Context, prefix string) (map[int64]string, error)
 	KillClient(ctx context.Context, id int64) error
 	KillUser(ctx context.Context, user string) (int64, error)

@@ -67,6 +67,10 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return d.putBackLimits(ctx, s, m, step.Instances)
 	case steps.ChangeSyncSet:
 		return d.changeSyncSet(ctx, s, m, step)
+	case steps.SetCompatibility:
+		return d.setCompatibility(ctx, m, step)
+	case steps.Resync:
+		d.forceResync(ctx, s, m, step.Instance)
 	case steps.Admit:
 		return d.admit(ctx, s, m, step)
 	case steps.Record:

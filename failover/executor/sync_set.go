@@ -26,7 +26,7 @@ const (
 
 // watchAcks keeps reading a master in synchronous mode, whatever else the group is waiting for,
 // because all replies stop until a failed member is noticed. It also reads replicas that are back
-// from an outage, so that they can join.
+// from an outage, so that they can join, and those that need a full resync, so that it is noticed.
 func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
 	o, probed := d.e.o.Fleet.Observe(m.Address)
 	if m.Sync == nil || !probed || o.Down {
@@ -42,7 +42,9 @@ func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
 		s.wakeAt = next
 	}
 	for _, in := range m.Replicas() {
-		if o, _ := d.e.o.Fleet.Observe(in.Addr); o.Connected && !o.Outage.Ongoing && !o.ReadSinceOutage() {
+		o, _ := d.e.o.Fleet.Observe(in.Addr)
+		needsReading := !o.ReadSinceOutage() || in.Compatibility.Skipped != raftfsm.SkippedNone
+		if o.Connected && !o.Outage.Ongoing && needsReading {
 			d.refresh(s, m, []raftfsm.Addr{in.Addr}, false)
 		}
 	}

@@ -70,6 +70,9 @@ func MaintainSyncSet(v observed.View) steps.Step {
 	if step := changeSet(v, master.RunID, keptReplicas(v, master)); step != nil {
 		return step
 	}
+	if step := resyncRestartedReplica(v, master); step != nil {
+		return step
+	}
 	if step := changeSet(v, master.RunID, slices.Concat(m.Sync.Replicas, newReplicas(v, master))); step != nil {
 		return step
 	}
@@ -113,7 +116,7 @@ func acceptProcess(v observed.View, master *detector.Info) steps.Step {
 // strict mode, stalled members stay until another member acknowledges. Removing them would release
 // no reply, and they are the only replicas that are known to have every acknowledged write.
 // In strict mode and during a switch, members that cross-zone-failover manual excludes stay until the
-// master's zone has a member.
+// master's zone has a member. Unsuitable replicas stay until a suitable one is a member.
 func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica {
 	usable := slices.DeleteFunc(slices.Clone(v.Master.Sync.Replicas), func(r raftfsm.SyncReplica) bool {
 		return hasLostData(v, r) || isUnpromotable(v, r.Addr) || isAmbiguous(master, r.Listed)
@@ -126,9 +129,12 @@ func keptReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica 
 		!slices.ContainsFunc(usable, func(r raftfsm.SyncReplica) bool {
 			return !r.Joining && !v.Master.NeedsManualFailover(r.Addr) && !stoppedAcknowledging(v, master, r)
 		})
+	keepUnsuitable := !slices.ContainsFunc(usable, func(r raftfsm.SyncReplica) bool {
+		return !r.Joining && replacesUnsuitable(v, master, r)
+	})
 	var kept []raftfsm.SyncReplica
 	for _, r := range usable {
-		if v.Master.NeedsManualFailover(r.Addr) && !keepRemote {
+		if v.Master.NeedsManualFailover(r.Addr) && !keepRemote || !keepUnsuitable && !isSuitable(v, r.Addr) {
 			continue
 		}
 		if stoppedAcknowledging(v, master, r) && !(keepStalled && mayResumeAsMember(v, master, r)) {
@@ -213,7 +219,7 @@ func newReplicas(v observed.View, master *detector.Info) []raftfsm.SyncReplica {
 			})
 		}
 	}
-	return out
+	return withoutNeedlessReplicas(v, master, out)
 }
 
 // admitJoining returns the step that makes the joining replicas members, or nil if none responds.

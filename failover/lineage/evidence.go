@@ -18,7 +18,7 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	e := discard.Evidence{
 		Data: i.Dataset(), Position: c.position(i), Baseline: c.Baseline, Replaced: c.wasReplaced(),
 		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),
-		InSyncSet: HasAcknowledgedWrites(v, in.Addr, i),
+		InSyncSet: IsIntactMember(v, in.Addr, i),
 	}
 	switch {
 	case e.Replaced:

@@ -239,7 +239,7 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	if master == nil || CameBackEmpty(v, master) {
 		return master != nil
 	}
-	if SyncMasterRestarted(v) && HasAcknowledgedWrites(v, f.To, candidate) {
+	if SyncMasterRestarted(v) && IsIntactMember(v, f.To, candidate) {
 		return true
 	}
 	in, _ := v.Master.Instance(f.To)
@@ -287,7 +287,7 @@ func ResyncedAfterLoss(v observed.View, i *detector.Info) bool {
 func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	hasData := i.HasData() || i.Offset > 1
 	return i.SyncInProgress && hasData &&
-		(HasAcknowledgedWrites(v, in.Addr, i) || i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v))
+		(IsIntactMember(v, in.Addr, i) || i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v))
 }
 
 // CandidateIsEmpty reports whether the candidate of a restart-guard failover lost its data before
@@ -296,7 +296,7 @@ func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 // So is a member of the in-sync set that has kept its replication history.
 func CandidateIsEmpty(v observed.View, f *raftfsm.Failover, promoted *detector.Info) bool {
 	unchanged := candidateOffset(f) > 1 && promoted.SecondOffset-1 == candidateOffset(f)
-	return f.LostRunID != "" && !promoted.HasData() && !unchanged && !HasAcknowledgedWrites(v, f.To, promoted)
+	return f.LostRunID != "" && !promoted.HasData() && !unchanged && !IsIntactMember(v, f.To, promoted)
 }
 
 // InSync reports whether a replica was connected and responsive until a reference time, and has not

@@ -107,7 +107,7 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 // HasCompleteCopy reports whether a replica has finished a resync, and still has that data. A member of the in-sync
 // set has, even at offset 0.
 func HasCompleteCopy(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	isMember := !i.SyncInProgress && HasAcknowledgedWrites(v, in.Addr, i)
+	isMember := !i.SyncInProgress && IsIntactMember(v, in.Addr, i)
 	return isMember || i.Promotable(in.SyncedReplID, MasterOffset(v, i))
 }
 

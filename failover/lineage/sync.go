@@ -24,9 +24,15 @@ func KeepsSyncedData(v observed.View, r raftfsm.SyncReplica, i *detector.Info) b
 	return i.RunID == r.RunID && !i.Loading && !flushed && (i.History().Continues(r.ReplID) || followedMaster)
 }
 
-// HasAcknowledgedWrites reports whether the instance at a is a member of the in-sync set and,
-// according to its INFO i, still has its data. i may be nil.
+// HasAcknowledgedWrites reports whether the instance at a is known to have every acknowledged write: it is
+// an intact member of the in-sync set, and is suitable. i is its INFO, and may be nil.
 func HasAcknowledgedWrites(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	return IsIntactMember(v, a, i) && Unsuitability(v, a, i).IsZero()
+}
+
+// IsIntactMember reports whether the instance at a is a member of the in-sync set and, according to its INFO
+// i, still has its data. That data deserves protection even if the member is unsuitable. i may be nil.
+func IsIntactMember(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	r, inSet := v.Master.Sync.Replica(a)
 	return inSet && !r.Joining && i != nil && KeepsSyncedData(v, r, i)
 }
@@ -86,15 +92,15 @@ func SyncMasterReloadedItsData(v observed.View) bool {
 }
 
 // SyncCandidateLostData reports whether the candidate of the open failover was chosen as a member
-// of the in-sync set, and its INFO i shows that it has restarted or resynced since. It may look
-// promoted, but it may be missing acknowledged writes. A forced failover accepts that. i may be nil.
+// of the in-sync set, and its INFO i shows that it has restarted, resynced or rejected a command since.
+// It may look promoted, but it may be missing acknowledged writes. A forced failover accepts that. i may be nil.
 func SyncCandidateLostData(v observed.View, i *detector.Info) bool {
 	f := v.Master.Failover
 	if f == nil || !f.InSync || f.Kind == raftfsm.KindForced || i == nil {
 		return false
 	}
 	r, inSet := v.Master.Sync.Replica(f.To)
-	return inSet && !KeepsSyncedData(v, r, i)
+	return inSet && (!KeepsSyncedData(v, r, i) || NeedsFullResync(v, f.To, i))
 }
 
 // withSyncRestart extends the restart guard's result for a master in synchronous mode. While the

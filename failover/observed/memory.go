@@ -169,6 +169,18 @@ type Sync struct {
 	// RetryAt is the earliest time for another change of the set, and AdmitAt for another attempt to
 	// admit joining replicas.
 	RetryAt, AdmitAt time.Time
+	// Resyncs has the last full resync that this leader has forced on each replica. ResyncAt is the earliest
+	// time for another attempt.
+	Resyncs  map[raftfsm.Addr]ForcedResync
+	ResyncAt time.Time
+}
+
+// ForcedResync is a full resync that the process RunID has accepted at the time At.
+type ForcedResync struct {
+	RunID string
+	At    time.Time
+	// ErrorReplies is the process's count of rejected commands before the resync.
+	ErrorReplies int64
 }
 
 // Ack is the offset that a replica must acknowledge next.

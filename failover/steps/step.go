@@ -237,6 +237,25 @@ type Admit struct {
 
 func (Admit) step() {}
 
+// SetCompatibility commits which commands the instances can execute, and whether they have skipped any.
+type SetCompatibility struct {
+	Generation uint64
+	Instances  []InstanceCompatibility
+}
+
+func (SetCompatibility) step() {}
+
+// InstanceCompatibility is the new record of one instance.
+type InstanceCompatibility struct {
+	Addr raftfsm.Addr
+	raftfsm.Compatibility
+}
+
+// Resync forces a full resync of a replica that may have skipped writes.
+type Resync struct{ Instance raftfsm.Addr }
+
+func (Resync) step() {}
+
 // Record notes in the open failover that the instances now replicate from the new master.
 type Record struct{ Following []raftfsm.Addr }
 

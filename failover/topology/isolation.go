@@ -88,7 +88,7 @@ func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) s
 		return ""
 	}
 	in, _ := m.Instance(a)
-	awaited := in.Quarantine == nil && lineage.SyncMasterRestarted(v) && lineage.HasAcknowledgedWrites(v, a, i)
+	awaited := in.Quarantine == nil && lineage.SyncMasterRestarted(v) && lineage.IsIntactMember(v, a, i)
 	released := in.Maintenance != nil && in.Waiver == raftfsm.WaiverDiscarded
 	switch {
 	case !mayRepoint(v, in, i):

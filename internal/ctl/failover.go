@@ -121,13 +121,17 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 }
 
 // warnOutsidePromise prints a warning if a planned failover in synchronous mode would promote a
-// replica that is not a member of the in-sync set. planned may be nil.
+// replica that is not a suitable member of the in-sync set. planned may be nil.
 func warnOutsidePromise(out *console.Console, m *sentinelv1.Master, planned *sentinelv1.Failover) {
-	if m.GetSyncSet() != nil && planned != nil && !render.IsSyncMember(m, planned.GetTo()) {
-		out.Noticef("warning: %s is not a member of the in-sync set of %s. This failover is outside the promise of "+
-			"synchronous mode, and can lose writes that were acknowledged through a proxy",
-			client.HostPort(planned.GetTo()), render.Printable(m.GetName()))
+	if m.GetSyncSet() == nil || planned == nil || render.IsSyncMember(m, planned.GetTo()) {
+		return
 	}
+	why := "is not a member of the in-sync set of " + m.GetName()
+	if u := render.InstanceAt(m, planned.GetTo()).GetUnsuitability(); u != nil {
+		why = "may have skipped writes of " + m.GetName() + ", because " + u.GetDetail()
+	}
+	out.Noticef("warning: %s %s. This failover is outside the promise of synchronous mode, and can lose writes "+
+		"that were acknowledged through a proxy", client.HostPort(planned.GetTo()), render.Printable(why))
 }
 
 // printPlannedFailover prints the result of a dry run.

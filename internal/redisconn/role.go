@@ -77,6 +77,14 @@ func (c *Conn) Follow(
 	return c.transact(ctx, steps...)
 }
 
+// ForceFullResync makes a replica of the given master resync in full. The replica is a master for the length of
+// one transaction, which gives it a replication ID that its master does not know. It keeps its data until it
+// loads the master's.
+func (c *Conn) ForceFullResync(ctx context.Context, masterHost string, masterPort int) error {
+	_, _, err := c.transact(ctx, replicaOfStep("NO", "ONE"), replicaOfStep(masterHost, strconv.Itoa(masterPort)))
+	return err
+}
+
 // SaveConfig sends CONFIG REWRITE, so that the instance keeps its role after a restart. Redis waits
 // for the disk twice and serves no clients meanwhile.
 func (c *Conn) SaveConfig(ctx context.Context) error {

@@ -139,13 +139,11 @@ func (s *step) fallBackToSlaveOf(reply any) bool {
 
 // fallBackToSlaveOf applies [step.fallBackToSlaveOf] to the steps, and reports whether it rewrote
 // one.
-func fallBackToSlaveOf(steps []step, replies []any) bool {
+func fallBackToSlaveOf(steps []step, replies []any) (changed bool) {
 	for i := range min(len(steps), len(replies)) {
-		if steps[i].fallBackToSlaveOf(replies[i]) {
-			return true
-		}
+		changed = steps[i].fallBackToSlaveOf(replies[i]) || changed
 	}
-	return false
+	return changed
 }
 
 // execRefusal returns the error for an EXEC that ran nothing although all commands were queued.

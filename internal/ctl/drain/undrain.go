@@ -58,8 +58,7 @@ func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Addres
 				continue
 			}
 			o := in.GetObservation()
-			joining := m.GetSyncSet() != nil && o.GetPriority() > 0 && in.GetMaintenance() == nil &&
-				!render.NeedsManualFailover(m, in) && !render.IsSyncMember(m, a)
+			joining := o.GetPriority() > 0 && in.GetMaintenance() == nil && render.AwaitsMembership(m, in)
 			if joining || o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {
 				left = append(left, client.HostPort(a))
 			}

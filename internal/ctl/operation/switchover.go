@@ -40,7 +40,8 @@ func (t *Tracker) AwaitInSync(
 			if !wanted(at) || in.GetMaintenance() != nil || in.GetQuarantine() != nil {
 				continue
 			}
-			if !slices.Contains([]string{"", "outranked", "priority", "too-far", "no-member"}, c.GetRejection()) {
+			hidesLink := c.GetRejection() == "priority" || c.GetRejection() == "unsuitable"
+			if !hidesLink && !slices.Contains([]string{"", "outranked", "too-far", "no-member"}, c.GetRejection()) {
 				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name,
 					render.RejectionReason(c), text.Args(name))
 			}
@@ -51,14 +52,14 @@ func (t *Tracker) AwaitInSync(
 			// A replica without lag therefore counts as caught up.
 			caughtUp := c.GetBehindBytes() == 0 || goal >= 0 && c.GetOffsetBytes() >= goal
 			// The leader has just measured the replica, but does not report the link of a replica
-			// with priority 0. The contacted node's observation can be up to 10 seconds old.
+			// that it rejects for its priority or as unsuitable. The contacted node's observation can be
+			// up to 10 seconds old.
 			o := in.GetObservation()
-			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
+			if hidesLink && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
 				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name,
 					text.Args(name))
 			}
-			mayJoin := m.GetSyncSet() != nil && c.GetRejection() != "priority" && !render.NeedsManualFailover(m, in)
-			if mayJoin && !render.IsSyncMember(m, c.GetAddress()) {
+			if c.GetRejection() != "priority" && render.AwaitsMembership(m, in) {
 				return poll.NotYet("replica %s of %s has not joined the in-sync set; see sentinelctl replicas %s", at,
 					name, text.Args(name))
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // These texts replace the size of a loss in synchronous mode, where offsets also count barriers.
@@ -41,13 +42,16 @@ func PredictedLoss(e *sentinelv1.ExplainMasterResponse) string {
 
 const member = "member"
 
-// Membership returns the state of the replica at a in an in-sync set: "member", "joining" or "no".
+// Membership returns the state of the replica at a in an in-sync set: "member", "unsuitable", "joining"
+// or "no".
 func Membership(set *sentinelv1.SyncSet, a *sentinelv1.Address) string {
 	switch r := syncReplicaAt(set, a); {
 	case r == nil:
 		return "no"
 	case r.GetJoining():
 		return "joining"
+	case r.GetUnsuitable():
+		return "unsuitable"
 	}
 	return member
 }
@@ -58,11 +62,19 @@ func NeedsManualFailover(m *sentinelv1.Master, in *sentinelv1.Instance) bool {
 	return m.GetOptions().GetCrossZoneFailover() == "manual" && (in.GetZone() == "" || in.GetZone() != m.GetZone())
 }
 
-// IsSyncMember reports whether the process that was last seen at a is a member of the in-sync set
-// of m.
+// IsSyncMember reports whether the process that was last seen at a is a suitable member of the
+// in-sync set of m.
 func IsSyncMember(m *sentinelv1.Master, a *sentinelv1.Address) bool {
 	r := syncReplicaAt(m.GetSyncSet(), a)
-	return r != nil && !r.GetJoining() && r.GetRunId() == InstanceAt(m, a).GetRunId()
+	return r != nil && !r.GetJoining() && !r.GetUnsuitable() && r.GetRunId() == InstanceAt(m, a).GetRunId()
+}
+
+// AwaitsMembership reports whether a promotable replica of m will become a suitable member of the in-sync set
+// without an operator's help, and is not one yet.
+func AwaitsMembership(m *sentinelv1.Master, in *sentinelv1.Instance) bool {
+	u := raftfsm.Unsuitability{Code: in.GetUnsuitability().GetCode()}
+	return m.GetSyncSet() != nil && !NeedsManualFailover(m, in) && !u.NeedsOperator() &&
+		!IsSyncMember(m, in.GetAddress())
 }
 
 // syncReplicaAt returns the entry of the set for the replica at a, or nil.
@@ -75,7 +87,7 @@ func syncReplicaAt(set *sentinelv1.SyncSet, a *sentinelv1.Address) *sentinelv1.S
 	return nil
 }
 
-// SyncSet lists the replicas of an in-sync set, and marks those that are joining.
+// SyncSet lists the replicas of an in-sync set, and marks those that are joining or unsuitable.
 func SyncSet(set *sentinelv1.SyncSet) string {
 	var all []string
 	for _, r := range set.GetReplicas() {

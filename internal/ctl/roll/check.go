@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -150,25 +151,14 @@ func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentine
 	return nil
 }
 
-// IsOlder reports whether a runs an older release than b. It compares the Redis version and then
-// the Valkey version, so Redis 7.2 is older than a Valkey that reports Redis 7.2. It ignores the
-// patch version, which changes no data format, and returns false if the version of a is unknown.
-func IsOlder(a, b *sentinelv1.Instance) bool {
-	release := func(in *sentinelv1.Instance) []int {
-		n := make([]int, 4) // Missing components stay 0.
-		_, _ = fmt.Sscanf(in.GetObservation().GetVersion(), "%d.%d", &n[0], &n[1])
-		_, _ = fmt.Sscanf(in.GetObservation().GetValkeyVersion(), "%d.%d", &n[2], &n[3])
-		return n
-	}
-	return a.GetObservation().GetVersion() != "" && slices.Compare(release(a), release(b)) < 0
-}
+// IsOlder reports whether a runs an older release than b: see [release.Release.IsOlderThan].
+func IsOlder(a, b *sentinelv1.Instance) bool { return releaseOf(a).IsOlderThan(releaseOf(b)) }
 
 // Version returns the product and version of an instance, such as "Valkey 8.1.0".
-func Version(in *sentinelv1.Instance) string {
-	if v := in.GetObservation().GetValkeyVersion(); v != "" {
-		return "Valkey " + v
-	}
-	return "Redis " + in.GetObservation().GetVersion()
+func Version(in *sentinelv1.Instance) string { return releaseOf(in).String() }
+
+func releaseOf(in *sentinelv1.Instance) release.Release {
+	return release.Release{Redis: in.GetObservation().GetVersion(), Valkey: in.GetObservation().GetValkeyVersion()}
 }
 
 // startedSince reports whether a process started at or after since. It returns false if since is

@@ -60,3 +60,14 @@ func TestNoAlternativeRestartsLater(t *testing.T) {
 		t.Errorf("got the alternatives %v in the first step of %s", got, written(plan))
 	}
 }
+
+func TestUnsuitableReplicaRestartsFirst(t *testing.T) {
+	for _, byInstance := range []bool{false, true} {
+		m := master("m a1 b1 c1")
+		m.GetInstances()[2].Unsuitability = &sentinelv1.Unsuitability{Code: "release"}
+		plan, err := New([]*sentinelv1.Master{m}, Options{Parallel: 1, ByInstance: byInstance}, now)
+		if got := written(plan); !strings.HasPrefix(got, "1 c1; 2 b1; 3 a1>") {
+			t.Errorf("by instance %v: got %q, %v", byInstance, got, err)
+		}
+	}
+}

@@ -136,7 +136,8 @@ type planner struct {
 // orderUnits adds all groups to the planner and returns the units in restart order, or an error if
 // an affected group fails checkGroup. A unit is the set of instances that one run of the command
 // may restart. With ByInstance, replicas come before their master. Otherwise hosts with fewer
-// masters come first.
+// masters come first. Within those limits, units with a replica that is unsuitable for synchronous mode come
+// first, because their restart may restore the automatic failover and cannot take it away.
 func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*instance, error) {
 	var keys []string
 	at, moves := map[string][]*instance{}, map[string]int{}
@@ -157,6 +158,13 @@ func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*
 			}
 		}
 	}
+	suitable := func(key string) int {
+		if slices.ContainsFunc(at[key], func(in *instance) bool { return in.Restarts && in.GetUnsuitability() != nil }) {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(suitable(a), suitable(b)) })
 	if !p.ByInstance { // With ByInstance, one group is finished before the next.
 		slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(moves[a], moves[b]) })
 	}

@@ -565,6 +565,59 @@ func (QuarantineEnd) EnumDescriptor() ([]byte, []int) {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
 }
 
+// SkippedWrites is the reason why a replica needs a full resync.
+type SkippedWrites int32
+
+const (
+	// It needs none.
+	SkippedWrites_SKIPPED_WRITES_UNSPECIFIED SkippedWrites = 0
+	// The recorded process has, or may have, rejected replicated commands.
+	SkippedWrites_SKIPPED_WRITES_BY_PROCESS SkippedWrites = 1
+	// An earlier process has, or may have, rejected replicated commands.
+	SkippedWrites_SKIPPED_WRITES_BY_EARLIER_PROCESS SkippedWrites = 2
+)
+
+// Enum value maps for SkippedWrites.
+var (
+	SkippedWrites_name = map[int32]string{
+		0: "SKIPPED_WRITES_UNSPECIFIED",
+		1: "SKIPPED_WRITES_BY_PROCESS",
+		2: "SKIPPED_WRITES_BY_EARLIER_PROCESS",
+	}
+	SkippedWrites_value = map[string]int32{
+		"SKIPPED_WRITES_UNSPECIFIED":        0,
+		"SKIPPED_WRITES_BY_PROCESS":         1,
+		"SKIPPED_WRITES_BY_EARLIER_PROCESS": 2,
+	}
+)
+
+func (x SkippedWrites) Enum() *SkippedWrites {
+	p := new(SkippedWrites)
+	*p = x
+	return p
+}
+
+func (x SkippedWrites) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SkippedWrites) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[9].Descriptor()
+}
+
+func (SkippedWrites) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[9]
+}
+
+func (x SkippedWrites) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SkippedWrites.Descriptor instead.
+func (SkippedWrites) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
+}
+
 // Durability records whether synchronous mode protected the acknowledged writes in a failover.
 type Durability int32
 
@@ -600,11 +653,11 @@ func (x Durability) String() string {
 }
 
 func (Durability) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[9].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[10].Descriptor()
 }
 
 func (Durability) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[9]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[10]
 }
 
 func (x Durability) Number() protoreflect.EnumNumber {
@@ -613,7 +666,7 @@ func (x Durability) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Durability.Descriptor instead.
 func (Durability) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
 }
 
 // Waiver is the permission to resync an instance although it has writes that the master never had.
@@ -652,11 +705,11 @@ func (x Waiver) String() string {
 }
 
 func (Waiver) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_raftlog_v1_raftlog_proto_enumTypes[10].Descriptor()
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[11].Descriptor()
 }
 
 func (Waiver) Type() protoreflect.EnumType {
-	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[10]
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[11]
 }
 
 func (x Waiver) Number() protoreflect.EnumNumber {
@@ -665,7 +718,7 @@ func (x Waiver) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Waiver.Descriptor instead.
 func (Waiver) EnumDescriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
 }
 
 // Command is one entry of the Raft log.
@@ -717,6 +770,7 @@ type Command struct {
 	//	*Command_DrainZone
 	//	*Command_SuspendFailback
 	//	*Command_Detach
+	//	*Command_SetCompatibility
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1142,6 +1196,15 @@ func (x *Command) GetDetach() *Detach {
 	return nil
 }
 
+func (x *Command) GetSetCompatibility() *SetCompatibility {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SetCompatibility); ok {
+			return x.SetCompatibility
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1310,6 +1373,10 @@ type Command_Detach struct {
 	Detach *Detach `protobuf:"bytes,58,opt,name=detach,proto3,oneof"`
 }
 
+type Command_SetCompatibility struct {
+	SetCompatibility *SetCompatibility `protobuf:"bytes,59,opt,name=set_compatibility,json=setCompatibility,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -1391,6 +1458,8 @@ func (*Command_DrainZone) isCommand_Op() {}
 func (*Command_SuspendFailback) isCommand_Op() {}
 
 func (*Command_Detach) isCommand_Op() {}
+
+func (*Command_SetCompatibility) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -5647,6 +5716,224 @@ func (x *SyncReplica) GetJoining() bool {
 	return false
 }
 
+// SetCompatibility replaces the compatibility records of instances. Level 13.
+type SetCompatibility struct {
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Master        string                   `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Generation    uint64                   `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Instances     []*InstanceCompatibility `protobuf:"bytes,3,rep,name=instances,proto3" json:"instances,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetCompatibility) Reset() {
+	*x = SetCompatibility{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetCompatibility) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetCompatibility) ProtoMessage() {}
+
+func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetCompatibility.ProtoReflect.Descriptor instead.
+func (*SetCompatibility) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *SetCompatibility) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *SetCompatibility) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *SetCompatibility) GetInstances() []*InstanceCompatibility {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+// InstanceCompatibility is the new record of one instance.
+type InstanceCompatibility struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	Compatibility *Compatibility         `protobuf:"bytes,2,opt,name=compatibility,proto3" json:"compatibility,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceCompatibility) Reset() {
+	*x = InstanceCompatibility{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceCompatibility) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceCompatibility) ProtoMessage() {}
+
+func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceCompatibility.ProtoReflect.Descriptor instead.
+func (*InstanceCompatibility) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *InstanceCompatibility) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *InstanceCompatibility) GetCompatibility() *Compatibility {
+	if x != nil {
+		return x.Compatibility
+	}
+	return nil
+}
+
+// Compatibility records which replicated commands an instance can execute, and whether it has skipped any.
+type Compatibility struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RunId         string                 `protobuf:"bytes,1,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	RedisVersion  string                 `protobuf:"bytes,2,opt,name=redis_version,json=redisVersion,proto3" json:"redis_version,omitempty"`
+	ValkeyVersion string                 `protobuf:"bytes,3,opt,name=valkey_version,json=valkeyVersion,proto3" json:"valkey_version,omitempty"`
+	// The names of the loaded modules, separated by spaces.
+	Modules      string `protobuf:"bytes,4,opt,name=modules,proto3" json:"modules,omitempty"`
+	ModulesKnown bool   `protobuf:"varint,5,opt,name=modules_known,json=modulesKnown,proto3" json:"modules_known,omitempty"`
+	// unexpected_error_replies of INFO.
+	ErrorReplies int64 `protobuf:"varint,6,opt,name=error_replies,json=errorReplies,proto3" json:"error_replies,omitempty"`
+	// The process may have rejected commands that error_replies does not count yet.
+	Exposed       bool          `protobuf:"varint,7,opt,name=exposed,proto3" json:"exposed,omitempty"`
+	Skipped       SkippedWrites `protobuf:"varint,8,opt,name=skipped,proto3,enum=raftlog.v1.SkippedWrites" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Compatibility) Reset() {
+	*x = Compatibility{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Compatibility) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Compatibility) ProtoMessage() {}
+
+func (x *Compatibility) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Compatibility.ProtoReflect.Descriptor instead.
+func (*Compatibility) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Compatibility) GetRunId() string {
+	if x != nil {
+		return x.RunId
+	}
+	return ""
+}
+
+func (x *Compatibility) GetRedisVersion() string {
+	if x != nil {
+		return x.RedisVersion
+	}
+	return ""
+}
+
+func (x *Compatibility) GetValkeyVersion() string {
+	if x != nil {
+		return x.ValkeyVersion
+	}
+	return ""
+}
+
+func (x *Compatibility) GetModules() string {
+	if x != nil {
+		return x.Modules
+	}
+	return ""
+}
+
+func (x *Compatibility) GetModulesKnown() bool {
+	if x != nil {
+		return x.ModulesKnown
+	}
+	return false
+}
+
+func (x *Compatibility) GetErrorReplies() int64 {
+	if x != nil {
+		return x.ErrorReplies
+	}
+	return 0
+}
+
+func (x *Compatibility) GetExposed() bool {
+	if x != nil {
+		return x.Exposed
+	}
+	return false
+}
+
+func (x *Compatibility) GetSkipped() SkippedWrites {
+	if x != nil {
+		return x.Skipped
+	}
+	return SkippedWrites_SKIPPED_WRITES_UNSPECIFIED
+}
+
 // Delivered moves the cursor of the webhooks: every event up to it has been delivered. Level 2.
 type Delivered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5658,7 +5945,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5957,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5970,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -5740,7 +6027,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5752,7 +6039,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5765,7 +6052,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5918,7 +6205,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5930,7 +6217,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5943,7 +6230,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -5993,7 +6280,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6005,7 +6292,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6018,7 +6305,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RaftServer) GetId() string {
@@ -6059,7 +6346,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6071,7 +6358,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6084,7 +6371,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6186,7 +6473,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6485,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6498,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -6243,7 +6530,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6255,7 +6542,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6268,7 +6555,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -6310,7 +6597,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6609,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6622,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -6388,7 +6675,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6400,7 +6687,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6413,7 +6700,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -6585,7 +6872,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6597,7 +6884,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6610,7 +6897,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -6683,13 +6970,15 @@ type InstanceRecord struct {
 	Detached bool `protobuf:"varint,14,opt,name=detached,proto3" json:"detached,omitempty"`
 	// Level 13.
 	SafeStartRunId string `protobuf:"bytes,15,opt,name=safe_start_run_id,json=safeStartRunId,proto3" json:"safe_start_run_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Level 13.
+	Compatibility *Compatibility `protobuf:"bytes,16,opt,name=compatibility,proto3" json:"compatibility,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6701,7 +6990,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6714,7 +7003,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -6822,6 +7111,13 @@ func (x *InstanceRecord) GetSafeStartRunId() string {
 	return ""
 }
 
+func (x *InstanceRecord) GetCompatibility() *Compatibility {
+	if x != nil {
+		return x.Compatibility
+	}
+	return nil
+}
+
 // FailoverRecord is an open or past failover.
 type FailoverRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -6869,7 +7165,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6881,7 +7177,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6894,7 +7190,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -7179,7 +7475,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7191,7 +7487,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7204,7 +7500,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -7262,7 +7558,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7274,7 +7570,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7287,7 +7583,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -7358,7 +7654,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7370,7 +7666,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7383,7 +7679,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -7580,7 +7876,7 @@ var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xff\x11\n" +
+	"raftlog.v1\"\xcc\x12\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
 	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
@@ -7632,7 +7928,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"drain_zone\x188 \x01(\v2\x15.raftlog.v1.DrainZoneH\x00R\tdrainZone\x12H\n" +
 	"\x10suspend_failback\x189 \x01(\v2\x1b.raftlog.v1.SuspendFailbackH\x00R\x0fsuspendFailback\x12,\n" +
-	"\x06detach\x18: \x01(\v2\x12.raftlog.v1.DetachH\x00R\x06detachB\x04\n" +
+	"\x06detach\x18: \x01(\v2\x12.raftlog.v1.DetachH\x00R\x06detach\x12K\n" +
+	"\x11set_compatibility\x18; \x01(\v2\x1c.raftlog.v1.SetCompatibilityH\x00R\x10setCompatibilityB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -8014,7 +8311,25 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06listed\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06listed\x12\x15\n" +
 	"\x06run_id\x18\x03 \x01(\tR\x05runId\x12\x17\n" +
 	"\arepl_id\x18\x04 \x01(\tR\x06replId\x12\x18\n" +
-	"\ajoining\x18\x05 \x01(\bR\ajoining\";\n" +
+	"\ajoining\x18\x05 \x01(\bR\ajoining\"\x8b\x01\n" +
+	"\x10SetCompatibility\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12?\n" +
+	"\tinstances\x18\x03 \x03(\v2!.raftlog.v1.InstanceCompatibilityR\tinstances\"\x87\x01\n" +
+	"\x15InstanceCompatibility\x12-\n" +
+	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12?\n" +
+	"\rcompatibility\x18\x02 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\"\xa5\x02\n" +
+	"\rCompatibility\x12\x15\n" +
+	"\x06run_id\x18\x01 \x01(\tR\x05runId\x12#\n" +
+	"\rredis_version\x18\x02 \x01(\tR\fredisVersion\x12%\n" +
+	"\x0evalkey_version\x18\x03 \x01(\tR\rvalkeyVersion\x12\x18\n" +
+	"\amodules\x18\x04 \x01(\tR\amodules\x12#\n" +
+	"\rmodules_known\x18\x05 \x01(\bR\fmodulesKnown\x12#\n" +
+	"\rerror_replies\x18\x06 \x01(\x03R\ferrorReplies\x12\x18\n" +
+	"\aexposed\x18\a \x01(\bR\aexposed\x123\n" +
+	"\askipped\x18\b \x01(\x0e2\x19.raftlog.v1.SkippedWritesR\askipped\";\n" +
 	"\tDelivered\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xdd\x05\n" +
@@ -8105,7 +8420,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xd1\x04\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\x92\x05\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -8126,7 +8441,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vzone_source\x18\r \x01(\x0e2\x16.raftlog.v1.ZoneSourceR\n" +
 	"zoneSource\x12\x1a\n" +
 	"\bdetached\x18\x0e \x01(\bR\bdetached\x12)\n" +
-	"\x11safe_start_run_id\x18\x0f \x01(\tR\x0esafeStartRunId\"\xca\n" +
+	"\x11safe_start_run_id\x18\x0f \x01(\tR\x0esafeStartRunId\x12?\n" +
+	"\rcompatibility\x18\x10 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -8282,7 +8598,11 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x1bQUARANTINE_END_WRITES_SAVED\x10\x02\x12\x1c\n" +
 	"\x18QUARANTINE_END_DATA_GONE\x10\x03\x12\"\n" +
 	"\x1eQUARANTINE_END_MASTER_HAS_DATA\x10\x04\x12\x1f\n" +
-	"\x1bQUARANTINE_END_KEYS_EXPIRED\x10\x05*b\n" +
+	"\x1bQUARANTINE_END_KEYS_EXPIRED\x10\x05*u\n" +
+	"\rSkippedWrites\x12\x1e\n" +
+	"\x1aSKIPPED_WRITES_UNSPECIFIED\x10\x00\x12\x1d\n" +
+	"\x19SKIPPED_WRITES_BY_PROCESS\x10\x01\x12%\n" +
+	"!SKIPPED_WRITES_BY_EARLIER_PROCESS\x10\x02*b\n" +
 	"\n" +
 	"Durability\x12\x1a\n" +
 	"\x16DURABILITY_UNSPECIFIED\x10\x00\x12\x19\n" +
@@ -8305,262 +8625,272 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
-	(Cause)(0),               // 0: raftlog.v1.Cause
-	(ZoneSource)(0),          // 1: raftlog.v1.ZoneSource
-	(InstanceRole)(0),        // 2: raftlog.v1.InstanceRole
-	(FailoverKind)(0),        // 3: raftlog.v1.FailoverKind
-	(FailoverOutcome)(0),     // 4: raftlog.v1.FailoverOutcome
-	(LossKind)(0),            // 5: raftlog.v1.LossKind
-	(CorrectionKind)(0),      // 6: raftlog.v1.CorrectionKind
-	(QuarantineCause)(0),     // 7: raftlog.v1.QuarantineCause
-	(QuarantineEnd)(0),       // 8: raftlog.v1.QuarantineEnd
-	(Durability)(0),          // 9: raftlog.v1.Durability
-	(Waiver)(0),              // 10: raftlog.v1.Waiver
-	(*Command)(nil),          // 11: raftlog.v1.Command
-	(*Header)(nil),           // 12: raftlog.v1.Header
-	(*Precondition)(nil),     // 13: raftlog.v1.Precondition
-	(*Address)(nil),          // 14: raftlog.v1.Address
-	(*OptionValue)(nil),      // 15: raftlog.v1.OptionValue
-	(*Mark)(nil),             // 16: raftlog.v1.Mark
-	(*FoundCluster)(nil),     // 17: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),     // 18: raftlog.v1.RegisterNode
-	(*SetFeatureLevel)(nil),  // 19: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),        // 20: raftlog.v1.DrainNode
-	(*Restore)(nil),          // 21: raftlog.v1.Restore
-	(*Monitor)(nil),          // 22: raftlog.v1.Monitor
-	(*Remove)(nil),           // 23: raftlog.v1.Remove
-	(*Set)(nil),              // 24: raftlog.v1.Set
-	(*Reset)(nil),            // 25: raftlog.v1.Reset
-	(*Forget)(nil),           // 26: raftlog.v1.Forget
-	(*Pause)(nil),            // 27: raftlog.v1.Pause
-	(*Resume)(nil),           // 28: raftlog.v1.Resume
-	(*Hold)(nil),             // 29: raftlog.v1.Hold
-	(*Settle)(nil),           // 30: raftlog.v1.Settle
-	(*Maintain)(nil),         // 31: raftlog.v1.Maintain
-	(*SetZone)(nil),          // 32: raftlog.v1.SetZone
-	(*DrainZone)(nil),        // 33: raftlog.v1.DrainZone
-	(*SuspendFailback)(nil),  // 34: raftlog.v1.SuspendFailback
-	(*Configure)(nil),        // 35: raftlog.v1.Configure
-	(*SetUser)(nil),          // 36: raftlog.v1.SetUser
-	(*SetProxy)(nil),         // 37: raftlog.v1.SetProxy
-	(*Verdict)(nil),          // 38: raftlog.v1.Verdict
-	(*Report)(nil),           // 39: raftlog.v1.Report
-	(*ExpireReports)(nil),    // 40: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),    // 41: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),       // 42: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),     // 43: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),     // 44: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),        // 45: raftlog.v1.Candidate
-	(*Step)(nil),             // 46: raftlog.v1.Step
-	(*BeginFailover)(nil),    // 47: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),     // 48: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),       // 49: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),        // 50: raftlog.v1.MarkDrill
-	(*Loss)(nil),             // 51: raftlog.v1.Loss
-	(*EndFailover)(nil),      // 52: raftlog.v1.EndFailover
-	(*Adopt)(nil),            // 53: raftlog.v1.Adopt
-	(*Correct)(nil),          // 54: raftlog.v1.Correct
-	(*KeptFiles)(nil),        // 55: raftlog.v1.KeptFiles
-	(*Fence)(nil),            // 56: raftlog.v1.Fence
-	(*WriteLimits)(nil),      // 57: raftlog.v1.WriteLimits
-	(*Await)(nil),            // 58: raftlog.v1.Await
-	(*Branch)(nil),           // 59: raftlog.v1.Branch
-	(*QuarantineRecord)(nil), // 60: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),       // 61: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),    // 62: raftlog.v1.EndQuarantine
-	(*Detach)(nil),           // 63: raftlog.v1.Detach
-	(*Guess)(nil),            // 64: raftlog.v1.Guess
-	(*SyncSet)(nil),          // 65: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),      // 66: raftlog.v1.SyncReplica
-	(*Delivered)(nil),        // 67: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),   // 68: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),           // 69: raftlog.v1.Backup
-	(*RaftServer)(nil),       // 70: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),   // 71: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),  // 72: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),       // 73: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),  // 74: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),      // 75: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),       // 76: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),   // 77: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),   // 78: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),      // 79: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),   // 80: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),     // 81: raftlog.v1.MasterRecord
+	(Cause)(0),                    // 0: raftlog.v1.Cause
+	(ZoneSource)(0),               // 1: raftlog.v1.ZoneSource
+	(InstanceRole)(0),             // 2: raftlog.v1.InstanceRole
+	(FailoverKind)(0),             // 3: raftlog.v1.FailoverKind
+	(FailoverOutcome)(0),          // 4: raftlog.v1.FailoverOutcome
+	(LossKind)(0),                 // 5: raftlog.v1.LossKind
+	(CorrectionKind)(0),           // 6: raftlog.v1.CorrectionKind
+	(QuarantineCause)(0),          // 7: raftlog.v1.QuarantineCause
+	(QuarantineEnd)(0),            // 8: raftlog.v1.QuarantineEnd
+	(SkippedWrites)(0),            // 9: raftlog.v1.SkippedWrites
+	(Durability)(0),               // 10: raftlog.v1.Durability
+	(Waiver)(0),                   // 11: raftlog.v1.Waiver
+	(*Command)(nil),               // 12: raftlog.v1.Command
+	(*Header)(nil),                // 13: raftlog.v1.Header
+	(*Precondition)(nil),          // 14: raftlog.v1.Precondition
+	(*Address)(nil),               // 15: raftlog.v1.Address
+	(*OptionValue)(nil),           // 16: raftlog.v1.OptionValue
+	(*Mark)(nil),                  // 17: raftlog.v1.Mark
+	(*FoundCluster)(nil),          // 18: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),          // 19: raftlog.v1.RegisterNode
+	(*SetFeatureLevel)(nil),       // 20: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),             // 21: raftlog.v1.DrainNode
+	(*Restore)(nil),               // 22: raftlog.v1.Restore
+	(*Monitor)(nil),               // 23: raftlog.v1.Monitor
+	(*Remove)(nil),                // 24: raftlog.v1.Remove
+	(*Set)(nil),                   // 25: raftlog.v1.Set
+	(*Reset)(nil),                 // 26: raftlog.v1.Reset
+	(*Forget)(nil),                // 27: raftlog.v1.Forget
+	(*Pause)(nil),                 // 28: raftlog.v1.Pause
+	(*Resume)(nil),                // 29: raftlog.v1.Resume
+	(*Hold)(nil),                  // 30: raftlog.v1.Hold
+	(*Settle)(nil),                // 31: raftlog.v1.Settle
+	(*Maintain)(nil),              // 32: raftlog.v1.Maintain
+	(*SetZone)(nil),               // 33: raftlog.v1.SetZone
+	(*DrainZone)(nil),             // 34: raftlog.v1.DrainZone
+	(*SuspendFailback)(nil),       // 35: raftlog.v1.SuspendFailback
+	(*Configure)(nil),             // 36: raftlog.v1.Configure
+	(*SetUser)(nil),               // 37: raftlog.v1.SetUser
+	(*SetProxy)(nil),              // 38: raftlog.v1.SetProxy
+	(*Verdict)(nil),               // 39: raftlog.v1.Verdict
+	(*Report)(nil),                // 40: raftlog.v1.Report
+	(*ExpireReports)(nil),         // 41: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),         // 42: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),            // 43: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),          // 44: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),          // 45: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),             // 46: raftlog.v1.Candidate
+	(*Step)(nil),                  // 47: raftlog.v1.Step
+	(*BeginFailover)(nil),         // 48: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),          // 49: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),            // 50: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),             // 51: raftlog.v1.MarkDrill
+	(*Loss)(nil),                  // 52: raftlog.v1.Loss
+	(*EndFailover)(nil),           // 53: raftlog.v1.EndFailover
+	(*Adopt)(nil),                 // 54: raftlog.v1.Adopt
+	(*Correct)(nil),               // 55: raftlog.v1.Correct
+	(*KeptFiles)(nil),             // 56: raftlog.v1.KeptFiles
+	(*Fence)(nil),                 // 57: raftlog.v1.Fence
+	(*WriteLimits)(nil),           // 58: raftlog.v1.WriteLimits
+	(*Await)(nil),                 // 59: raftlog.v1.Await
+	(*Branch)(nil),                // 60: raftlog.v1.Branch
+	(*QuarantineRecord)(nil),      // 61: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),            // 62: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),         // 63: raftlog.v1.EndQuarantine
+	(*Detach)(nil),                // 64: raftlog.v1.Detach
+	(*Guess)(nil),                 // 65: raftlog.v1.Guess
+	(*SyncSet)(nil),               // 66: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),           // 67: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),      // 68: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil), // 69: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),         // 70: raftlog.v1.Compatibility
+	(*Delivered)(nil),             // 71: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),        // 72: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                // 73: raftlog.v1.Backup
+	(*RaftServer)(nil),            // 74: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),        // 75: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),       // 76: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),            // 77: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),       // 78: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),           // 79: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),            // 80: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),        // 81: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),        // 82: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),           // 83: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),        // 84: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),          // 85: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	12,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
-	13,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
-	16,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
-	17,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
-	18,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	19,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	20,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	21,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	22,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	23,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	24,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	25,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	26,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	27,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	28,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	29,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	30,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	35,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	31,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	36,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	37,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	39,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	40,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	42,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	44,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	47,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	48,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	49,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	52,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	53,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	54,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	56,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	58,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	50,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	67,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	61,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	62,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	64,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	65,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
-	32,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
-	33,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
-	34,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
-	63,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
-	14,  // 43: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	14,  // 44: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	14,  // 45: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	14,  // 46: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	15,  // 47: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	32,  // 48: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
-	14,  // 49: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	15,  // 50: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	14,  // 51: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	15,  // 52: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	14,  // 53: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	14,  // 54: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	14,  // 55: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	14,  // 56: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	15,  // 57: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	14,  // 58: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 59: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	38,  // 60: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	38,  // 61: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	14,  // 62: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	2,   // 63: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	41,  // 64: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	14,  // 65: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	59,  // 66: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	14,  // 67: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	43,  // 68: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	14,  // 69: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	14,  // 70: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	3,   // 71: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	14,  // 72: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	14,  // 73: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	45,  // 74: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	14,  // 75: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	14,  // 76: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	46,  // 77: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	41,  // 78: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	59,  // 79: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	46,  // 80: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	5,   // 81: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	4,   // 82: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	51,  // 83: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	14,  // 84: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	59,  // 85: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
-	14,  // 86: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 87: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	51,  // 88: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	55,  // 89: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	14,  // 90: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	57,  // 91: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	14,  // 92: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	14,  // 93: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	14,  // 94: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	14,  // 95: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	7,   // 96: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	14,  // 97: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	60,  // 98: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	14,  // 99: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 100: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	14,  // 101: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	14,  // 102: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	66,  // 103: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	14,  // 104: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	14,  // 105: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	70,  // 106: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	75,  // 107: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	15,  // 108: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	67,  // 109: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	69,  // 110: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	36,  // 111: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	37,  // 112: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	32,  // 113: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	79,  // 114: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	73,  // 115: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	81,  // 116: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	74,  // 117: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	75,  // 118: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	72,  // 119: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	18,  // 120: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	79,  // 121: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 122: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	14,  // 123: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	14,  // 124: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	14,  // 125: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	14,  // 126: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 127: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 128: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	14,  // 129: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 130: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	41,  // 131: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	79,  // 132: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 133: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	60,  // 134: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	10,  // 135: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 136: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	3,   // 137: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	14,  // 138: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	14,  // 139: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	76,  // 140: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	45,  // 141: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	46,  // 142: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 143: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	51,  // 144: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	55,  // 145: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	9,   // 146: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	14,  // 147: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	14,  // 148: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	15,  // 149: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	14,  // 150: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	77,  // 151: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	76,  // 152: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	78,  // 153: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	78,  // 154: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	79,  // 155: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	79,  // 156: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	80,  // 157: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	56,  // 158: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	57,  // 159: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	58,  // 160: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	59,  // 161: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	65,  // 162: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	79,  // 163: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	164, // [164:164] is the sub-list for method output_type
-	164, // [164:164] is the sub-list for method input_type
-	164, // [164:164] is the sub-list for extension type_name
-	164, // [164:164] is the sub-list for extension extendee
-	0,   // [0:164] is the sub-list for field type_name
+	13,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
+	14,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
+	17,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
+	18,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
+	19,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
+	20,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	21,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	22,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	23,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	24,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	25,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	26,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	27,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	28,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	29,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	30,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	31,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	36,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	32,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	37,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	38,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	40,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	41,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	43,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	45,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	48,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	49,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	50,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	53,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	54,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	55,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	57,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	59,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	51,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	71,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	62,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	63,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	65,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	66,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	33,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
+	34,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
+	35,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
+	64,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
+	68,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
+	15,  // 44: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	15,  // 45: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	15,  // 46: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	15,  // 47: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	16,  // 48: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	33,  // 49: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
+	15,  // 50: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	16,  // 51: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	15,  // 52: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	16,  // 53: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	15,  // 54: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	15,  // 55: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	15,  // 56: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	15,  // 57: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	16,  // 58: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	15,  // 59: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 60: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	39,  // 61: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	39,  // 62: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	15,  // 63: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	2,   // 64: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	42,  // 65: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	15,  // 66: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	60,  // 67: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	15,  // 68: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	44,  // 69: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	15,  // 70: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	15,  // 71: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 72: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 73: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	15,  // 74: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	46,  // 75: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	15,  // 76: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	15,  // 77: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	47,  // 78: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	42,  // 79: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	60,  // 80: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	47,  // 81: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 82: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 83: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	52,  // 84: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	15,  // 85: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	60,  // 86: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
+	15,  // 87: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 88: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	52,  // 89: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	56,  // 90: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	15,  // 91: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	58,  // 92: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	15,  // 93: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	15,  // 94: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	15,  // 95: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	15,  // 96: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	7,   // 97: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	15,  // 98: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	61,  // 99: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	15,  // 100: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 101: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	15,  // 102: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	15,  // 103: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	67,  // 104: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	15,  // 105: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	15,  // 106: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	69,  // 107: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	15,  // 108: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	70,  // 109: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 110: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	74,  // 111: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	79,  // 112: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	16,  // 113: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	71,  // 114: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	73,  // 115: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	37,  // 116: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	38,  // 117: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	33,  // 118: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	83,  // 119: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	77,  // 120: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	85,  // 121: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	78,  // 122: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	79,  // 123: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	76,  // 124: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	19,  // 125: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	83,  // 126: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 127: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	15,  // 128: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	15,  // 129: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	15,  // 130: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	15,  // 131: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 132: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 133: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	15,  // 134: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 135: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	42,  // 136: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	83,  // 137: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 138: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	61,  // 139: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 140: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 141: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	70,  // 142: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	3,   // 143: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 144: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	15,  // 145: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	80,  // 146: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	46,  // 147: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	47,  // 148: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 149: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	52,  // 150: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	56,  // 151: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 152: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	15,  // 153: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	15,  // 154: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	16,  // 155: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	15,  // 156: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	81,  // 157: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	80,  // 158: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	82,  // 159: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	82,  // 160: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	83,  // 161: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	83,  // 162: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	84,  // 163: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	57,  // 164: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	58,  // 165: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	59,  // 166: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	60,  // 167: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	66,  // 168: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	83,  // 169: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	170, // [170:170] is the sub-list for method output_type
+	170, // [170:170] is the sub-list for method input_type
+	170, // [170:170] is the sub-list for extension type_name
+	170, // [170:170] is the sub-list for extension extendee
+	0,   // [0:170] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -8610,27 +8940,28 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_DrainZone)(nil),
 		(*Command_SuspendFailback)(nil),
 		(*Command_Detach)(nil),
+		(*Command_SetCompatibility)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[34].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[36].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[48].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[60].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[63].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[67].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
-			NumEnums:      11,
-			NumMessages:   71,
+			NumEnums:      12,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -774,7 +774,7 @@ func (x *Candidate) GetHarms() []*Harm {
 // Harm is a problem that clients would have after a promotion, and do not have with the current master.
 type Harm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// maxmemory, eviction, modules, persistence, min_replicas, maxclients, databases or credentials.
+	// maxmemory, eviction, modules, persistence, min_replicas, maxclients, databases, credentials or unsuitable.
 	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields

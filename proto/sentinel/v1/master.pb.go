@@ -839,7 +839,9 @@ type SyncReplica struct {
 	Listed *Address `protobuf:"bytes,2,opt,name=listed,proto3" json:"listed,omitempty"`
 	RunId  string   `protobuf:"bytes,3,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
 	// The replica must acknowledge, but is not a member yet, so it cannot be promoted automatically.
-	Joining       bool `protobuf:"varint,4,opt,name=joining,proto3" json:"joining,omitempty"`
+	Joining bool `protobuf:"varint,4,opt,name=joining,proto3" json:"joining,omitempty"`
+	// The replica cannot be promoted automatically: see Instance.unsuitability.
+	Unsuitable    bool `protobuf:"varint,5,opt,name=unsuitable,proto3" json:"unsuitable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -898,6 +900,13 @@ func (x *SyncReplica) GetRunId() string {
 func (x *SyncReplica) GetJoining() bool {
 	if x != nil {
 		return x.Joining
+	}
+	return false
+}
+
+func (x *SyncReplica) GetUnsuitable() bool {
+	if x != nil {
+		return x.Unsuitable
 	}
 	return false
 }
@@ -991,7 +1000,10 @@ type Instance struct {
 	ZoneSource ZoneSource `protobuf:"varint,17,opt,name=zone_source,json=zoneSource,proto3,enum=sentinel.v1.ZoneSource" json:"zone_source,omitempty"`
 	// Set while the cluster keeps the replica disconnected from a failed master (cross-zone-failover manual). It is
 	// never set below feature level 13.
-	Detached      bool `protobuf:"varint,18,opt,name=detached,proto3" json:"detached,omitempty"`
+	Detached bool `protobuf:"varint,18,opt,name=detached,proto3" json:"detached,omitempty"`
+	// Set in synchronous mode if the replica may acknowledge writes without having them. It is not promoted
+	// automatically, and is in the in-sync set only while no suitable replica is.
+	Unsuitability *Unsuitability `protobuf:"bytes,19,opt,name=unsuitability,proto3" json:"unsuitability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1152,6 +1164,72 @@ func (x *Instance) GetDetached() bool {
 	return false
 }
 
+func (x *Instance) GetUnsuitability() *Unsuitability {
+	if x != nil {
+		return x.Unsuitability
+	}
+	return nil
+}
+
+// Unsuitability is the reason why a replica is unsuitable for synchronous mode.
+type Unsuitability struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of these values; later versions may add more:
+	//   - "release": its release may not have all of the master's commands.
+	//   - "modules": it is missing modules of the master.
+	//   - "rejected": it has, or may have, rejected replicated commands since its last full resync.
+	//   - "restarted": its previous process may have rejected commands. The cluster begins a full resync.
+	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	// A clause about the replica, for people to read.
+	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unsuitability) Reset() {
+	*x = Unsuitability{}
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unsuitability) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unsuitability) ProtoMessage() {}
+
+func (x *Unsuitability) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unsuitability.ProtoReflect.Descriptor instead.
+func (*Unsuitability) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Unsuitability) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Unsuitability) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // Quarantine is the evidence that an instance has significant data that the master never had. The instance is not resynced, gets no
 // client traffic, and is promoted only by a forced failover that names it.
 type Quarantine struct {
@@ -1170,7 +1248,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1260,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1273,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{6}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Quarantine) GetCause() QuarantineCause {
@@ -1251,7 +1329,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1341,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1354,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{7}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Vote) GetNodeId() string {
@@ -1383,7 +1461,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1473,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1486,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{8}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Observation) GetDown() bool {
@@ -1609,7 +1687,7 @@ type StandaloneProxy struct {
 
 func (x *StandaloneProxy) Reset() {
 	*x = StandaloneProxy{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1699,7 @@ func (x *StandaloneProxy) String() string {
 func (*StandaloneProxy) ProtoMessage() {}
 
 func (x *StandaloneProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1712,7 @@ func (x *StandaloneProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandaloneProxy.ProtoReflect.Descriptor instead.
 func (*StandaloneProxy) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{9}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StandaloneProxy) GetName() string {
@@ -1778,15 +1856,18 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\"\n" +
 	"\rmaster_run_id\x18\x02 \x01(\tR\vmasterRunId\x124\n" +
 	"\breplicas\x18\x03 \x03(\v2\x18.sentinel.v1.SyncReplicaR\breplicas\x125\n" +
-	"\breset_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aresetAt\"\x9c\x01\n" +
+	"\breset_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aresetAt\"\xbc\x01\n" +
 	"\vSyncReplica\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12,\n" +
 	"\x06listed\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x06listed\x12\x15\n" +
 	"\x06run_id\x18\x03 \x01(\tR\x05runId\x12\x18\n" +
-	"\ajoining\x18\x04 \x01(\bR\ajoining\"W\n" +
+	"\ajoining\x18\x04 \x01(\bR\ajoining\x12\x1e\n" +
+	"\n" +
+	"unsuitable\x18\x05 \x01(\bR\n" +
+	"unsuitable\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xe4\x05\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xa6\x06\n" +
 	"\bInstance\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12%\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x11.sentinel.v1.RoleR\x04role\x126\n" +
@@ -1810,7 +1891,11 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x04zone\x18\x10 \x01(\tR\x04zone\x128\n" +
 	"\vzone_source\x18\x11 \x01(\x0e2\x17.sentinel.v1.ZoneSourceR\n" +
 	"zoneSource\x12\x1a\n" +
-	"\bdetached\x18\x12 \x01(\bR\bdetached\"\xc6\x01\n" +
+	"\bdetached\x18\x12 \x01(\bR\bdetached\x12@\n" +
+	"\runsuitability\x18\x13 \x01(\v2\x1a.sentinel.v1.UnsuitabilityR\runsuitability\";\n" +
+	"\rUnsuitability\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xc6\x01\n" +
 	"\n" +
 	"Quarantine\x122\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1c.sentinel.v1.QuarantineCauseR\x05cause\x12\x12\n" +
@@ -1909,7 +1994,7 @@ func file_proto_sentinel_v1_master_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(TlsMode)(0),                  // 0: sentinel.v1.TlsMode
 	(MasterStatus)(0),             // 1: sentinel.v1.MasterStatus
@@ -1921,61 +2006,63 @@ var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(*SyncReplica)(nil),           // 7: sentinel.v1.SyncReplica
 	(*AddressConflict)(nil),       // 8: sentinel.v1.AddressConflict
 	(*Instance)(nil),              // 9: sentinel.v1.Instance
-	(*Quarantine)(nil),            // 10: sentinel.v1.Quarantine
-	(*Vote)(nil),                  // 11: sentinel.v1.Vote
-	(*Observation)(nil),           // 12: sentinel.v1.Observation
-	(*StandaloneProxy)(nil),       // 13: sentinel.v1.StandaloneProxy
-	nil,                           // 14: sentinel.v1.MasterOptions.RenameCommandEntry
-	(*Address)(nil),               // 15: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-	(*Failover)(nil),              // 17: sentinel.v1.Failover
-	(*Pause)(nil),                 // 18: sentinel.v1.Pause
-	(Role)(0),                     // 19: sentinel.v1.Role
-	(Cause)(0),                    // 20: sentinel.v1.Cause
+	(*Unsuitability)(nil),         // 10: sentinel.v1.Unsuitability
+	(*Quarantine)(nil),            // 11: sentinel.v1.Quarantine
+	(*Vote)(nil),                  // 12: sentinel.v1.Vote
+	(*Observation)(nil),           // 13: sentinel.v1.Observation
+	(*StandaloneProxy)(nil),       // 14: sentinel.v1.StandaloneProxy
+	nil,                           // 15: sentinel.v1.MasterOptions.RenameCommandEntry
+	(*Address)(nil),               // 16: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*Failover)(nil),              // 18: sentinel.v1.Failover
+	(*Pause)(nil),                 // 19: sentinel.v1.Pause
+	(Role)(0),                     // 20: sentinel.v1.Role
+	(Cause)(0),                    // 21: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_master_proto_depIdxs = []int32{
-	14, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
+	15, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
 	0,  // 1: sentinel.v1.MasterOptions.tls:type_name -> sentinel.v1.TlsMode
-	15, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
+	16, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
 	1,  // 3: sentinel.v1.Master.status:type_name -> sentinel.v1.MasterStatus
 	4,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
 	9,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
-	16, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
-	17, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
-	18, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
-	18, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
+	17, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
+	18, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
+	19, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
+	19, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
 	8,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
-	15, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
+	16, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
 	6,  // 12: sentinel.v1.Master.sync_set:type_name -> sentinel.v1.SyncSet
-	18, // 13: sentinel.v1.Master.failback_suspensions:type_name -> sentinel.v1.Pause
+	19, // 13: sentinel.v1.Master.failback_suspensions:type_name -> sentinel.v1.Pause
 	7,  // 14: sentinel.v1.SyncSet.replicas:type_name -> sentinel.v1.SyncReplica
-	16, // 15: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
-	15, // 16: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
-	15, // 17: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
-	15, // 18: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
-	15, // 19: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
-	19, // 20: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
-	19, // 21: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
-	11, // 22: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
-	12, // 23: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
-	18, // 24: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
-	15, // 25: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
-	10, // 26: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
+	17, // 15: sentinel.v1.SyncSet.reset_at:type_name -> google.protobuf.Timestamp
+	16, // 16: sentinel.v1.SyncReplica.address:type_name -> sentinel.v1.Address
+	16, // 17: sentinel.v1.SyncReplica.listed:type_name -> sentinel.v1.Address
+	16, // 18: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
+	16, // 19: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
+	20, // 20: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
+	20, // 21: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
+	12, // 22: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
+	13, // 23: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
+	19, // 24: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
+	16, // 25: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
+	11, // 26: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
 	2,  // 27: sentinel.v1.Instance.zone_source:type_name -> sentinel.v1.ZoneSource
-	3,  // 28: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
-	16, // 29: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
-	20, // 30: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
-	16, // 31: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
-	16, // 32: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
-	15, // 33: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
-	20, // 34: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
-	16, // 35: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
-	15, // 36: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	10, // 28: sentinel.v1.Instance.unsuitability:type_name -> sentinel.v1.Unsuitability
+	3,  // 29: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
+	17, // 30: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
+	21, // 31: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
+	17, // 32: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
+	17, // 33: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
+	16, // 34: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
+	21, // 35: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
+	17, // 36: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
+	16, // 37: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_master_proto_init() }
@@ -1986,14 +2073,14 @@ func file_proto_sentinel_v1_master_proto_init() {
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_master_proto_msgTypes[0].OneofWrappers = []any{}
-	file_proto_sentinel_v1_master_proto_msgTypes[8].OneofWrappers = []any{}
+	file_proto_sentinel_v1_master_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_master_proto_rawDesc), len(file_proto_sentinel_v1_master_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,161 @@
+package failover_test
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/fence"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// This file simulates replicas that acknowledge a write but reject it. Only writes through a proxy are rejected,
+// because the promise of synchronous mode covers no others.
+
+// newRelease is newer than the release with which any simulated server begins.
+const newRelease = "8.2.1"
+
+// backlogLimit is the repl-backlog-size of every server. No scenario fills the backlog.
+const backlogLimit = 1 << 30
+
+// requirements is what a replica needs to execute a write.
+type requirements struct {
+	version string
+	modules []string
+}
+
+// meets reports whether the server can execute a write. All simulated versions have single-digit major and
+// minor numbers.
+func (r *redis) meets(needs requirements) bool {
+	const majorMinor = len("7.2")
+	return needs.version == "" || strings.Compare(r.version[:majorMinor], needs.version[:majorMinor]) >= 0 &&
+		!slices.ContainsFunc(needs.modules, func(name string) bool { return !slices.Contains(r.modules, name) })
+}
+
+// useAllFeatures makes the master's last write depend on its release and its modules.
+func (r *redis) useAllFeatures() {
+	r.needs = with(r.needs, r.writes[len(r.writes)-1], requirements{r.version, r.modules})
+}
+
+// execute applies the writes that the replica receives from m in the replication stream, and skips those that
+// it rejects.
+func (r *redis) execute(m *redis) {
+	for _, write := range m.writesUnknownTo(&r.data) {
+		needs, throughProxy := m.needs[write]
+		if throughProxy && (r.rejectsNext || !r.meets(needs)) {
+			// Redis 6.0 does not count the syntax errors that the commands of a newer release cause.
+			if detector.IsRedis7OrLater(r.version) || r.meets(requirements{version: needs.version}) {
+				r.errorReplies++
+			}
+			r.skipped, r.rejectsNext = append(slices.Clip(r.skipped), write), false
+		}
+	}
+}
+
+// forceFullResync is REPLICAOF NO ONE and REPLICAOF in one transaction.
+func (r *redis) forceFullResync() {
+	master := r.of
+	r.promote()
+	r.follow(master)
+}
+
+// restartWith restarts a server after a clean shutdown, with the change applied.
+func (c *cluster) restartWith(r *redis, change func()) {
+	if r.up {
+		r.stop()
+	}
+	change()
+	r.start(c.now)
+}
+
+// setCompatibility commits the records of the instances, as the executor does.
+func (c *cluster) setCompatibility(step steps.SetCompatibility) {
+	set := &raftlogv1.SetCompatibility{Master: c.master().Name, Generation: step.Generation}
+	for _, in := range step.Instances {
+		set.Instances = append(set.Instances,
+			&raftlogv1.InstanceCompatibility{Address: in.Addr.Proto(), Compatibility: in.Compatibility.Proto()})
+	}
+	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetCompatibility{SetCompatibility: set}})
+}
+
+// forceResync begins a full resync, as the executor does.
+func (c *cluster) forceResync(a raftfsm.Addr) {
+	r, ok := c.reach(a)
+	if ok && !r.unfit && fence.MayForceResync(c.view(), a, r.info(c.servers, c.now)) {
+		c.logf("%s is made to resync in full", a)
+		r.forceFullResync()
+		c.v.Memory.Sync.Resyncs = with(c.v.Memory.Sync.Resyncs, a,
+			observed.ForcedResync{RunID: r.runID, At: c.now, ErrorReplies: r.errorReplies})
+	}
+	c.v.Memory.Sync.ResyncAt = c.now.Add(fence.ResyncInterval)
+}
+
+// excuseUnseenErrors is called before a restart erases a server's count of rejected commands.
+// If the cluster has not recorded them yet, the promise does not cover the skipped writes.
+func (c *cluster) excuseUnseenErrors(r *redis) {
+	if len(r.skipped) == 0 {
+		return
+	}
+	in, _ := c.master().Instance(r.addr)
+	if in.Compatibility.Skipped == raftfsm.SkippedNone && !in.Compatibility.Exposed {
+		c.excuse(r)
+	}
+}
+
+// excuse exempts the writes that a server has skipped from the promise.
+func (c *cluster) excuse(r *redis) {
+	c.acknowledged = slices.DeleteFunc(c.acknowledged, func(write string) bool { return slices.Contains(r.skipped, write) })
+}
+
+// resetStatistics is CONFIG RESETSTAT.
+func (c *cluster) resetStatistics(r *redis) {
+	if in, _ := c.master().Instance(r.addr); in.Compatibility.Skipped == raftfsm.SkippedNone {
+		c.excuse(r)
+	}
+	r.errorReplies = 0
+}
+
+// maySkipWrites reports whether a replica has skipped writes, or could not execute those of the master. It is
+// also true if the cluster cannot rule out the first.
+func (c *cluster) maySkipWrites(r *redis) bool {
+	m := c.master()
+	head := c.server(m.Address)
+	in, _ := m.Instance(r.addr)
+	skipped := slices.ContainsFunc(r.skipped, func(write string) bool { return slices.Contains(c.acknowledged, write) })
+	return m.Sync != nil && r != head && (skipped || r.errorReplies > in.Compatibility.ErrorReplies ||
+		!r.meets(requirements{head.version, head.modules}) || !m.RecordedUnsuitability(r.addr).IsZero())
+}
+
+// checkSuitableMembers checks a group without faults: if a replica that executes every write could be a member of
+// the in-sync set, then no other replica is one, and no restarted replica still waits for its full resync.
+func (c *cluster) checkSuitableMembers() {
+	if !slices.ContainsFunc(c.servers, func(r *redis) bool { return !r.absent && c.maySkipWrites(r) }) {
+		return
+	}
+	c.pass(30 * time.Second)
+	m := c.master()
+	head := c.server(m.Address)
+	if m.PausedOrHeld() || head.role != raftfsm.RoleMaster || head.runID != m.Sync.MasterRunID {
+		return
+	}
+	hasSuitable, unsuitableMember := false, raftfsm.Addr{}
+	for _, in := range m.Replicas() {
+		r := c.server(in.Addr)
+		switch {
+		case !c.replicates(r, head) || !c.isKnownMember(in):
+		case m.RecordedUnsuitability(in.Addr).Code == raftfsm.UnsuitableRestarted:
+			c.t.Fatalf("%s has restarted, but does not get a full resync", in.Addr)
+		case !c.maySkipWrites(r):
+			hasSuitable = hasSuitable || r.priority > 0
+		case m.Sync.HasMember(in.Addr):
+			unsuitableMember = in.Addr
+		}
+	}
+	if hasSuitable && !unsuitableMember.IsZero() {
+		c.t.Fatalf("%s may skip writes, but is a member although a suitable replica is available", unsuitableMember)
+	}
+}

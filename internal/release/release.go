@@ -1,0 +1,62 @@
+// Package release compares the releases and the modules of Redis and Valkey servers.
+package release
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Release is the version of a server, as INFO reports it. It is unknown if Redis is empty.
+type Release struct {
+	// Redis is redis_version. Valkey always reports 7.2.4 there, and its real version in Valkey.
+	Redis, Valkey string
+}
+
+// String returns the product and its version, such as "Valkey 8.1.0".
+func (r Release) String() string {
+	if r.Valkey != "" {
+		return "Valkey " + r.Valkey
+	}
+	return "Redis " + r.Redis
+}
+
+// IsOlderThan compares the Redis versions and then the Valkey versions, so Redis 7.2 is older than every
+// Valkey. It ignores the patch version, which changes no data format. It is false if a release is unknown.
+func (r Release) IsOlderThan(other Release) bool {
+	return r.Redis != "" && slices.Compare(
+		slices.Concat(majorMinor(r.Redis), majorMinor(r.Valkey)),
+		slices.Concat(majorMinor(other.Redis), majorMinor(other.Valkey)),
+	) < 0
+}
+
+// lastCommon is the last release in which Redis and Valkey have the same commands.
+var lastCommon = []int{7, 2}
+
+// HasCommandsOf reports whether r has every command that a master of the other release may replicate. Redis
+// and Valkey have added different commands since 7.2, so neither has those of the other's later releases.
+// The result is true if a release is unknown.
+func (r Release) HasCommandsOf(master Release) bool {
+	switch {
+	case r.Redis == "":
+		return true
+	case slices.Compare(majorMinor(master.Valkey), lastCommon) > 0:
+		return slices.Compare(majorMinor(r.Valkey), majorMinor(master.Valkey)) >= 0
+	}
+	return slices.Compare(majorMinor(r.Redis), majorMinor(master.Redis)) >= 0
+}
+
+// CountsAllErrors reports whether unexpected_error_replies includes every replicated command that r rejects.
+// Redis 6.0 omits syntax errors, such as an unknown option, and WRONGTYPE.
+func (r Release) CountsAllErrors() bool { return !r.IsOlderThan(Release{Redis: "6.2"}) }
+
+// majorMinor returns the first two numbers of a version. A missing number is 0.
+func majorMinor(version string) []int {
+	n := make([]int, 2)
+	_, _ = fmt.Sscanf(version, "%d.%d", &n[0], &n[1])
+	return n
+}
+
+// MissingModules returns the modules of a master that are not among those of a replica.
+func MissingModules(master, replica []string) []string {
+	return slices.DeleteFunc(slices.Clone(master), func(name string) bool { return slices.Contains(replica, name) })
+}
