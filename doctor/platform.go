@@ -118,7 +118,9 @@ func (d Deployment) addTLSFlags(st *raftfsm.State, f *Finding) {
 		return
 	}
 	for _, flag := range [][]string{
-		{"--cacert", d.RedisCAFile}, {"--cacertdir", d.RedisCADir}, {"--cert", d.RedisCertFile},
+		{"--cacert", d.RedisCAFile},
+		{"--cacertdir", d.RedisCADir},
+		{"--cert", d.RedisCertFile},
 		{"--key", d.RedisKeyFile},
 	} {
 		if flag[1] != "" {

@@ -27,7 +27,10 @@ func checkProxiedReplicas(rep *reporter, w MasterView) {
 			f := rep.addForInstance(in.Addr, "replica_behind_proxy",
 				"is probably not the real address of a replica, which connects through a proxy on %s", in.Addr.Host)
 			if in.RunID == "" {
-				f.Advice += rep.expand(in.Addr, ". Finally, remove the false address with sentinelctl forget {instance}")
+				f.Advice += rep.expand(
+					in.Addr,
+					". Finally, remove the false address with sentinelctl forget {instance}",
+				)
 			}
 		}
 	}

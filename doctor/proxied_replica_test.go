@@ -25,7 +25,12 @@ func proxiedReplicaCases() []findingCase {
 		},
 		{"a replica of the master", masterFindings(balancer, listed, connectedTo("r1", 6379)), "", ""},
 		{"another name of the master", masterFindings(balancer, connectedTo("alias", 6379)), "", ""},
-		{"an address that is listed twice", masterFindings(balancer, listed, listed), "replica_behind_proxy/", "r2:6379"},
+		{
+			"an address that is listed twice",
+			masterFindings(balancer, listed, listed),
+			"replica_behind_proxy/",
+			"r2:6379",
+		},
 		{"listed twice, on a host without a node", masterFindings(announces("yes"), listed, listed), "", ""},
 		{"listed twice, without announce-proxy", masterFindings(listed, listed), "", ""},
 		{
