@@ -52,6 +52,8 @@ type groupConfig struct {
 	program program
 	// appendOnly is true if the servers use an append-only file instead of an RDB file.
 	appendOnly bool
+	// deniesPublish is true if the barrier must work without SPUBLISH.
+	deniesPublish bool
 	// home is the group's home-zone, or noSite.
 	home string
 	// manual is true if the group has cross-zone-failover manual.
@@ -64,6 +66,9 @@ func (p groupConfig) String() string {
 		keeps = "an append-only file"
 	}
 	text := fmt.Sprintf("%s with %s; guards: %s", p.program.version, keeps, p.guards)
+	if p.deniesPublish {
+		text += "; SPUBLISH is denied"
+	}
 	if p.home != noSite {
 		text += "; home-zone " + p.home
 	}
@@ -102,7 +107,8 @@ func groupConfigs(r *rand.Rand, redises, valkeys []program) []groupConfig {
 
 // syncGroupConfigs returns the groups of a run with -sync. Redis 7.0 and Valkey 9 each get one group
 // without guards and one for each synchronous mode. In mode on, the master may be the only server
-// that has a write, so those groups use an append-only file.
+// that has a write, so those groups use an append-only file. One of the synchronous groups of Redis 7.0
+// denies SPUBLISH, which is optional on that version.
 func syncGroupConfigs(r *rand.Rand, programs []program) ([]groupConfig, error) {
 	var out []groupConfig
 	appendOnly := r.IntN(2)
@@ -116,6 +122,7 @@ func syncGroupConfigs(r *rand.Rand, programs []program) ([]groupConfig, error) {
 			groupConfig{guards: syncOn, program: programs[i], appendOnly: true},
 			groupConfig{guards: syncStrict, program: programs[i]})
 	}
+	out[1+r.IntN(2)].deniesPublish = true
 	return out, nil
 }
 

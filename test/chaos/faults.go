@@ -312,11 +312,14 @@ func restart(ctx context.Context, g *group, empty bool) error {
 	return m.Start(ctx)
 }
 
-// setSyncDelay sets repl-diskless-sync-delay and saves it, so that it survives a restart.
 func setSyncDelay(ctx context.Context, s *server, seconds string) error {
-	return until(ctx, "repl-diskless-sync-delay is set", func() error {
-		return errors.Join(s.client.ConfigSet(ctx, "repl-diskless-sync-delay", seconds).Err(),
-			s.client.ConfigRewrite(ctx).Err())
+	return s.configure(ctx, "repl-diskless-sync-delay", seconds)
+}
+
+// configure sets an option and saves it, so that it survives a restart.
+func (s *server) configure(ctx context.Context, option, setting string) error {
+	return until(ctx, option+" is set", func() error {
+		return errors.Join(s.client.ConfigSet(ctx, option, setting).Err(), s.client.ConfigRewrite(ctx).Err())
 	})
 }
 

@@ -29,6 +29,7 @@ type group struct {
 	// carried holds the writes of earlier steps that are to be verified again.
 	carried []write
 	reads   readLog
+	objects objectLog
 	// durability counts the group's writes, reads and losses in the whole run.
 	durability durability
 	tracker    masterTracker
@@ -70,6 +71,9 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 		if p.guards.synchronous() {
 			o.Config = append(o.Config, "repl-backlog-size 16mb")
 			s.beforeRestart = func() error { return configureUnusedMaster(filepath.Join(w.lab.Dir(), name)) }
+		}
+		if p.deniesPublish {
+			o.Config = append(o.Config, "user default on nopass ~* &* +@all -spublish")
 		}
 		if i > 0 {
 			o.ReplicaOf = g.servers[0].addr

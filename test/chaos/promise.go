@@ -24,6 +24,7 @@ const (
 	noProgress         promise = "a group made no progress during a lasting fault"
 	syncWriteLost      promise = "a synchronous group lost acknowledged writes"
 	syncReadLost       promise = "a synchronous group lost values that were read"
+	notLinearizable    promise = "a history of a synchronous group is not linearizable"
 
 	slowSiteFailover promise = "a group had no master within down-after plus 3 s after the loss of a site"
 	needlessFailover promise = "a failover began although the master's site was up"
@@ -42,12 +43,13 @@ var sitePromises = []promise{
 
 var promises = []promise{
 	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,
-	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost, noProgress,
+	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost, notLinearizable,
+	noProgress,
 }
 
 // checkedPromises returns the promises that a run can violate.
 func checkedPromises(o options) []promise {
-	all, unchecked := promises, []promise{syncWriteLost, syncReadLost}
+	all, unchecked := promises, []promise{syncWriteLost, syncReadLost, notLinearizable}
 	if o.sites != "" {
 		all, unchecked = sitePromises, nil
 	} else if o.sync {

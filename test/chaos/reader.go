@@ -21,7 +21,7 @@ const checksPerRead = 2
 func (w *world) readThrough(ctx context.Context, n *node, g *group) {
 	client := n.connectToProxy(g)
 	defer func() { _ = client.Close() }()
-	for ctx.Err() == nil {
+	for w.awaitActivity(ctx); ctx.Err() == nil; w.awaitActivity(ctx) {
 		sent := g.lastSent()
 		missing, err := writer.Missing(ctx, client, sent)
 		if err == nil {

@@ -52,6 +52,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		if o.sync {
 			for _, n := range w.nodes {
 				wg.Go(func() { w.readThrough(clients, n, g) })
+				wg.Go(func() { w.operateThrough(clients, n, g) })
 			}
 		}
 	}
@@ -75,6 +76,9 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	if err == nil && o.sync && o.only == "" {
 		err = w.forEachGroup((*group).checkSensitivity)
 	}
+	if err == nil && w.tally.taken[idleFaultName] > 0 {
+		err = w.forEachGroup((*group).checkControl)
+	}
 	if o.sites != "" {
 		w.writeSiteTables(out, o, time.Since(began))
 	} else {
@@ -82,6 +86,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 	}
 	if o.sync {
 		writeDurabilityTable(out, w.groups)
+		writeLinearizabilityTable(out, w.groups)
 	}
 	if o.redisSentinel && w.tally.isBroken(notStabilized) {
 		fmt.Fprintln(out, "\nThe run has ended early:", err)

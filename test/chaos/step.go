@@ -303,5 +303,8 @@ func (s *step) check(ctx context.Context, g *group) error {
 		[numRoutes]time.Duration{longestGap(found, bySentinel, s.injectedAt), longestGap(found, byProxy, s.injectedAt)})
 	g.carryOver(ctx, found)
 	g.reads.carryOver(foundReads)
+	if s.checksLinearizability {
+		return s.checkLinearizability(ctx, g, excused)
+	}
 	return nil
 }

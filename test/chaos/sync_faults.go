@@ -21,6 +21,7 @@ var syncFaults = []fault{
 	{name: "stale proxy: partitioned, replica crashes", inject: staleProxy{change: crashes}.inject},
 	{name: "stale proxy: partitioned, replica hangs", inject: staleProxy{change: hangs}.inject},
 	{name: "stale proxy: partitioned, replica rejoins", inject: staleProxy{change: rejoins}.inject},
+	{name: idleFaultName, prepare: suspendPings, inject: partitionIdleMasters},
 	{name: "restart: master, empty, no leader", inject: restartWithoutLeader},
 	{name: "no promise: all servers restart", outsidePromise: true, inject: restartAllServers},
 }
@@ -160,6 +161,11 @@ func (s *step) awaitFailover(ctx context.Context, g *group) error {
 	if g.guards != syncStrict {
 		return s.awaitGroupServed(ctx, g, isNewMaster)
 	}
+	return s.awaitPromotion(ctx, g)
+}
+
+// awaitPromotion waits until a node other than the step's node reports a new master.
+func (s *step) awaitPromotion(ctx context.Context, g *group) error {
 	return until(ctx, "a replica is promoted", func() error {
 		m, err := s.system.(*sentineld).master(ctx, s.otherNodes()[0], g)
 		if err == nil && client.HostPort(m.GetAddress()) == g.master.addr {

@@ -39,6 +39,10 @@ type world struct {
 	groups []*group
 	// busy makes the writers write fast. It is set when a fault or switchover begins.
 	busy atomic.Bool
+	// idle stops all clients, so that the masters' offsets stand still.
+	idle atomic.Bool
+	// checksLinearizability is true if clients operate on the objects of every group.
+	checksLinearizability bool
 	// lastingPeriod is how long a lasting fault stays in place.
 	lastingPeriod time.Duration
 
@@ -89,7 +93,7 @@ type monitorSystem interface {
 
 // newWorld starts the nodes and servers, and makes the nodes monitor every group.
 func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world, error) {
-	w := &world{out: out, tally: newTally(), lastingPeriod: o.lastingPeriod()}
+	w := &world{out: out, tally: newTally(), lastingPeriod: o.lastingPeriod(), checksLinearizability: o.sync}
 	redises, valkeys, err := findPrograms(ctx, o.servers)
 	if err != nil {
 		return nil, err

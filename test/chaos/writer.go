@@ -105,6 +105,7 @@ func (w *application) start(ctx context.Context, in *world) {
 	w.epoch, w.client = w.group.tracker.epochAt(w.node), w.connect(in.nodes)
 	w.Writer = writer.Start(ctx,
 		writer.Options{Prefix: w.name, Pause: pause}, func(ctx context.Context, next *writer.Write) error {
+			in.awaitActivity(ctx)
 			if w.route == bySentinel {
 				w.epoch = w.group.tracker.epochAtRest()
 			} else if w.failed || next.Seq%50 == 0 {
