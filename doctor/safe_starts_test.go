@@ -38,7 +38,8 @@ func TestSafeStartsAreClaimedOnlyOnEvidence(t *testing.T) {
 		var r report
 		checkGroup(&r, healthyFacts(), g)
 		var got Finding
-		if i := slices.IndexFunc(r.findings, func(f Finding) bool { return f.Code == passed || f.Code == warned }); i >= 0 {
+		i := slices.IndexFunc(r.findings, func(f Finding) bool { return f.Code == passed || f.Code == warned })
+		if i >= 0 {
 			got = r.findings[i]
 		}
 		if got.Code != c.code || !strings.HasSuffix(got.What, c.end) {

@@ -29,7 +29,8 @@ func (l *testLab) newSafeGroup() *syncGroup {
 	master := s.Servers[0]
 	l.start("monitor", s.Name, "127.0.0.1", fmt.Sprint(master.Port()), "2",
 		"--replica", s.Servers[1].Addr(), "--replica", s.Servers[2].Addr(),
-		"--set", fmt.Sprint("down-after-milliseconds=", time.Minute.Milliseconds()), "--set", "crash-after-milliseconds=0",
+		"--set", fmt.Sprint("down-after-milliseconds=", time.Minute.Milliseconds()),
+		"--set", "crash-after-milliseconds=0",
 	).expectExit(0, "read-only until the cluster has promoted it")
 	s.waitSettled(master)
 	for _, n := range l.Nodes {
@@ -99,7 +100,8 @@ func TestSafeRestartWithoutMajority(t *testing.T) {
 			s.waitSettled(next)
 			s.finish(s.writeThrough(s.proxies[0]), next)
 			w.Stop()
-			if missing, err := writer.Missing(t.Context(), next.Client, w.Acknowledged()); err != nil || len(missing) > 0 {
+			missing, err := writer.Missing(t.Context(), next.Client, w.Acknowledged())
+			if err != nil || len(missing) > 0 {
 				t.Errorf("%s is missing %d of %d acknowledged writes: %v", next.Name(), len(missing), w.Count(), err)
 			}
 			if mode == "on" {
