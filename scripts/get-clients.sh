@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Provides the programs for the client tests in bin/clients: redis-cli, redis-benchmark, python3
-# with redis-py, node with ioredis and node-redis, haproxy, redis_exporter, promtool, and php with
-# phpredis. Programs that the machine already has are reused. HAProxy, Prometheus and PHP are
-# unpacked instead of installed, because their packages add services or many dependencies.
+# with redis-py and Celery, node with ioredis, node-redis and BullMQ, ruby with Sidekiq, haproxy,
+# redis_exporter, promtool, and php with phpredis. Programs that the machine already has are reused.
+# HAProxy, Prometheus and PHP are unpacked instead of installed, because their packages add services
+# or many dependencies.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 room=$PWD/bin/clients
@@ -17,13 +18,25 @@ program() {
 	return 1
 }
 
-# python_with_redis prints the path of a Python that has redis-py. Debian's redis-py works only with
-# Debian's Python, which may not be first in PATH.
-python_with_redis() {
+# python_with_clients prints the path of a Python that has redis-py and Celery. Debian's packages
+# work only with Debian's Python, which may not be first in PATH.
+python_with_clients() {
 	local python
 	for python in /usr/bin/python3 python3; do
-		if "$python" -c 'from redis.sentinel import Sentinel' >/dev/null 2>&1; then
+		if "$python" -c 'import celery, redis.sentinel' >/dev/null 2>&1; then
 			type -P "$python"
+			return
+		fi
+	done
+	return 1
+}
+
+# ruby_with_sidekiq prints the path of a Ruby that has Sidekiq.
+ruby_with_sidekiq() {
+	local ruby
+	for ruby in /usr/bin/ruby ruby; do
+		if "$ruby" -e 'gem "sidekiq"' >/dev/null 2>&1; then
+			type -P "$ruby"
 			return
 		fi
 	done
@@ -41,7 +54,8 @@ node_of_today() {
 look() {
 	need=()
 	{ cli=$(program redis-cli) && benchmark=$(program redis-benchmark); } || need+=(redis-tools)
-	python=$(python_with_redis) || need+=(python3-redis)
+	python=$(python_with_clients) || need+=(python3-redis python3-celery)
+	ruby=$(ruby_with_sidekiq) || need+=(ruby-sidekiq)
 	node=$(node_of_today) || need+=(nodejs)
 	npm=$(program npm) || need+=(npm)
 }
@@ -109,6 +123,7 @@ provide() {
 provide redis-cli "$cli"
 provide redis-benchmark "$benchmark"
 provide python3 "$python"
+provide ruby "$ruby"
 provide node "$node"
 provide haproxy "$haproxy"
 provide redis_exporter "$exporter"
@@ -121,11 +136,15 @@ provide php "$php"
 
 # Install the npm packages if the lock file has changed.
 if ! cmp -s test/clients/node/package-lock.json "$room/complete.json"; then
-	echo "getting ioredis and node-redis by: npm ci" >&2
+	echo "getting ioredis, node-redis and BullMQ by: npm ci" >&2
 	cp test/clients/node/package.json test/clients/node/package-lock.json "$room"
-	if ! (cd "$room" && "$npm" ci --ignore-scripts --no-audit --no-fund) >"$room/log" 2>&1; then
+	if ! (cd "$room" && "$npm" ci --include=dev --ignore-scripts --no-audit --no-fund) >"$room/log" 2>&1; then
 		cat "$room/log" >&2
 		exit 1
 	fi
 	cp test/clients/node/package-lock.json "$room/complete.json"
 fi
+
+# Compile the TypeScript next to the packages that it imports.
+cp test/clients/node/tsconfig.json test/clients/node/*.ts "$room"
+"$node" "$room/node_modules/typescript/bin/tsc" --project "$room"

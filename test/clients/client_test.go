@@ -97,17 +97,11 @@ func startScript(t *testing.T, s *lab.Lab, name, program, file string, sentinels
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := s.Program(harness.ProgramOptions{
+	p := launch(t, s, harness.ProgramOptions{
 		Name: name, Path: filepath.Join(clientsDir, program),
 		Args: append([]string{filepath.Join(here, file), lab.MasterName, name}, sentinels...),
 		Env:  append(env, "NODE_PATH="+filepath.Join(clientsDir, "node_modules")),
 	})
-	if err == nil {
-		err = p.Launch()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 	f := &outputReader{process: p}
 	return &client{prefix: name, read: f.read}
 }

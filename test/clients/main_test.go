@@ -39,10 +39,10 @@ var clientsDir = func() string {
 func needClients(t *testing.T) {
 	t.Helper()
 	tier.Extended(t)
-	// complete.json is the last file that "make clients" writes.
+	// complete.json and the compiled script are the last files that "make clients" writes.
 	installed, err := os.ReadFile(filepath.Join(clientsDir, "complete.json"))
-	_, noPHP := os.Stat(filepath.Join(clientsDir, "php"))
-	if err != nil || noPHP != nil || string(installed) != read(t, filepath.Join("node", "package-lock.json")) {
+	_, noBullMQ := os.Stat(bullMQ.script)
+	if err != nil || noBullMQ != nil || string(installed) != read(t, filepath.Join("node", "package-lock.json")) {
 		t.Fatalf("The clients in %s are missing or outdated. Install them with: make clients", clientsDir)
 	}
 }
@@ -97,7 +97,13 @@ func startSite(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 // start launches a program from [clientsDir].
 func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Process {
 	t.Helper()
-	p, err := s.Program(harness.ProgramOptions{Name: name, Path: filepath.Join(clientsDir, name), Args: args})
+	return launch(t, s, harness.ProgramOptions{Name: name, Path: filepath.Join(clientsDir, name), Args: args})
+}
+
+// launch starts any program, and does not wait for it.
+func launch(t *testing.T, s *lab.Lab, o harness.ProgramOptions) *harness.Process {
+	t.Helper()
+	p, err := s.Program(o)
 	if err == nil {
 		err = p.Launch()
 	}
