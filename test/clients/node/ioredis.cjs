@@ -1,7 +1,8 @@
 // Usage: ioredis.cjs MASTER PREFIX HOST:PORT...
 'use strict';
 
-const Redis = require('ioredis');
+// This is version 5. The package named ioredis is version 6, which BullMQ loads.
+const Redis = require('ioredis5');
 const write = require('./write.cjs');
 
 write(
