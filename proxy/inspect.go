@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -56,17 +57,17 @@ func (d *drain) startInspector(ctx context.Context) (inspections <-chan *inspect
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	reports := make(chan *inspection)
-	go func() {
+	var running sync.WaitGroup
+	running.Go(func() {
 		defer close(reports)
 		if err := d.runInspector(ctx, own, reports); ctx.Err() == nil {
 			d.log.Info("proxy cannot list its connections on the master, so it cannot unblock clients before it "+
 				"closes them", "error", err)
 		}
-	}()
+	})
 	return reports, func() {
 		cancel()
-		for range reports { //nolint:revive // waits for the goroutine
-		}
+		running.Wait()
 	}
 }
 
