@@ -3,6 +3,7 @@ package failover_test
 import (
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -132,6 +133,7 @@ func (c *cluster) maySkipWrites(r *redis) bool {
 
 // checkSuitableMembers checks a group without faults: if a replica that executes every write could be a member of
 // the in-sync set, then no other replica is one, and no restarted replica still waits for its full resync.
+// Every replica that has skipped an acknowledged write is recorded as unsuitable.
 func (c *cluster) checkSuitableMembers() {
 	if !slices.ContainsFunc(c.servers, func(r *redis) bool { return !r.absent && c.maySkipWrites(r) }) {
 		return
@@ -149,6 +151,8 @@ func (c *cluster) checkSuitableMembers() {
 		case !c.replicates(r, head) || !c.isKnownMember(in):
 		case m.RecordedUnsuitability(in.Addr).Code == raftfsm.UnsuitableRestarted:
 			c.t.Fatalf("%s has restarted, but does not get a full resync", in.Addr)
+		case m.RecordedUnsuitability(in.Addr).IsZero() && !c.overruled && !c.hasAcknowledgedWrites(r):
+			c.t.Fatalf("%s has skipped acknowledged writes, but counts as suitable", in.Addr)
 		case !c.maySkipWrites(r):
 			hasSuitable = hasSuitable || r.priority > 0
 		case m.Sync.HasMember(in.Addr):
@@ -157,5 +161,22 @@ func (c *cluster) checkSuitableMembers() {
 	}
 	if hasSuitable && !unsuitableMember.IsZero() {
 		c.t.Fatalf("%s may skip writes, but is a member although a suitable replica is available", unsuitableMember)
+	}
+}
+
+// Each log entry changes the group's revision, which makes concurrent requests start again.
+func TestFurtherErrorsAreNotCommitted(t *testing.T) {
+	c := group(t, nil, "A master, 1000 keys\nB replica, Redis 7.0.15")
+	c.set("sync-replication", "on")
+	c.pass(5 * time.Second)
+	skipWrite := func() {
+		c.play("a client writes through proxy P")
+		c.pass(15 * time.Second)
+	}
+	skipWrite()
+	before := c.master().Revision
+	skipWrite()
+	if errors, after := c.servers[1].errorReplies, c.master().Revision; errors != 2 || after != before {
+		t.Errorf("got %d errors and revision %d, want 2 and %d", errors, after, before)
 	}
 }

@@ -306,7 +306,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
 			SafeStartRunId: in.SafeStartRunID,
-			Compatibility: in.Compatibility.Proto(),
+			Compatibility:  in.Compatibility.Proto(),
 		})
 	}
 	if m.Failover != nil {

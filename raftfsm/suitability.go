@@ -19,7 +19,8 @@ type Compatibility struct {
 	// Modules are the names of the loaded modules, separated by spaces. It is empty unless ModulesKnown is set.
 	Modules      string
 	ModulesKnown bool
-	// ErrorReplies is the last known value of unexpected_error_replies.
+	// ErrorReplies is the value of unexpected_error_replies that Skipped accounts for. It does not follow
+	// further errors while Skipped is set.
 	ErrorReplies int64
 	// Exposed is set if the process may have rejected commands that ErrorReplies does not count yet, because
 	// its master has had a newer release or more modules. A restart would erase the evidence.

@@ -55,6 +55,9 @@ func CurrentCompatibility(v observed.View, a raftfsm.Addr, i *detector.Info) raf
 	if !now.Release.CountsAllErrors() && (incompatible || mayHaveUncountedErrors(v, was, o)) {
 		now.Skipped = raftfsm.SkippedByProcess
 	}
+	if now.RunID == was.RunID && now.Skipped == was.Skipped && now.Skipped != raftfsm.SkippedNone {
+		now.ErrorReplies = was.ErrorReplies // Further errors change nothing, and each would cost a log entry.
+	}
 	// A reading from under the current master includes all errors from under earlier ones.
 	countIsFinal := o.Info.InSync() && o.Info.ReplID == v.MasterRecord().ReplID
 	now.Exposed = now.Exposed && !countIsFinal || incompatible
@@ -100,7 +103,7 @@ func skippedWrites(v observed.View, was raftfsm.Compatibility, o detector.Observ
 		if counted = 0; was.Exposed || skipped != raftfsm.SkippedNone {
 			skipped = raftfsm.SkippedByEarlierProcess
 		}
-	case count <= counted && !v.ReadUnderCurrentMaster(o.Addr):
+	case (count <= counted || skipped != raftfsm.SkippedNone) && !v.ReadUnderCurrentMaster(o.Addr):
 		return skipped, counted // The reading may be older than the record.
 	}
 	resync := o.FullResync
