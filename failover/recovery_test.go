@@ -208,9 +208,8 @@ func (c *cluster) unpromotable() bool {
 		m.Sync.Members(),
 		func(r raftfsm.SyncReplica) bool { return c.server(r.Addr).absent },
 	)
-	onlyUnsuitable := len(m.Sync.Members()) > 0 && !slices.ContainsFunc(m.Sync.Members(), func(r raftfsm.SyncReplica) bool {
-		return !c.maySkipWrites(c.server(r.Addr))
-	})
+	isSuitable := func(r raftfsm.SyncReplica) bool { return !c.maySkipWrites(c.server(r.Addr)) }
+	onlyUnsuitable := len(m.Sync.Members()) > 0 && !slices.ContainsFunc(m.Sync.Members(), isSuitable)
 	if (memberGone || onlyUnsuitable) && head.runID != m.Sync.MasterRunID {
 		return true // the restarted master waits for that member, or for an operator
 	}

@@ -109,7 +109,9 @@ func (c *cluster) excuseUnseenErrors(r *redis) {
 
 // excuse exempts the writes that a server has skipped from the promise.
 func (c *cluster) excuse(r *redis) {
-	c.acknowledged = slices.DeleteFunc(c.acknowledged, func(write string) bool { return slices.Contains(r.skipped, write) })
+	c.acknowledged = slices.DeleteFunc(c.acknowledged, func(write string) bool {
+		return slices.Contains(r.skipped, write)
+	})
 }
 
 // resetStatistics is CONFIG RESETSTAT.
