@@ -235,7 +235,9 @@ func (q *queueSite) roll(t *testing.T, sentinelctl string) error {
 		}
 		return nil
 	})
-	skipped := slices.ContainsFunc(q.Group.Servers, func(s *lab.Server) bool { return slices.Contains(oldPIDs, s.PID()) })
+	skipped := slices.ContainsFunc(q.Group.Servers, func(s *lab.Server) bool {
+		return slices.Contains(oldPIDs, s.PID())
+	})
 	if p.ExitCode() != 0 || skipped {
 		return fmt.Errorf("got exit code %d, want 0 and a restart of every server:\n%s", p.ExitCode(), p.Log(4<<10))
 	}
@@ -267,8 +269,9 @@ func (q *queueSite) checkAllJobsRun(t *testing.T) {
 		t.Error(err)
 	}
 	for _, queue := range queues {
+		duplicates := len(queue.worker.writes) - len(queue.finished())
 		t.Logf("%s: %d jobs were enqueued, and %d runs were duplicates; errors of the producer: %v", queue.name,
-			len(enqueued[queue]), len(queue.worker.writes)-len(queue.finished()), queue.producer.errorCounts(time.Time{}))
+			len(enqueued[queue]), duplicates, queue.producer.errorCounts(time.Time{}))
 	}
 }
 
