@@ -92,8 +92,8 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 	return g, nil
 }
 
-// configureUnusedMaster makes the server in dir start as a replica of an unused address, as the guide
-// to synchronous mode prescribes. The last replicaof line of a configuration file applies.
+// configureUnusedMaster makes the server in dir start as a replica of an unused address, as the pods
+// of the Helm chart do. The last replicaof line of a configuration file applies.
 func configureUnusedMaster(dir string) error {
 	path := filepath.Join(dir, "redis.conf")
 	text, err := os.ReadFile(path)
