@@ -24,7 +24,10 @@ func (r FullResync) Next(last, i *Info, at time.Time) FullResync {
 	if last == nil || last.RunID != i.RunID {
 		return FullResync{pending: needsFullResync(i)}
 	}
-	if r.pending && i.InSync() || backlogRestarted(last, i) {
+	// A replica can give up a transfer and continue partially with another master. It then has a second
+	// replication ID, which a full resync clears.
+	sameMaster := last.MasterHost == i.MasterHost && last.MasterPort == i.MasterPort
+	if r.pending && sameMaster && i.InSync() && i.SecondOffset <= 0 || backlogRestarted(last, i) {
 		r.Done, r.ErrorsSince, r.At = true, false, at
 	}
 	r.pending = needsFullResync(i) || r.pending && i.Loading

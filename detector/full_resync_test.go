@@ -20,6 +20,7 @@ func TestFullResync(t *testing.T) {
 	restarted := func(offset int64) change {
 		return func(i *detector.Info) { i.RunID, i.MasterLinkUp, i.Offset = "another", false, offset }
 	}
+	repointed := func(i *detector.Info) { i.MasterPort, i.MasterLinkUp, i.SyncInProgress = 6380, true, false }
 	resized := func(i *detector.Info) { i.BacklogLimit, i.BacklogFrom, i.BacklogSize = 2000, 501, 0 }
 	for name, c := range map[string]struct {
 		readings          []change
@@ -29,6 +30,7 @@ func TestFullResync(t *testing.T) {
 		"a transfer":                       {[]change{receiving, connected}, true, false},
 		"a transfer that is running":       {[]change{receiving}, false, false},
 		"a transfer that is given up":      {[]change{receiving, disconnected, connected}, false, false},
+		"a transfer, then another master":  {[]change{receiving, repointed}, false, false},
 		"a resync between two readings":    {[]change{backlog(501, 0)}, true, false},
 		"a backlog that is trimmed":        {[]change{backlog(501, 1000)}, false, false},
 		"a backlog that Redis 6 resizes":   {[]change{resized}, false, false},
