@@ -210,7 +210,7 @@ test-servers: runner ## the core of e2e with five Redis and Valkey versions, whi
 		$$dir/redis-server --version; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(HEART)' ./test/e2e; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^TestDemotionKeepsOffsets$$' ./internal/redisconn; \
-		$(RUN) PATH=$$dir:$$PATH -run '^TestSync' ./proxy; \
+		$(RUN) PATH=$$dir:$$PATH -run '^Test(Sync|Drain|Stop)' ./proxy; \
 	done
 	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \
 		echo "roll from $${upgrade%:*} to $${upgrade#*:}"; \

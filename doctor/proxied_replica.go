@@ -56,7 +56,7 @@ func (w MasterView) mayHideProxiedReplica(in raftfsm.Instance) bool {
 		return false
 	}
 	o := w.Seen(in.Addr)
-	neverExisted := in.RunID == "" && o.Down && o.CurrentCause() == raftfsm.CauseRefused
+	neverExisted := in.RunID == "" && o.CurrentCause() == raftfsm.CauseRefused
 	_, listed := observed.ReplicaLine(master, in.Addr)
 	return listed && neverExisted || slices.Contains(observed.CopiedAddresses(w.Master, master), in.Addr)
 }

@@ -28,12 +28,17 @@ type drainPlan struct {
 	inspect, inspectAll bool
 	// switching is set if the links are drained because their master is being replaced.
 	switching bool
+	// leaderCloses is set if every link stays open, within the patience, until the leader closes it or
+	// the failover ends.
+	leaderCloses bool
 }
 
 var (
-	// asyncFailoverDrain needs no inspection. The leader does not wait for it, and closes the blocked
-	// clients itself while writes are paused, when no pop can be served.
-	asyncFailoverDrain = drainPlan{patience: 250 * time.Millisecond, limit: 5 * time.Second, switching: true}
+	// asyncFailoverDrain needs no inspection. The leader does not wait for it, and closes the clients
+	// itself while writes are paused, when no pop can be served.
+	asyncFailoverDrain = drainPlan{
+		patience: 4 * time.Second, limit: 5 * time.Second, switching: true, leaderCloses: true,
+	}
 	// syncFailoverDrain must finish before writes are paused, because a pause blocks the barrier. The
 	// leader waits for it.
 	syncFailoverDrain = drainPlan{
@@ -115,7 +120,11 @@ func (d *drain) run() {
 // advance half-closes the links that wait for no reply, and forgets those that have finished.
 func (d *drain) advance() {
 	d.links = slices.DeleteFunc(d.links, func(l *link) bool { return l.finished.Load() })
-	replaced := d.switching && d.target.isReplaced(d.proxy.options.Source.Group(d.name))
+	group := d.proxy.options.Source.Group(d.name)
+	replaced := d.switching && d.target.isReplaced(group)
+	if d.leaderCloses && group.Leaving && !replaced && d.isPatient() {
+		return
+	}
 	for _, l := range d.links {
 		if replaced && l.abandoned.CompareAndSwap(false, true) {
 			l.limitRead()
@@ -137,12 +146,13 @@ func (d *drain) awaitsReply(l *link) bool {
 	if d.inspecting && d.inspection == nil {
 		return d.inspectAll || l.traffic.unanswered.Load() || l.traffic.isInLargeReply(largeReplyGap)
 	}
-	patient := time.Since(d.began) < d.patience
 	if client, listed := d.inspection.find(l); listed {
-		return client.HasOutput || client.Blocked && (d.inspection.unblocks || patient)
+		return client.HasOutput || client.Blocked && (d.inspection.unblocks || d.isPatient())
 	}
-	return l.traffic.unanswered.Load() && patient || l.traffic.isInLargeReply(min(d.patience, largeReplyGap))
+	return l.traffic.unanswered.Load() && d.isPatient() || l.traffic.isInLargeReply(min(d.patience, largeReplyGap))
 }
+
+func (d *drain) isPatient() bool { return time.Since(d.began) < d.patience }
 
 // closeRemaining closes the links that have not finished within the limit.
 func (d *drain) closeRemaining() {
@@ -166,5 +176,11 @@ func (l *link) reportProgress() {
 	}
 }
 
-// limitRead gives a replaced master abandonedReadTimeout to send the next bytes.
-func (l *link) limitRead() { _ = l.server.SetReadDeadline(time.Now().Add(abandonedReadTimeout)) }
+// limitRead limits the time in which a replaced master must send its next bytes.
+func (l *link) limitRead() {
+	timeout := abandonedReadTimeout
+	if l.traffic.isInLargeReply(largeReplyGap) {
+		timeout = largeReplyGap
+	}
+	_ = l.server.SetReadDeadline(time.Now().Add(timeout))
+}

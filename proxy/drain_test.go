@@ -3,9 +3,9 @@ package proxy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -98,6 +98,17 @@ func (s *drainSite) beginDrain() {
 	s.commit(leaving)
 }
 
+// drain causes the event. In an asynchronous failover, it then rolls the failover back, because no
+// leader would close the connections.
+func (s *drainSite) drain() {
+	s.t.Helper()
+	s.beginDrain()
+	if s.event == asyncFailover {
+		poll.True(s.t, "the drain to begin", func() bool { return strings.Contains(s.log.String(), "closing connections") })
+		s.commit(s.group)
+	}
+}
+
 // untilBlocked waits until the master has n clients that are blocked in a pop.
 func (s *drainSite) untilBlocked(n int) {
 	s.t.Helper()
@@ -126,7 +137,7 @@ func TestDrainForwardsEveryReply(t *testing.T) {
 		idle := s.client()
 		progress, stop := s.incrementing(8)
 		s.untilProgress(progress)
-		s.beginDrain()
+		s.drain()
 		idle.expectClosed()
 		poll.True(t, "the proxy's connections to close", func() bool { return s.info("connected_clients") == "1" })
 		for i, received := range stop() {
@@ -146,7 +157,7 @@ func TestDrainFinishesLargeReply(t *testing.T) {
 		s.direct("SETRANGE", "large", strconv.Itoa(size-1), "x")
 		c := s.client().send("GET large")
 		c.expect("$" + strconv.Itoa(size))
-		s.beginDrain()
+		s.drain()
 		if n, err := io.Copy(io.Discard, c.in); n != size+2 || err != nil {
 			t.Errorf("got %d bytes, %v; want %d", n, err, size+2)
 		}
@@ -156,21 +167,20 @@ func TestDrainFinishesLargeReply(t *testing.T) {
 // Redis would discard the reply to a blocked pop if the push arrived together with the FIN. A long
 // script makes sure that everything that is sent meanwhile arrives together.
 func TestDrainKeepsJobOfBlockedPop(t *testing.T) {
-	const slowScript = `local began = redis.call('time')
-		repeat local now = redis.call('time') until (now[1] - began[1]) * 1e6 + now[2] - began[2] > 50000`
 	forEvents(t, drainEvents, func(t *testing.T, s *drainSite) {
 		s.serve()
 		worker := s.client().send("BRPOP jobs 0")
 		s.untilBlocked(1)
 		busy, producer := s.wrap(dial(t, s.master.Addr())), s.wrap(dial(t, s.master.Addr()))
 		producer.send("PING").expect("+PONG")
-		busy.send("PING", fmt.Sprintf("EVAL %q 0", slowScript))
+		busy.send("PING", `EVAL "for i = 1, 3e6 do end" 0`)
 		producer.send("LPUSH jobs job")
-		s.beginDrain()
+		s.drain()
 		producer.expect(":1")
 		reply, err := io.ReadAll(worker.in)
 		must(t, err)
-		if delivered, queued := strings.HasSuffix(string(reply), "job\r\n"), s.direct("LLEN", "jobs") == "1"; delivered == queued {
+		delivered, queued := strings.HasSuffix(string(reply), "job\r\n"), s.direct("LLEN", "jobs") == "1"
+		if delivered == queued {
 			t.Errorf("got the reply %q, and the job is queued: %t; want the job in one place", reply, queued)
 		}
 	})
@@ -192,6 +202,63 @@ func TestDrainUnblocksClients(t *testing.T) {
 	})
 }
 
+// A client that seems idle may be blocked, so its connection stays open until the leader closes it.
+func TestAsyncFailoverKeepsClientBlockedInPipeline(t *testing.T) {
+	forEvents(t, []drainEvent{asyncFailover}, func(t *testing.T, s *drainSite) {
+		s.serve()
+		worker := s.client().send("PING", "BRPOP jobs 0")
+		worker.expect("+PONG")
+		s.beginDrain()
+		must(t, worker.SetReadDeadline(time.Now().Add(50*drainPollInterval)))
+		if got, err := worker.in.Peek(1); !isTimeout(err) {
+			t.Fatalf("got %q, %v; want the connection to stay open", got, err)
+		}
+		must(t, worker.SetReadDeadline(time.Now().Add(limit)))
+		s.direct("LPUSH", "jobs", "job")
+		worker.expect("*2", "$4", "jobs", "$3", "job")
+	})
+}
+
+// A client that waits in a write pause looks blocked, but unblocking it would crash the master.
+func TestStopDuringWritePause(t *testing.T) {
+	forEvents(t, []drainEvent{asyncStop}, func(t *testing.T, s *drainSite) {
+		s.serve()
+		writer, worker := s.client(), s.client()
+		if strings.HasPrefix(s.info("redis_version"), "6.0.") {
+			t.Skip("Redis 6.0 cannot pause only writes")
+		}
+		s.direct("CLIENT", "PAUSE", "60000", "WRITE")
+		writer.send("SET k v")
+		worker.send("BRPOP jobs 0")
+		poll.True(t, "both clients to wait", func() bool { return s.info("blocked_clients") == "2" })
+		s.beginDrain()
+		poll.True(t, "the proxy's transaction to wait too", func() bool { return s.info("blocked_clients") == "3" })
+		s.direct("CLIENT", "UNPAUSE")
+		writer.expect("+OK")
+		worker.expect("*-1")
+	})
+}
+
+// A client that keeps its pipeline full sends commands long after the drain has begun. They must not
+// cause a reset before it has read its replies.
+func TestStopWaitsForPipeliningClient(t *testing.T) {
+	const outstanding, size = 100, 10_000
+	forEvents(t, []drainEvent{asyncStop}, func(t *testing.T, s *drainSite) {
+		s.serve()
+		s.direct("SETRANGE", "job", strconv.Itoa(size-1), "x")
+		c := s.client().send(slices.Repeat([]string{"GET job"}, outstanding)...)
+		c.expect("$" + strconv.Itoa(size))
+		s.beginDrain()
+		poll.True(t, "the proxy's connections to close", func() bool { return s.info("connected_clients") == "1" })
+		pace := time.NewTicker(5 * time.Millisecond)
+		defer pace.Stop()
+		for range outstanding - 1 {
+			<-pace.C
+			c.send("GET job").expect(strings.Repeat("\x00", size-1)+"x", "$"+strconv.Itoa(size))
+		}
+	})
+}
+
 // A client that seems idle may be blocked, if an earlier command of its pipeline has a reply.
 func TestStopFindsClientBlockedInPipeline(t *testing.T) {
 	forEvents(t, []drainEvent{asyncStop}, func(_ *testing.T, s *drainSite) {
@@ -207,13 +274,15 @@ func TestStopFindsClientBlockedInPipeline(t *testing.T) {
 // closes those that still block.
 func TestStopWithoutPermissionWaitsForPops(t *testing.T) {
 	for name, dial := range map[string]func(context.Context, string, Backend) (Inspector, error){
-		"no CLIENT UNBLOCK": inspectAs("lister", "secret"),
+		"only CLIENT LIST": inspectAs("lister", "secret"),
+		"no PUBLISH":       inspectAs("unblocker", "secret"),
 		"no credentials": func(context.Context, string, Backend) (Inspector, error) {
 			return nil, errors.New("NOAUTH")
 		},
 	} {
 		forEvents(t, []drainEvent{{name: name, stop: true}}, func(t *testing.T, s *drainSite) {
 			s.direct("ACL", "SETUSER", "lister", "on", ">secret", "+client|list")
+			s.direct("ACL", "SETUSER", "unblocker", "on", ">secret", "+client|list", "+client|unblock", "+multi", "+exec")
 			s.options.DialInspector = dial
 			s.serve()
 			served, endless := s.client().send("BRPOP jobs 0"), s.client().send("BRPOP other 0")

@@ -27,7 +27,8 @@ type ClientState = struct {
 // Inspector is a connection to a master, on which a drain finds and unblocks its own links.
 type Inspector interface {
 	ClientStates(ctx context.Context) ([]ClientState, error)
-	// Unblock ends the blocking commands of clients as if their timeouts had expired.
+	// Unblock ends the blocking commands of clients as if their timeouts had expired. It waits while
+	// writes are paused.
 	Unblock(ctx context.Context, ids []int64) error
 	Close() error
 }
@@ -49,7 +50,8 @@ func (in *inspection) find(l *link) (client ClientState, listed bool) {
 }
 
 // startInspector inspects the master repeatedly in the background, until stop is called. The channel
-// is closed if the master cannot be inspected.
+// is closed if the master cannot be inspected. A slow master is waited for, because a FIN and a push
+// are then most likely to be processed together.
 func (d *drain) startInspector(ctx context.Context) (inspections <-chan *inspection, stop func()) {
 	own := map[string]bool{}
 	for _, l := range d.links {
@@ -59,11 +61,17 @@ func (d *drain) startInspector(ctx context.Context) (inspections <-chan *inspect
 	reports := make(chan *inspection)
 	var running sync.WaitGroup
 	running.Go(func() {
-		defer close(reports)
-		if err := d.runInspector(ctx, own, reports); ctx.Err() == nil {
+		conn, err := d.proxy.options.DialInspector(ctx, d.name, d.target.Backend)
+		if err == nil {
+			defer func() { _ = conn.Close() }()
+			err = d.runInspector(ctx, conn, own, reports)
+		}
+		if !d.isOver(ctx) {
 			d.log.Info("proxy cannot list its connections on the master, so it cannot unblock clients before it "+
 				"closes them", "error", err)
 		}
+		close(reports)
+		<-ctx.Done() // Even a useless connection shows the leader that the drain is still running.
 	})
 	return reports, func() {
 		cancel()
@@ -71,20 +79,16 @@ func (d *drain) startInspector(ctx context.Context) (inspections <-chan *inspect
 	}
 }
 
+// isOver reports whether the drain has ended, which explains any error of the inspector. A socket's
+// deadline can expire just before ctx does.
+func (d *drain) isOver(ctx context.Context) bool { return ctx.Err() != nil || time.Since(d.began) >= d.limit }
+
 // runInspector reports the state of the connections from the addresses in own, and unblocks them. It
-// always returns an error. Each step gets a third of the drain's limit, so that the drain can still
-// finish without the master's help.
-func (d *drain) runInspector(ctx context.Context, own map[string]bool, reports chan<- *inspection) error {
-	dialCtx, cancel := context.WithTimeout(ctx, d.limit/3)
-	conn, err := d.proxy.options.DialInspector(dialCtx, d.name, d.target.Backend)
-	cancel()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
+// always returns an error.
+func (d *drain) runInspector(ctx context.Context, conn Inspector, own map[string]bool, reports chan<- *inspection) error {
 	unblocks := true
 	for delay := firstInspectionDelay; ; delay = min(2*delay, maxInspectionDelay) {
-		clients, err := d.listClients(ctx, conn, own)
+		clients, err := listClients(ctx, conn, own)
 		if err != nil {
 			return err
 		}
@@ -100,9 +104,7 @@ func (d *drain) runInspector(ctx context.Context, own map[string]bool, reports c
 }
 
 // listClients returns the master's clients whose addresses are in own, by address.
-func (d *drain) listClients(ctx context.Context, conn Inspector, own map[string]bool) (map[string]ClientState, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.limit/3)
-	defer cancel()
+func listClients(ctx context.Context, conn Inspector, own map[string]bool) (map[string]ClientState, error) {
 	all, err := conn.ClientStates(ctx)
 	clients := make(map[string]ClientState, len(own))
 	for _, client := range all {
@@ -121,12 +123,11 @@ func (d *drain) unblock(ctx context.Context, conn Inspector, clients map[string]
 			blocked = append(blocked, client.ID)
 		}
 	}
-	within, cancel := context.WithTimeout(ctx, d.limit/3)
-	defer cancel()
-	err := conn.Unblock(within, blocked)
-	if err != nil && ctx.Err() == nil {
+	err := conn.Unblock(ctx, blocked)
+	if err != nil && !d.isOver(ctx) {
 		d.log.Warn("proxy cannot unblock clients before it closes them, so a pop that is served at that moment "+
-			"loses its reply; grant +client|unblock to the proxy's Redis user", "clients", len(blocked), "error", err)
+			"loses its reply", "clients", len(blocked), "error", err,
+			"required_permissions", "+multi +exec +client|unblock +publish &__sentineld__:drain")
 	}
 	return err == nil
 }

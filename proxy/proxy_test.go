@@ -27,12 +27,14 @@ func TestSwitch(t *testing.T) {
 		next := s.client()
 		s.wants(next.ask(), two)
 		s.source.set(Group{Master: Backend{Addr: two}, Leaving: true})
-		if !next.closed() {
-			t.Error("the connection to a master that is being replaced stands; want it closed")
-		}
+		synctest.Wait()
 		later := time.AfterFunc(time.Second, func() { s.source.set(group(two)) }) // it has stayed the master
 		defer later.Stop()
+		s.wants(next.ask(), "") // A master that is being replaced gets no more commands.
+		_ = next.Close()
 		s.wants(s.client().ask(), two)
+		_ = old.Close()
+		synctest.Wait()
 		if got := s.Status()[0]; got.Switched != 2 || got.Open != 1 || got.Waiting != 0 {
 			t.Errorf("got %+v; want 2 closed by a switch, 1 open", got)
 		}

@@ -5,23 +5,18 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/socket"
 )
-
-// lingerTimeout is how long a client may take to close its side after the server has closed. During
-// that time, the client can still receive the remaining replies.
-const lingerTimeout = time.Second
 
 // errNotForwarding means that a client is still connected, but its commands are no longer forwarded.
 var errNotForwarding = errors.New("the link is being drained, or the server has closed it")
 
 // relay copies in both directions until both sides have closed or the client fails. A client that
-// half-closes its connection still gets its replies. After the last reply, the client has
-// lingerTimeout to close too. The caller must close the client's connection afterwards.
+// half-closes its connection still gets its replies. Both connections are closed afterwards.
 func (l *link) relay(count *counters) {
-	done := make(chan struct{})
+	l.traffic.inputRead()
+	inputEnded, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
 		l.forwardReplies(&count.received)
@@ -29,16 +24,18 @@ func (l *link) relay(count *counters) {
 			count.switched.Add(1)
 		}
 		l.finish()
+		l.linger(inputEnded)
+		l.close()
 	}()
 	switch err := l.forwardCommands(&count.sent); {
 	case errors.Is(err, errNotForwarding):
-		// Closing a socket with unread commands would reset it, and discard the unsent replies.
-		_, _ = io.Copy(io.Discard, underlyingConn(l.client))
+		l.discardInput()
 	case !errors.Is(err, io.EOF):
 		l.close()
 	case !l.isDraining():
 		_ = closeWrite(l.server)
 	}
+	close(inputEnded)
 	<-done
 }
 
@@ -60,6 +57,7 @@ func (l *link) forwardCommands(count *atomic.Int64) error {
 // forwardCommand writes a client's bytes to the server, unless the link is being drained. It sets
 // traffic.sending before it checks that, so a drain that has just begun sees the write.
 func (l *link) forwardCommand(data []byte, write writeFunc, count *atomic.Int64) error {
+	l.traffic.inputRead()
 	l.traffic.sending.Store(true)
 	defer l.traffic.sending.Store(false)
 	if l.isDraining() {
@@ -134,7 +132,6 @@ func (l *link) finish() {
 	if closeWrite(l.client) != nil {
 		l.close()
 	}
-	_ = l.client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	l.finished.Store(true)
 	l.reportProgress()
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,8 +25,6 @@ const (
 	handshakeTimeout = 3 * time.Second
 	// warnInterval is the minimum time between two warnings about unserved clients.
 	warnInterval = time.Minute
-	// stopLingerTimeout replaces lingerTimeout when a service stops, because idle clients never close.
-	stopLingerTimeout = 100 * time.Millisecond
 )
 
 var (
@@ -112,20 +109,13 @@ func (s *service) awaitClients() {
 		s.clients.Wait()
 	}()
 	wait(context.Background(), s.proxy.settings.Load().Grace, left)
-	var drains sync.WaitGroup
 	for at, links := range s.registry.removeAll() {
 		plan := replicaStopDrain
 		if at.isMaster {
 			plan = stopDrain
 		}
-		d := s.proxy.beginDrain(s.Name, at, links, plan)
-		drains.Go(func() {
-			d.run()
-			wait(context.Background(), stopLingerTimeout, left)
-			closeLinks(slices.DeleteFunc(links, func(l *link) bool { return !l.finished.Load() }))
-		})
+		s.drains.Go(s.proxy.beginDrain(s.Name, at, links, plan).run)
 	}
-	drains.Wait()
 	<-left
 }
 

@@ -116,7 +116,7 @@ func TestDrainClosesTLSCleanly(t *testing.T) {
 				}
 				c := s.wrap(tls.Client(dial(t, s.addr), clientTLS))
 				c.send("PING").expect("+PONG")
-				s.beginDrain()
+				s.drain()
 				if got, err := c.in.Peek(1); !errors.Is(err, io.EOF) {
 					t.Errorf("got %q, %v; want EOF", got, err)
 				}

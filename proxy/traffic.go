@@ -23,6 +23,16 @@ type traffic struct {
 	// largeReplyUntil is when the last large read was forwarded, as the time since processStart. It is
 	// 0 before the first one, and the maximum while one is being forwarded.
 	largeReplyUntil atomic.Int64
+	// lastInput is when the client last sent bytes, as the time since processStart.
+	lastInput atomic.Int64
+}
+
+// inputRead records that the client has sent bytes, whether they are forwarded or not.
+func (t *traffic) inputRead() { t.lastInput.Store(int64(time.Since(processStart))) }
+
+// sinceInput returns for how long the client has sent nothing.
+func (t *traffic) sinceInput() time.Duration {
+	return time.Since(processStart) - time.Duration(t.lastInput.Load())
 }
 
 // replyRead records that size bytes were read from the server. replyForwarded must follow.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 const (
@@ -31,7 +32,7 @@ func (h *handover) awaitProxies(ctx context.Context) {
 	var err error
 	for range maxDrainWaits {
 		left, err = awaitBarriersGone(ctx, h.old, h.limits.ReplyWait, func(string) bool { return true })
-		if err != nil || len(left) == 0 || !h.isProxyDraining(ctx) {
+		if err != nil || len(left) == 0 || !h.isPlanned() || !h.isProxyDraining(ctx) {
 			break
 		}
 	}
@@ -40,6 +41,10 @@ func (h *handover) awaitProxies(ctx context.Context) {
 			"clients", slices.Sorted(maps.Values(left)), "error", err)
 	}
 }
+
+// isPlanned reports whether the handover may wait for slow clients. An automatic failover may not,
+// because other clients are already without a master.
+func (h *handover) isPlanned() bool { return h.f.Kind == raftfsm.KindPlanned }
 
 // isProxyDraining reports whether a proxy shows that it is still forwarding replies. A frozen proxy
 // does not, because it never opens the connection for a drain.

@@ -343,7 +343,7 @@ func (h *handover) pause(ctx context.Context, old *detector.Info) (receiving []i
 	within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
 	h.pausedUntil = began.Add(h.limits.Lease)
-	if h.m.Sync == nil && old.Clients.Connected <= maxListedClients {
+	if h.isPlanned() && h.m.Sync == nil && old.Clients.Connected <= maxListedClients {
 		receiving, err = h.old.PauseAndListReceiving(within, h.limits.Lease)
 	} else {
 		err = h.old.PauseWrites(within, h.limits.Lease)

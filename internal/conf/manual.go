@@ -300,7 +300,7 @@ var manual = []Chapter{
 				"proxy-grace",
 				"2",
 				"Grace period for open proxy connections, in seconds. The period starts when you stop the node or remove the proxy port from the configuration. "+
-					"After that, the proxy forwards the outstanding replies for up to 3 s.",
+					"After that, the proxy forwards the outstanding replies for up to 6 s.",
 			),
 			entryWithDefault(
 				"proxy-max-lag",

@@ -57,24 +57,37 @@ func (c *Conn) PauseAndListReceiving(ctx context.Context, lease time.Duration) (
 	return idsOf(list), nil
 }
 
-// unblockBatch is how many clients are unblocked in one exchange. It limits the errors that a
+// DrainChannel is the channel to which [Conn.Unblock] publishes.
+const DrainChannel = "__sentineld__:drain"
+
+// unblockBatch is how many clients are unblocked in one transaction. It limits the errors that a
 // missing permission causes.
 const unblockBatch = 100
 
 // Unblock ends the blocking commands of clients as if their timeouts had expired. It ignores clients
-// that are gone or not blocked.
+// that are gone or not blocked. After an error, no further client is unblocked.
+//
+// CLIENT UNBLOCK crashes Redis 6.2 to 8.0 and Valkey 8 if its target waits in a write pause, and
+// CLIENT LIST cannot tell such a client from a blocked one. So the commands are sent in a transaction
+// with a PUBLISH, which makes the server put off the whole transaction until writes have resumed.
 func (c *Conn) Unblock(ctx context.Context, ids []int64) error {
 	for batch := range slices.Chunk(ids, unblockBatch) {
-		var commands [][]string
+		// Send MULTI by itself. If it were rejected, the other commands would run unprotected.
+		if _, err := c.Do(ctx, "MULTI"); err != nil {
+			return err
+		}
+		commands := [][]string{{"PUBLISH", DrainChannel, ""}}
 		for _, id := range batch {
 			commands = append(commands, []string{"CLIENT", "UNBLOCK", strconv.FormatInt(id, 10)})
 		}
-		replies, err := c.exchange(ctx, maxReply, commands...)
+		replies, err := c.exchange(ctx, maxReply, append(commands, []string{"EXEC"})...)
 		if err != nil {
 			return err
 		}
-		if refusal, refused := replies[0].(ReplyError); refused {
-			return refusal
+		for _, reply := range replies {
+			if refusal, refused := reply.(ReplyError); refused {
+				return refusal
+			}
 		}
 	}
 	return nil

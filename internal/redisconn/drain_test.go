@@ -47,3 +47,37 @@ func TestRealPauseAndListReceiving(t *testing.T) {
 		t.Errorf("got %v, %v; want %v and the refusal of a negative lease", got, err, want)
 	}
 }
+
+// Redis crashes if CLIENT UNBLOCK reaches a client that waits in a write pause.
+func TestRealUnblockWaitsForWritePause(t *testing.T) {
+	t.Parallel()
+	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	c, inspector := mustDial(t, &Dialer{}, target(t, r.Addr()), ""), mustDial(t, &Dialer{}, target(t, r.Addr()), "")
+	writer := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
+	if err := c.PauseWrites(bounded(t), limit); err != nil {
+		t.Fatal(err)
+	}
+	waitBlocked := func(n int) (ids []int64) {
+		t.Helper()
+		poll.True(t, "the clients to wait", func() bool {
+			blocked, err := c.Clients(bounded(t), func(o Client) bool { return o.Blocked })
+			if err != nil {
+				t.Fatal(err)
+			}
+			ids = idsOf(blocked)
+			return len(ids) == n
+		})
+		return ids
+	}
+	results := make(chan error, 2)
+	go func() {
+		_, err := writer.Do(bounded(t), "SET", "k", "v")
+		results <- err
+	}()
+	ids := waitBlocked(1)
+	go func() { results <- inspector.Unblock(bounded(t), ids) }()
+	waitBlocked(2)
+	if err := errors.Join(c.Unpause(bounded(t)), <-results, <-results); err != nil {
+		t.Error(err)
+	}
+}

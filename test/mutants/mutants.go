@@ -174,6 +174,10 @@ var mutants = []mutant{
 		"(replaced || !d.awaitsReply(l))", "(replaced || d.awaitsReply(l) || true)",
 	},
 	{
+		"clients are unblocked during a write pause", "internal/redisconn/drain.go",
+		`{{"PUBLISH", DrainChannel, ""}}`, `{{"PING"}}`,
+	},
+	{
 		"new clients are connected while replies cannot be released", "proxy/gate.go",
 		"return b, b.snapshot().isReleasing()", "return b, b.snapshot().problem == nil",
 	},

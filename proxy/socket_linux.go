@@ -8,3 +8,9 @@ func peerClosed(fd uintptr) bool {
 	n, err := unix.Poll(p, 0)
 	return err == nil && n > 0 && p[0].Revents != 0
 }
+
+// unacknowledgedBytes returns the length of a socket's send queue.
+func unacknowledgedBytes(fd uintptr) int {
+	n, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) //nolint:gosec // descriptors are small
+	return n
+}
