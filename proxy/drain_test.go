@@ -104,7 +104,11 @@ func (s *drainSite) drain() {
 	s.t.Helper()
 	s.beginDrain()
 	if s.event == asyncFailover {
-		poll.True(s.t, "the drain to begin", func() bool { return strings.Contains(s.log.String(), "closing connections") })
+		poll.True(
+			s.t,
+			"the drain to begin",
+			func() bool { return strings.Contains(s.log.String(), "closing connections") },
+		)
 		s.commit(s.group)
 	}
 }
@@ -282,7 +286,17 @@ func TestStopWithoutPermissionWaitsForPops(t *testing.T) {
 	} {
 		forEvents(t, []drainEvent{{name: name, stop: true}}, func(t *testing.T, s *drainSite) {
 			s.direct("ACL", "SETUSER", "lister", "on", ">secret", "+client|list")
-			s.direct("ACL", "SETUSER", "unblocker", "on", ">secret", "+client|list", "+client|unblock", "+multi", "+exec")
+			s.direct(
+				"ACL",
+				"SETUSER",
+				"unblocker",
+				"on",
+				">secret",
+				"+client|list",
+				"+client|unblock",
+				"+multi",
+				"+exec",
+			)
 			s.options.DialInspector = dial
 			s.serve()
 			served, endless := s.client().send("BRPOP jobs 0"), s.client().send("BRPOP other 0")

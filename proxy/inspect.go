@@ -81,11 +81,18 @@ func (d *drain) startInspector(ctx context.Context) (inspections <-chan *inspect
 
 // isOver reports whether the drain has ended, which explains any error of the inspector. A socket's
 // deadline can expire just before ctx does.
-func (d *drain) isOver(ctx context.Context) bool { return ctx.Err() != nil || time.Since(d.began) >= d.limit }
+func (d *drain) isOver(ctx context.Context) bool {
+	return ctx.Err() != nil || time.Since(d.began) >= d.limit
+}
 
 // runInspector reports the state of the connections from the addresses in own, and unblocks them. It
 // always returns an error.
-func (d *drain) runInspector(ctx context.Context, conn Inspector, own map[string]bool, reports chan<- *inspection) error {
+func (d *drain) runInspector(
+	ctx context.Context,
+	conn Inspector,
+	own map[string]bool,
+	reports chan<- *inspection,
+) error {
 	unblocks := true
 	for delay := firstInspectionDelay; ; delay = min(2*delay, maxInspectionDelay) {
 		clients, err := listClients(ctx, conn, own)

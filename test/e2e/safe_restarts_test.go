@@ -89,7 +89,11 @@ func TestSafeRestartWithoutMajority(t *testing.T) {
 				}
 				return nil
 			})
-			if err := master.Client.Set(t.Context(), "k", "v", 0).Err(); !strings.HasPrefix(fmt.Sprint(err), "READONLY") {
+			if err := master.Client.Set(t.Context(), "k", "v", 0).
+				Err(); !strings.HasPrefix(
+				fmt.Sprint(err),
+				"READONLY",
+			) {
 				t.Errorf("a write to the restarted master returned %v, want READONLY", err)
 			}
 

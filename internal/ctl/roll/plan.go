@@ -159,7 +159,10 @@ func (p *planner) orderUnits(masters []*sentinelv1.Master, now time.Time) ([][]*
 		}
 	}
 	suitable := func(key string) int {
-		if slices.ContainsFunc(at[key], func(in *instance) bool { return in.Restarts && in.GetUnsuitability() != nil }) {
+		if slices.ContainsFunc(
+			at[key],
+			func(in *instance) bool { return in.Restarts && in.GetUnsuitability() != nil },
+		) {
 			return 0
 		}
 		return 1
