@@ -71,6 +71,7 @@ var allowed = map[string][]string{
 	},
 	"failover/fence": {
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/topology",
+		"failover/discard",
 	},
 	"failover": {
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates",

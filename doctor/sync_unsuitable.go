@@ -81,8 +81,9 @@ func adviseOnUnsuitableReplica(f *Finding, w MasterView, u raftfsm.Unsuitability
 		f.setAdvice(f.Advice+password, command)
 	case raftfsm.UnsuitableRestarted:
 		f.setAdvice("wait for the full resync, which replaces the replica's data with the master's. The cluster "+
-			"begins it automatically unless the master is paused or held. You can also begin it manually while the "+
-			"master is up"+password, command)
+			"begins it automatically, unless the master is paused or held, or the replica is writable and has "+
+			"significantly more keys than the master. You can also begin it manually while the master is up"+
+			password, command)
 	}
 }
 

@@ -182,3 +182,43 @@ func TestFurtherErrorsAreNotCommitted(t *testing.T) {
 		t.Errorf("got %d errors and revision %d, want 2 and %d", errors, after, before)
 	}
 }
+
+// restartedReplica returns a group whose replica is due for a forced full resync, and the replica's INFO.
+func restartedReplica(t *testing.T) (*cluster, *detector.Info) {
+	c := group(t, nil, "A master, 1000 keys, module json\nB replica, save points")
+	c.set("sync-replication", "on")
+	c.set("down-after-milliseconds", "30000")
+	c.pass(5 * time.Second)
+	c.v.Memory.Sync.ResyncAt = c.now.Add(time.Hour)
+	c.play("B restarts with a module")
+	c.pass(15 * time.Second)
+	c.v.Memory.Sync.ResyncAt = time.Time{}
+	i := c.servers[1].info(c.servers, c.now)
+	if !fence.MayForceResync(c.view(), c.servers[1].addr, i) {
+		t.Fatal("the replica is not due for a full resync")
+	}
+	return c, i
+}
+
+// The offset of a writable replica does not show the writes of its own clients.
+func TestForcedResyncKeepsKeysOfWritableReplica(t *testing.T) {
+	c, i := restartedReplica(t)
+	i.Writable = true
+	for keys, want := range map[int64]bool{1000: true, 1010: true, 2000: false} {
+		i.Keys = keys
+		if got := fence.MayForceResync(c.view(), c.servers[1].addr, i); got != want {
+			t.Errorf("with %d keys: got %t, want %t", keys, got, want)
+		}
+	}
+}
+
+// A replica reports its link as up for a minute after its master's host has failed. It then has the only copy.
+func TestForcedResyncNeedsResponsiveMaster(t *testing.T) {
+	c, i := restartedReplica(t)
+	c.v.Memory.Sync.ResyncAt = c.now.Add(5 * time.Second)
+	c.play("A hangs")
+	c.pass(10 * time.Second)
+	if got := c.servers[1].info(c.servers, c.now); got.ReplID != i.ReplID {
+		t.Errorf("the replica has given up the replication ID of its master, and has %s", got.ReplID)
+	}
+}

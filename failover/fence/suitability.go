@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -74,19 +75,32 @@ func resyncRestartedReplica(v observed.View, master *detector.Info) steps.Step {
 }
 
 // MayForceResync reports whether the leader may force a full resync of the replica at a, whose INFO is i. The
-// replica must be in sync, so that the master has all of its data, and must be able to load the master's data.
-// A leader does this once for each process.
+// replica must be in sync with a master that is serving now, must be able to load the master's data, and must
+// have no data of its own to keep. A leader does this once for each process.
 func MayForceResync(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	m := v.Master
 	in, _ := m.Instance(a)
 	if in.Compatibility.Skipped != raftfsm.SkippedByEarlierProcess || in.Compatibility.RunID != i.RunID {
 		return false
 	}
-	master, _ := v.Info(m.Address)
+	// The replica's link stays up until repl-timeout if the master's host fails, so it does not show that.
+	master, fresh := v.Info(m.Address)
+	if !fresh || !repliesPromptly(v, m.Address) || v.MasterInDoubt() {
+		return false
+	}
 	undisturbed := !m.PausedOrHeld() && m.Failover == nil && in.Maintenance == nil && !in.Isolated() &&
-		!v.MasterInDoubt() && !v.Now.Before(v.Memory.Sync.ResyncAt)
-	inSync := master != nil && i.InSync() && i.ReplID == master.ReplID && lineage.NamesMaster(v, i)
+		!v.Now.Before(v.Memory.Sync.ResyncAt)
+	inSync := i.InSync() && i.ReplID == master.ReplID && lineage.NamesMaster(v, i)
 	modulesChecked := in.Compatibility.ModulesKnown || v.MasterRecord().Compatibility.Modules == ""
 	return undisturbed && inSync && modulesChecked && v.Memory.Sync.Resyncs[a].RunID != i.RunID &&
-		lineage.Unsuitability(v, a, i).Code == raftfsm.UnsuitableRestarted
+		lineage.Unsuitability(v, a, i).Code == raftfsm.UnsuitableRestarted && mayDiscardData(v, in, i)
+}
+
+// mayDiscardData reports whether [discard.Decide] allows a resync to replace the data of a replica that is in sync.
+func mayDiscardData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	e := lineage.EvidenceOf(v, in, i)
+	if i.Writable { // Its offset does not show the writes of its own clients.
+		e.Position = discard.Stray
+	}
+	return discard.Decide(e) != discard.None
 }
