@@ -401,6 +401,15 @@ const scenarios = {
     await texts(".card .badge", "up", "up", "auth failed")
     await look("writes-refused")
 
+    // In synchronous mode, a member that may skip writes is not shown as an ordinary member.
+    await overview([])
+    const sync_set = { replicas: [2, 3].map(port => ({ address: a(port), joining: false, unsuitable: port === 2 })) }
+    await detail("e", { sync_set })
+    await explain()
+    await see("In the in-sync set, but unsuitable: it may skip writes.")
+    await see("Member of the in-sync set.")
+    await see("outside the promise of synchronous mode")
+
     // A replica's state from before the last switch is not shown as current.
     await open("a")
     const moved = {

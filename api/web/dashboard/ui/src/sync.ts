@@ -8,11 +8,15 @@ const lossOutsidePromise = "unknown, outside the promise of synchronous mode"
 
 const entry = (m: Master, a: Address | null) => m.sync_set?.replicas.find(r => at(r.address) === at(a))
 
-const isMember = (m: Master, a: Address | null) => entry(m, a)?.joining === false
+const isMember = (m: Master, a: Address | null) => entry(m, a)?.joining === false && !entry(m, a)?.unsuitable
 
 /** Describes the state of a replica in the in-sync set. */
-export const membership = (m: Master, a: Address) =>
-  isMember(m, a) ? "Member of the in-sync set." : entry(m, a) ? "Joining the in-sync set." : "Not in the in-sync set."
+export function membership(m: Master, a: Address): string {
+  const r = entry(m, a)
+  if (!r) return "Not in the in-sync set."
+  if (r.joining) return "Joining the in-sync set."
+  return r.unsuitable ? "In the in-sync set, but unsuitable: it may skip writes." : "Member of the in-sync set."
+}
 
 /** Describes the writes that a failover lost. */
 export function failoverLoss(f: Failover): string {
@@ -32,5 +36,5 @@ export function predictedLoss(m: Master, x: Explanation): string {
 /** Returns a sentence to append if a planned failover is outside the promise, and otherwise "". */
 export function promiseWarning(m: Master, planned: Failover | null | undefined): string {
   if (!m.sync_set || !planned || isMember(m, planned.to)) return ""
-  return " The new master is not a member of the in-sync set, so this failover is outside the promise of synchronous mode."
+  return " The new master is not a suitable member of the in-sync set, so this failover is outside the promise of synchronous mode."
 }

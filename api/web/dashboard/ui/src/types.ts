@@ -146,7 +146,7 @@ export interface Failover {
   durability: string
 }
 
-export interface SyncSet { replicas: { address: Address; joining: boolean }[] }
+export interface SyncSet { replicas: { address: Address; joining: boolean; unsuitable: boolean }[] }
 
 export interface Master {
   name: string
