@@ -155,7 +155,8 @@ func replicasCmd(a *app) *cobra.Command {
 		Short: "List the replicas of a master",
 		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
 The values come from the sentineld node that handles the request. In synchronous mode, the list also
-shows whether each replica is a member of the in-sync set or is joining it.`,
+shows whether each replica is a member of the in-sync set or is joining it. A member that may skip
+writes is shown as unsuitable, and is not promoted automatically.`,
 		Example:           "  sentinelctl replicas mymaster",
 		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completer{a}.master,
