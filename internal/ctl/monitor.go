@@ -52,15 +52,14 @@ defaults to 0, which disables crash detection.`,
 			if q.Address, err = session.NewAddress(args[1], args[2]); err != nil {
 				return err
 			}
-			for _, replica := range replicas {
-				address, err := session.ParseAddress(replica)
-				if err != nil {
-					return err
-				}
-				q.Replicas = append(q.Replicas, address)
+			if q.Replicas, err = parseReplicas(q.GetAddress(), replicas); err != nil {
+				return err
 			}
 			if _, err := setOptions(a.console, q.GetOptions(),
 				append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
+				return err
+			}
+			if err := keepCrashDetection(cmd.Context(), a, q); err != nil {
 				return err
 			}
 			resp, err := a.session.API.MonitorMaster(cmd.Context(), q)
@@ -72,6 +71,7 @@ defaults to 0, which disables crash detection.`,
 			if resp.GetChanged() {
 				awaitReplicas(cmd.Context(), a, m.GetName())
 			}
+			resp.Warnings = append(resp.Warnings, replicaWarnings(cmd.Context(), a, q)...)
 			return a.console.PrintChange(resp,
 				fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()),
 					formatDownTimeouts(m.GetOptions())),
