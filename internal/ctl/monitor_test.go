@@ -21,8 +21,8 @@ func TestMonitorWithReplicasKeepsCrashDetection(t *testing.T) {
 		{"a master that is already monitored", []string{"cache"}, -1},
 	} {
 		fake := sample()
-		args := append([]string{"monitor", c.args[0], "10.0.0.1", "6379", "2", "--replica", "10.0.0.2:6379"}, c.args[1:]...)
-		r := ctl(t.Context(), t, fake.serve(t), nil, args...)
+		args := []string{"monitor", c.args[0], "10.0.0.1", "6379", "2", "--replica", "10.0.0.2:6379"}
+		r := ctl(t.Context(), t, fake.serve(t), nil, append(args, c.args[1:]...)...)
 		got := int64(-1)
 		for _, q := range fake.asked {
 			if monitor, ok := q.(*sentinelv1.MonitorMasterRequest); ok && monitor.GetOptions().CrashAfterMs != nil {
