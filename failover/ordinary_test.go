@@ -36,7 +36,7 @@ func (c *cluster) playOrdinary(event string) {
 	head := c.server(m.Address)
 	i := slices.IndexFunc(c.servers, func(r *redis) bool {
 		return c.replicates(r, head) && r.priority > 0 && !m.NeedsManualFailover(r.addr) &&
-			(m.Sync == nil || m.Sync.HasMember(r.addr))
+			(m.Sync == nil || m.Sync.HasMember(r.addr) && !c.maySkipWrites(r))
 	})
 	if i < 0 || !m.Options.RestartGuard || head.role != raftfsm.RoleMaster {
 		return

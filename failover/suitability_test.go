@@ -33,7 +33,10 @@ type requirements struct {
 // minor numbers.
 func (r *redis) meets(needs requirements) bool {
 	const majorMinor = len("7.2")
-	return needs.version == "" || strings.Compare(r.version[:majorMinor], needs.version[:majorMinor]) >= 0 &&
+	if r.absent || needs.version == "" {
+		return true
+	}
+	return strings.Compare(r.version[:majorMinor], needs.version[:majorMinor]) >= 0 &&
 		!slices.ContainsFunc(needs.modules, func(name string) bool { return !slices.Contains(r.modules, name) })
 }
 
