@@ -180,6 +180,8 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 			c.Base.Offset = -1
 		default:
 			c.LaterWrites, c.baseKeys = true, s.Before.Keys
+			// A replica that came back as a master may have taken writes in a run that no node saw.
+			c.OwnWrites = c.OwnWrites || !replica && !s.Before.Master
 		}
 		return c
 	}
