@@ -12,6 +12,9 @@ import (
 // errNotForwarding means that a client is still connected, but its commands are no longer forwarded.
 var errNotForwarding = errors.New("the link is being drained, or the server has closed it")
 
+// writeFunc writes all of its argument to a connection.
+type writeFunc = func([]byte) (int, error)
+
 // relay copies in both directions until both sides have closed or the client fails. A client that
 // half-closes its connection still gets its replies. Both connections are closed afterwards.
 func (l *link) relay(count *counters) {
@@ -42,10 +45,13 @@ func (l *link) relay(count *counters) {
 // forwardCommands copies from the client to the server, and adds the number of bytes to count. It
 // returns errNotForwarding, or the error with which reading from the client has ended.
 func (l *link) forwardCommands(count *atomic.Int64) error {
-	write := announceReplica(socket.WriterTo(l.server), l.client, l.server)
+	write := socket.WriterTo(l.server)
 	r, err := newReader(l.client)
-	for err == nil {
+	for inHandshake := true; err == nil; {
 		if err = r.read(); err == nil {
+			if inHandshake {
+				r.data, inHandshake = announceReplica(r.data, l.client, l.server)
+			}
 			err = l.forwardCommand(r.data, write, count)
 		}
 		r.release()

@@ -6,37 +6,29 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"sync"
 )
 
 // maxHandshakeArgs is more than the number of arguments of any command in a replica's handshake.
 const maxHandshakeArgs = 32
 
-// writeFunc writes all of its argument to a connection.
-type writeFunc = func([]byte) (int, error)
-
-// announceReplica wraps the function that writes a client's commands to the server. If the client is
-// a replica, the wrapper adds the client's IP address to its handshake. The server would otherwise
-// list the replica under the proxy's IP address, where there is no instance, or a different one.
-func announceReplica(write writeFunc, client, server net.Conn) writeFunc {
-	inHandshake := true
-	return func(data []byte) (int, error) {
-		if !inHandshake {
-			return write(data)
-		}
-		var at handshakePosition
-		at, inHandshake = findListeningPort(data)
-		if at.args == 0 {
-			return write(data)
-		}
-		ip, ok := announcedIP(client.RemoteAddr(), server.RemoteAddr())
-		if !ok {
-			return write(data)
-		}
-		if _, err := write(at.insertIP(data, ip)); err != nil {
-			return 0, err
-		}
-		return len(data), nil
+// announceReplica returns the bytes to forward for the first reads from a client. If the client is a
+// replica, it adds the client's IP address to the handshake. The server would otherwise list the replica
+// under the proxy's IP address, where there is no instance, or a different one. If mayFollow is true,
+// the next read must be passed to announceReplica too.
+func announceReplica(data []byte, client, server net.Conn) (forwarded []byte, mayFollow bool) {
+	// Parse in a separate goroutine. The caller would keep the larger stack while the client is connected.
+	var parsing sync.WaitGroup
+	var at handshakePosition
+	parsing.Go(func() { at, mayFollow = findListeningPort(data) })
+	parsing.Wait()
+	if at.args == 0 {
+		return data, mayFollow
 	}
+	if ip, ok := announcedIP(client.RemoteAddr(), server.RemoteAddr()); ok {
+		return at.insertIP(data, ip), false
+	}
+	return data, false
 }
 
 // announcedIP returns the IP address under which the server should list a replica. It returns false

@@ -32,14 +32,15 @@ func (p peerAt) RemoteAddr() net.Addr {
 }
 
 // forwardedCommands returns the bytes that the server receives if the proxy reads the given chunks.
-func forwardedCommands(t *testing.T, client, server string, chunks ...string) string {
-	t.Helper()
+func forwardedCommands(client, server string, chunks ...string) string {
 	var out strings.Builder
-	write := announceReplica(out.Write, peerAt{addr: client}, peerAt{addr: server})
+	inHandshake := true
 	for _, chunk := range chunks {
-		if n, err := write([]byte(chunk)); n != len(chunk) || err != nil {
-			t.Errorf("wrote %d of %d bytes: %v", n, len(chunk), err)
+		data := []byte(chunk)
+		if inHandshake {
+			data, inHandshake = announceReplica(data, peerAt{addr: client}, peerAt{addr: server})
 		}
+		out.Write(data)
 	}
 	return out.String()
 }
@@ -61,7 +62,7 @@ func TestReplicaHandshakeGetsTheClientAddress(t *testing.T) {
 			c("REPLCONF ip-address 10.2.0.1 rdb-channel 1 listening-port 6379"),
 		},
 	} {
-		if got := forwardedCommands(t, "10.2.0.1:50000", one, tt.chunks...); got != tt.want {
+		if got := forwardedCommands("10.2.0.1:50000", one, tt.chunks...); got != tt.want {
 			t.Errorf("%s: got %q; want %q", name, got, tt.want)
 		}
 	}
@@ -71,7 +72,7 @@ func TestReplicaHandshakeGetsTheClientAddress(t *testing.T) {
 		{"127.0.0.4:50000", "127.0.0.2:6379", "REPLCONF ip-address 127.0.0.4 listening-port 6379"},
 		{"127.0.0.1:50000", one, port},
 	} {
-		if got := forwardedCommands(t, tt.client, tt.server, c(port)); got != c(tt.want) {
+		if got := forwardedCommands(tt.client, tt.server, c(port)); got != c(tt.want) {
 			t.Errorf("from %s to %s: got %q; want %q", tt.client, tt.server, got, c(tt.want))
 		}
 	}
@@ -94,7 +95,7 @@ func TestOtherCommandsAreUnchanged(t *testing.T) {
 		"\x16\x03\x01\x02\x00" + handshake, // TLS
 	} {
 		for i := range len(stream) {
-			if got := forwardedCommands(t, "10.2.0.1:50000", one, stream[:i], stream[i:]); got != stream {
+			if got := forwardedCommands("10.2.0.1:50000", one, stream[:i], stream[i:]); got != stream {
 				t.Fatalf("split at %d: got %q; want %q", i, got, stream)
 			}
 		}
