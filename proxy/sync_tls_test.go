@@ -54,8 +54,8 @@ func (s *syncSite) enableTLS() (addr string, client, server *tls.Config) {
 }
 
 // useTLS makes the proxy reach the master over TLS, and optionally terminate the TLS of its clients.
-// It returns the master's TLS address and a configuration for clients.
-func (s *syncSite) useTLS(terminate bool) (addr string, client *tls.Config) {
+// It returns the master's TLS address and a configuration for clients, which the caller may change.
+func (s *syncSite) useTLS(terminate bool) (string, *tls.Config) {
 	addr, client, server := s.enableTLS()
 	dialer := redisconn.Dialer{TLSDefault: true, TLS: func(string) *tls.Config { return client }}
 	s.options.DialBarrier = func(ctx context.Context, _ string, _ Backend, v uint64) (BarrierConn, error) {
