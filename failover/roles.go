@@ -254,7 +254,7 @@ const voteWithdrawalWait = 10 * time.Second
 
 // racedFailoverWait is how long the leader waits before it acts on a master that was demoted
 // manually during a failover, or within racedFailoverWindow of its end. That command was meant for
-// the previous roles. A new master is read every second, so writes fail for less than 2 s.
+// the previous roles. A new master is read at least every 2 s, so writes fail for less than 3 s.
 const racedFailoverWait, racedFailoverWindow = 500 * time.Millisecond, 10 * time.Second
 
 // demotionRacedFailover reports whether the master became a replica during a failover, or within

@@ -96,14 +96,17 @@ func (w *watch) retryDelay() time.Duration {
 	if w.dialAttempts == 0 {
 		return 0
 	}
-	period := w.plan.period()
+	period, crashAfter := w.plan.period(), w.plan.limits.Crash
+	if w.replacedDuringCrash() {
+		crashAfter = w.plan.group.Options.CrashAfter
+	}
 	pause := redialPeriod(period, w.f.unreachable.Load())
-	if w.processGone && (w.plan.limits.Crash > 0 || w.plan.restartGuarded && w.f.opts.Cluster.Leading()) {
+	if w.processGone && (crashAfter > 0 || w.plan.restartGuarded && w.f.opts.Cluster.Leading()) {
 		pause = redialPeriod(crashRedialPeriod, w.f.unreachable.Load())
 	}
 	delay := pause*3/4 + rand.N(pause/2)
-	if since, gone := w.track.RefusingSince(); gone && w.plan.limits.Crash > 0 {
-		if left := time.Until(since.Add(w.plan.limits.Crash)); left > 0 {
+	if since, gone := w.track.RefusingSince(); gone && crashAfter > 0 {
+		if left := time.Until(since.Add(crashAfter)); left > 0 {
 			delay = min(delay, left)
 		}
 	}

@@ -24,12 +24,10 @@ const linkCheckInterval = 50 * time.Millisecond
 // accepts connections again, even if a replica has replaced it as master. The caller holds mu.
 func (w *watch) limits() detector.Limits {
 	l := w.plan.limits
-	if w.track.Down() {
-		// This applies even if it is no longer the master.
+	switch since, gone := w.track.RefusingSince(); {
+	case w.track.Down(), w.replacedDuringCrash():
 		l.Crash = w.plan.group.Options.CrashAfter
-	}
-	if since, gone := w.track.RefusingSince(); l.Crash > 0 && !w.track.Down() &&
-		(!gone || !w.f.replicasConfirmCrash(w.plan.group, since)) {
+	case l.Crash > 0 && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)):
 		l.Crash = 0
 	}
 	if since, crashed := w.track.CrashedAt(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) &&
@@ -37,6 +35,14 @@ func (w *watch) limits() detector.Limits {
 		l.Restart = w.plan.limits.Crash
 	}
 	return l
+}
+
+// replacedDuringCrash reports whether the instance crashed as the master, and was replaced before
+// this node considered it down. Its crash timer then keeps running, and needs no confirmation
+// because no failover depends on it. The caller holds mu.
+func (w *watch) replacedDuringCrash() bool {
+	since, gone := w.track.RefusingSince()
+	return gone && !w.track.Down() && !w.plan.isMaster && since.Before(w.replacedAt)
 }
 
 // hasSuccessor reports whether an in-sync replica can take over from a master that exited at the

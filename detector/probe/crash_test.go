@@ -81,12 +81,7 @@ func TestCrashOutlastsTheSwitch(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		r.at(master).Crash()
 		r.downAfter(master, 5*time.Second)
-		m, _ := r.fakeCluster.State().Master("m")
-		adopt := &raftlogv1.Adopt{Master: "m", Generation: m.Generation, Address: m.Replicas()[0].Addr.Proto()}
-		if err := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: adopt}}).
-			Err(); err != nil {
-			t.Fatal(err)
-		}
+		adoptFirstReplica(t, r)
 		time.Sleep(3 * time.Second)
 		if !r.observe(master).Down {
 			t.Error("up again because it is the master no more")
@@ -97,6 +92,38 @@ func TestCrashOutlastsTheSwitch(t *testing.T) {
 			t.Error("down though it answers")
 		}
 	})
+}
+
+// Other nodes may replace a crashed master just before this node's crash timer expires. A leader
+// that then waited for down-after would keep the failover open, and wait for the old master's INFO.
+func TestCrashTimerOutlastsTheSwitch(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		r.fakeCluster.setOption("m", "down-after-milliseconds", "30000", "crash-after-milliseconds", "500")
+		time.Sleep(3 * time.Second)
+		r.at(master).Crash()
+		time.Sleep(300 * time.Millisecond)
+		adoptFirstReplica(t, r)
+		if took := r.downAfter(master, time.Minute); took < 200*time.Millisecond || took > 250*time.Millisecond {
+			t.Errorf("down %v after the switch; want the remaining 200 ms of crash-after", took)
+		}
+
+		r.at(master).Restart(false)
+		time.Sleep(3 * time.Second)
+		r.at(master).Crash()
+		if took := r.downAfter(master, time.Minute); took < 30*time.Second {
+			t.Errorf("down %v after it crashed as a replica; want down-after", took)
+		}
+	})
+}
+
+// adoptFirstReplica records the first replica of group m as its master.
+func adoptFirstReplica(t *testing.T, r *harness) {
+	t.Helper()
+	m, _ := r.fakeCluster.State().Master("m")
+	adopt := &raftlogv1.Adopt{Master: "m", Generation: m.Generation, Address: m.Replicas()[0].Addr.Proto()}
+	if err := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: adopt}}).Err(); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // The crash timer keeps running while new processes load, but only if an in-sync replica can take

@@ -52,6 +52,7 @@ type watch struct {
 	symptoms      *detector.Symptoms
 	roleSince     time.Time // When the current role was first reported.
 	roleChangedAt time.Time // When the role was last seen to change.
+	replacedAt    time.Time // When the instance last stopped being the recorded master.
 	began         detector.FirstReading
 	start         *detector.Start
 	// startedSafely is true if this node saw the current process start as a replica of the unused address.
@@ -488,6 +489,9 @@ func (w *watch) replan(p *plan) {
 	defer w.mu.Unlock()
 	was := w.plan
 	w.plan = p
+	if was.isMaster && !p.isMaster {
+		w.replacedAt = time.Now()
+	}
 	_, silent := w.track.SilenceSince()
 	if !p.sameConnSettings(was) || silent && p.limits != was.limits {
 		w.abort()
