@@ -223,29 +223,36 @@ test-servers: runner ## the core of e2e with five Redis and Valkey versions, whi
 			TEST_EXTENDED=1 -timeout 6m -run '^TestSync(OlderMembers|Upgrade|RejectedCommands)$$' ./test/e2e; \
 	done
 
+# The benchmark is built first, because go run would replace its exit code with 1.
+BENCH := bin/test/bench
+.PHONY: bench-program
+bench-program: redis
+	@$(GO) build -o $(BENCH) ./test/bench
+
 .PHONY: bench
-bench: redis ## measures many masters against redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment, NODES=1 monitors the 9,000 masters with one node
-	$(GO) run ./test/bench -scale -rounds $(or $(RUNS),3) -nodes $(or $(NODES),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
+bench: bench-program ## measures many masters against v0.5.0 and redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment, NODES=1 monitors the 9,000 masters with one node
+	@GO=$(GO) PROGRAMS='sentineld sentinelctl' scripts/get-releases.sh v0.5.0
+	$(BENCH) -scale -baseline bin/releases/v0.5.0 -rounds $(or $(RUNS),3) -nodes $(or $(NODES),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
 
 .PHONY: bench-failover
-bench-failover: redis ## measures failover times, for docs/reference/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
+bench-failover: bench-program ## measures failover times, for docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(BENCH) -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-protocol
-bench-protocol: redis ## measures the Sentinel protocol against redis-sentinel, for docs/reference/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -protocol -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
+bench-protocol: bench-program ## measures the Sentinel protocol against redis-sentinel, for docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(BENCH) -protocol -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-crash
-bench-crash: redis ## a writer's outage with crash-after-milliseconds, into docs/reference/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -crash -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
+bench-crash: bench-program ## a writer's outage with crash-after-milliseconds, into docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(BENCH) -crash -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-switchover
-bench-switchover: redis ## measures the write outage of switchovers, for docs/reference/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -switchover -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
+bench-switchover: bench-program ## measures the write outage of switchovers, for docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(BENCH) -switchover -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-proxy
-bench-proxy: redis clients ## measures the proxy against HAProxy and in synchronous mode, for docs/reference/benchmarks.md; ROUNDS=5 by default
-	$(GO) run ./test/bench -proxy -rounds $(or $(ROUNDS),5) -write docs/reference/benchmarks.md
+bench-proxy: bench-program clients ## measures the proxy against HAProxy and in synchronous mode, for docs/reference/benchmarks.md; ROUNDS=5 by default
+	$(BENCH) -proxy -rounds $(or $(ROUNDS),5) -write docs/reference/benchmarks.md
 
 .PHONY: mutants
 mutants: ## deliberate faults, one at a time, each of which a test must catch; writes test/mutants/README.md. ONLY=text for some

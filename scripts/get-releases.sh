@@ -3,10 +3,13 @@
 # test/upgrade/releases. It builds sentineld for the given versions, or by default for the oldest
 # and the newest, which test/upgrade upgrades to this build. For every version it builds applylog,
 # which applies a log with that version's state machine. Existing builds are kept.
+# If PROGRAMS is set, it builds only those programs of the given versions.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 list=test/upgrade/releases
 go=${GO:-go}
+# Releases are static and have this build tag. Both affect the memory that the benchmark measures.
+tags=grpcnotrace
 
 # build PROGRAM VERSION builds outside this tree, so that the binary is not stamped with the current
 # commit.
@@ -16,7 +19,7 @@ build() {
 		echo "$list does not name $version" >&2
 		return 1
 	}
-	if [ -x "$dir/$program" ] && [ "$(cat "$dir/$program.commit" 2>/dev/null)" = "$commit" ]; then
+	if [ -x "$dir/$program" ] && [ "$(cat "$dir/$program.commit" 2>/dev/null)" = "$commit $tags" ]; then
 		return
 	fi
 	if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
@@ -33,14 +36,23 @@ build() {
 	# -s -w omits the symbols, which would take half of the build time. The version variable has
 	# moved between releases, and -X ignores a variable that does not exist.
 	local module=github.com/raftsentinel/raftsentinel
-	(cd "$room" && "$go" build -o "$OLDPWD/$dir/$program" -ldflags \
+	(cd "$room" && CGO_ENABLED=0 "$go" build -tags "$tags" -o "$OLDPWD/$dir/$program" -ldflags \
 		"-s -w -X $module/cmd/version.linked=${version#v} -X $module/internal/version.linked=${version#v}" "./cmd/$program")
 	rm -rf "$room"
-	echo "$commit" >"$dir/$program.commit"
+	echo "$commit $tags" >"$dir/$program.commit"
 }
 
 room=
 trap 'rm -rf "$room"' EXIT
+
+if [ -n "${PROGRAMS:-}" ]; then
+	for version in "$@"; do
+		for program in $PROGRAMS; do
+			build "$program" "$version"
+		done
+	done
+	exit
+fi
 
 for version in ${*:-$(grep -v '^#' "$list" | cut -d' ' -f1 | sed -n '1p;$p')}; do
 	build sentineld "$version"

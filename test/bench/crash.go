@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -20,7 +19,7 @@ const stableFor = time.Minute
 
 // crashRows returns the measurements of a writer's outage, with the shortest safe detection time of
 // each program.
-func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, error) {
+func crashRows(ctx context.Context, sentinel bool, progress *progressLog) ([]row, error) {
 	least := 0
 	if sentinel {
 		var err error
@@ -61,7 +60,7 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 
 // leastDownAfter finds the shortest down-after-milliseconds with which redis-sentinel does not fail
 // over a healthy master.
-func leastDownAfter(ctx context.Context, progress io.Writer) (int, error) {
+func leastDownAfter(ctx context.Context, progress *progressLog) (int, error) {
 	for _, ms := range []int{100, 200, 300, 500, 700} {
 		failovers, err := falseFailovers(ctx, ms)
 		if err != nil {

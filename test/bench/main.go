@@ -5,6 +5,9 @@
 // Flags select other benchmarks: -protocol measures the Sentinel protocol, -crash the write outage
 // with fast crash detection, -switchover the effect of a switchover on writers, -proxy the proxy,
 // and -scale clusters with many masters.
+//
+// The exit code is 1 if the benchmark could not run, 2 for invalid flags, and 3 if it ran but missed
+// a target.
 package main
 
 import (
@@ -41,7 +44,9 @@ type options struct {
 	crash      bool
 	proxy      bool
 	scale      bool
+	baseline   string
 	nodes      int
+	idle       time.Duration
 	rest       time.Duration
 	profiles   string
 }
@@ -68,29 +73,35 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		"measure a writer's outage with the shortest times after which a crash may count")
 	f.BoolVar(&o.proxy, "proxy", false, "measure clients that know one address, by way of a proxy and of HAProxy")
 	f.BoolVar(&o.scale, "scale", false, "measure clusters of many masters, beside redis-sentinel; -rounds are its runs")
+	f.StringVar(&o.baseline, "baseline", "",
+		"with -scale, also measure v0.5.0, whose sentineld and sentinelctl are in this directory")
+	f.DurationVar(&o.idle, "idle", 3*time.Minute,
+		"how long the steady state of 500 masters is measured; the default covers one full cycle of health checks")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes that monitor the 9,000 masters")
 	f.DurationVar(&o.rest, "rest", 10*time.Minute, "how long 9,000 masters are watched at rest")
 	f.StringVar(&o.profiles, "profiles", "",
-		"directory for profiles of sentineld while many masters are measured; they cost a little")
+		"with -scale, save profiles of this build in this directory; profiling costs CPU and memory")
 	f.DurationVar(&o.steady, "steady", 0, "watch for false elections for so long, beside two busy threads")
 	if err := f.Parse(args); err != nil || f.NArg() > 0 {
-		return 2
+		return exitUsage
 	}
-	if err := bench(ctx, o, stdout, stderr); err != nil {
-		fmt.Fprintln(stderr, "bench:", err)
-		return 1
-	}
-	return 0
+	progress := &progressLog{Writer: stderr}
+	return progress.finish(bench(ctx, o, stdout, progress))
 }
 
-func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
+func bench(ctx context.Context, o options, stdout io.Writer, progress *progressLog) error {
+	if o.profiles != "" {
+		if err := os.MkdirAll(o.profiles, 0o755); err != nil {
+			return fmt.Errorf("create the directory for profiles: %w", err)
+		}
+	}
 	dir, err := os.MkdirTemp("", "sentineld-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	if o.scale {
-		return benchScale(ctx, o, dir, stdout, stderr)
+		return benchScale(ctx, o, dir, stdout, progress)
 	}
 	programs, err := build(ctx, dir)
 	if err != nil {
@@ -114,7 +125,7 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	case o.crash:
 		name = "bench-crash"
 		logging.Disable()
-		if table, err = crashRows(ctx, o.sentinel, stderr); err != nil {
+		if table, err = crashRows(ctx, o.sentinel, progress); err != nil {
 			return err
 		}
 	}
@@ -122,17 +133,17 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 		if !strings.Contains(row.name, o.only) {
 			continue
 		}
-		if err := r.measure(ctx, row, programs, o, stderr); err != nil {
+		if err := r.measure(ctx, row, programs, o, progress); err != nil {
 			return err
 		}
 	}
 	switch {
 	case o.protocol:
-		r.more, err = benchProtocol(ctx, programs.node, o.only, o.rounds, stderr)
+		r.more, err = benchProtocol(ctx, programs.node, o.only, o.rounds, progress)
 	case o.proxy:
-		r.more, err = benchProxy(ctx, programs.node, o.only, o.rounds, stderr)
+		r.more, err = benchProxy(ctx, programs.node, o.only, o.rounds, progress)
 	case o.switchover:
-		r.more, err = benchSwitchovers(ctx, programs.node, o.rounds, stderr)
+		r.more, err = benchSwitchovers(ctx, programs.node, o.rounds, progress)
 	}
 	if err != nil {
 		return err
@@ -175,7 +186,7 @@ func goBuild(ctx context.Context, tags string, args ...string) error {
 }
 
 // measure runs all rounds of one row, first with sentineld and then with redis-sentinel.
-func (r *report) measure(ctx context.Context, row row, programs binaries, o options, progress io.Writer) error {
+func (r *report) measure(ctx context.Context, row row, programs binaries, o options, progress *progressLog) error {
 	res := result{row: row}
 	binary := programs.node
 	if row.failpoints {
@@ -196,7 +207,7 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 			return fmt.Errorf("%s with redis-sentinel: %w", row.name, err)
 		}
 	}
-	checkTarget(progress, row.name, res.targetText(), res.meetsTarget())
+	progress.checkTarget(row.name, res.targetText(), res.meetsTarget())
 	r.results = append(r.results, res)
 	return nil
 }
@@ -206,7 +217,7 @@ func rounds(
 	ctx context.Context,
 	n int,
 	row row,
-	progress io.Writer,
+	progress *progressLog,
 	begin func(*lab.Lab) (lab.Watcher, error),
 ) ([]time.Duration, error) {
 	s, err := lab.New("")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -16,18 +15,18 @@ import (
 )
 
 const (
-	// lookupTarget is the minimum lookup rate relative to redis-sentinel. plainTarget applies
-	// instead if there is neither pipelining nor TLS.
-	lookupTarget = 0.9
-	plainTarget  = 0.95
-	subscribers  = 10000
+	// lookupTarget is the minimum lookup rate relative to redis-sentinel. pipelinedTarget applies
+	// instead to pipelined lookups without TLS.
+	lookupTarget    = 0.95
+	pipelinedTarget = 0.9
+	subscribers     = 10000
 	// subscribersTarget is the limit, in MiB, of a node's resident memory with all subscribers.
 	subscribersTarget = 300
 )
 
 // benchProtocol measures the lookup rate, alternating between sentineld and redis-sentinel, and the
 // cost of idle subscribers. It returns Markdown tables.
-func benchProtocol(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
+func benchProtocol(ctx context.Context, binary, only string, rounds int, progress *progressLog) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
@@ -90,7 +89,7 @@ type lookups struct {
 	ours, theirs       []float64
 }
 
-func (l *lookups) measure(ctx context.Context, rounds int, mine, others string, progress io.Writer) error {
+func (l *lookups) measure(ctx context.Context, rounds int, mine, others string, progress *progressLog) error {
 	for i := range rounds {
 		a, err := l.run(ctx, mine)
 		if err != nil {
@@ -104,10 +103,10 @@ func (l *lookups) measure(ctx context.Context, rounds int, mine, others string, 
 		l.ours, l.theirs = append(l.ours, a), append(l.theirs, b)
 	}
 	target := lookupTarget
-	if l.pipeline == 1 && l.tls == nil {
-		target = plainTarget
+	if l.pipeline > 1 && l.tls == nil {
+		target = pipelinedTarget
 	}
-	checkTarget(progress, "lookups "+l.label(), fmt.Sprintf("ratio ≥ %g", target), l.ratio() >= target)
+	progress.checkTarget("lookups "+l.label(), fmt.Sprintf("ratio ≥ %g", target), l.ratio() >= target)
 	return nil
 }
 
@@ -150,7 +149,7 @@ func (l *lookups) String() string {
 }
 
 // idleSubscribers measures the memory and lookup rate of one node, without and with subscribers.
-func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progress io.Writer) (string, error) {
+func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progress *progressLog) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*lab.Limit)
 	defer cancel()
 	node, pid := mine.Addrs()[0], mine.Procs()[0].PID()
@@ -181,7 +180,7 @@ func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progr
 		return "", err
 	}
 	fmt.Fprintf(progress, "%d subscribers: %d MiB before, %d MiB with them\n", subscribers, before, after)
-	checkTarget(progress, "idle subscribers", fmt.Sprintf("< %d MiB", subscribersTarget), after < subscribersTarget)
+	progress.checkTarget("idle subscribers", fmt.Sprintf("< %d MiB", subscribersTarget), after < subscribersTarget)
 	return fmt.Sprintf("\n| %d idle subscribers on one node | Result |\n|---|---|\n"+
 		"| Resident memory of the node, without and with the subscribers | %d MiB, **%d MiB** |\n"+
 		"| Lookup rate (`-P 1`) with the subscribers ÷ without them | **%.2f** |\n", subscribers, before, after,

@@ -59,7 +59,7 @@ type routes struct {
 }
 
 // benchProxy measures the asynchronous and the synchronous proxy, and returns Markdown tables.
-func benchProxy(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
+func benchProxy(ctx context.Context, binary, only string, rounds int, progress *progressLog) (string, error) {
 	if only == synchronous {
 		return benchSyncProxy(ctx, binary, rounds, progress)
 	}
@@ -72,7 +72,7 @@ func benchProxy(ctx context.Context, binary, only string, rounds int, progress i
 }
 
 // compareWithHAProxy compares the sentineld proxy with HAProxy, and returns Markdown tables.
-func compareWithHAProxy(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
+func compareWithHAProxy(ctx context.Context, binary, only string, rounds int, progress *progressLog) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
@@ -188,7 +188,7 @@ func (w *routes) settle(ctx context.Context) error {
 }
 
 // load runs redis-benchmark directly, through HAProxy and through the node's proxy.
-func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progress io.Writer) (string, error) {
+func (w *routes) load(ctx context.Context, pipeline, requests, rounds int, progress *progressLog) (string, error) {
 	all := []string{w.group.Master.Addr(), w.haproxy, w.proxy}
 	rates, tails := make([][]float64, len(all)), make([][]float64, len(all))
 	for i := range rounds {
@@ -246,7 +246,7 @@ func benchmark(ctx context.Context, addr string, load benchmarkLoad) (r benchmar
 }
 
 // memory measures the resident memory per client, with clients that stay idle after one probe.
-func (w *routes) memory(ctx context.Context, progress io.Writer) (string, error) {
+func (w *routes) memory(ctx context.Context, progress *progressLog) (string, error) {
 	each := map[string]float64{}
 	for addr, pid := range map[string]int{w.haproxy: w.haproxyPID, w.standalone: w.standalonePID} {
 		before, err := residentMiB(pid)
@@ -285,7 +285,7 @@ func (w *routes) memory(ctx context.Context, progress io.Writer) (string, error)
 
 // wrongMaster forces failovers while clients write, and measures how long writes still reach the
 // old master after the promotion.
-func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer) (string, error) {
+func (w *routes) wrongMaster(ctx context.Context, rounds int, progress *progressLog) (string, error) {
 	took := map[string][]time.Duration{}
 	for i := range rounds {
 		if err := w.settle(ctx); err != nil {
@@ -315,7 +315,7 @@ func (w *routes) wrongMaster(ctx context.Context, rounds int, progress io.Writer
 			took[w.proxy][i])
 	}
 	_, _, most := quantiles(took[w.proxy])
-	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongMasterTarget.Milliseconds()),
+	progress.checkTarget("wrong master", fmt.Sprintf("max ≤ %d", wrongMasterTarget.Milliseconds()),
 		most <= wrongMasterTarget)
 	return fmt.Sprintf("\n| After a failover | HAProxy | sentineld proxy |\n|---|---|---|\n"+
 		"| Time that writes still reach the old master (ms) | %s | %s |\n",

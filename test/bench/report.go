@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"slices"
@@ -58,13 +57,6 @@ func describeMachine(fsync time.Duration) string {
 	return fmt.Sprintf("Measured on %s (%s/%s, %d cores, fsync p50 %.2f ms).\n\n",
 		time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(),
 		float64(fsync.Microseconds())/1000)
-}
-
-// checkTarget reports a missed target on the progress output. The tables contain only measurements.
-func checkTarget(progress io.Writer, name, target string, met bool) {
-	if !met {
-		fmt.Fprintf(progress, "missed target: %s: %s\n", name, target)
-	}
 }
 
 func (r result) targetText() string {

@@ -4,18 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path/filepath"
 
 	"github.com/raftsentinel/raftsentinel/test/scale"
 )
 
 // benchScale runs the benchmarks of package scale.
-func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Writer) error {
+func benchScale(ctx context.Context, o options, dir string, stdout io.Writer, progress *progressLog) error {
 	so := scale.Options{
-		Node: filepath.Join(dir, "sentineld"), Control: filepath.Join(dir, "sentinelctl"),
-		Farm: filepath.Join(dir, "farm"),
-		Runs: o.rounds, Only: o.only, Sentinel: o.sentinel, Nodes: o.nodes, Rest: o.rest,
-		Profiles: o.profiles, Progress: stderr,
+		Build: dir, Baseline: o.baseline, Sentinel: o.sentinel, Runs: o.rounds, Only: o.only,
+		Idle: o.idle, Nodes: o.nodes, Rest: o.rest, Profiles: o.profiles, Progress: progress,
 	}
 	tags := ""
 	if o.profiles != "" {
@@ -29,17 +26,17 @@ func benchScale(ctx context.Context, o options, dir string, stdout, stderr io.Wr
 		return err
 	}
 	t, err := scale.Run(ctx, so)
+	progress.missed = append(progress.missed, t.Missed()...)
 	if err != nil {
+		fmt.Fprintf(progress, "Results before the error:\n%s", t)
 		return err
-	}
-	for _, target := range t.Missed() {
-		fmt.Fprintln(stderr, "missed target:", target)
 	}
 	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n", o.rounds)
 	if o.rounds == 1 {
 		text = "One run of each experiment.\n"
 	}
-	text += fmt.Sprintf("Number of nodes that monitor the 9,000 masters: %d.\n", o.nodes)
+	text += fmt.Sprintf("The steady state of 500 masters is measured for %v, and 9,000 masters for %v on %d nodes.\n",
+		o.idle, o.rest, o.nodes)
 	text += describeMachine(sync) + t.String()
 	fmt.Fprint(stdout, text)
 	if o.write == "" {

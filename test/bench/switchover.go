@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strconv"
 	"strings"
@@ -36,7 +35,7 @@ type switchoverResults struct {
 
 // benchSwitchovers runs one switchover per round while applications write, and returns a Markdown
 // table.
-func benchSwitchovers(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
+func benchSwitchovers(ctx context.Context, binary string, rounds int, progress *progressLog) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
@@ -67,7 +66,7 @@ func (r *switchoverResults) rounds(
 	l *lab.Site,
 	cluster *client.Client,
 	rounds int,
-	progress io.Writer,
+	progress *progressLog,
 ) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
@@ -228,13 +227,13 @@ func formatStepTimes(steps []*sentinelv1.Step) string {
 	return b.String()
 }
 
-// table returns the results in Markdown, and reports missed targets on progress.
-func (r *switchoverResults) table(progress io.Writer) string {
+// table returns the results in Markdown, and records missed targets in progress.
+func (r *switchoverResults) table(progress *progressLog) string {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	var b strings.Builder
 	b.WriteString("| Measurement | sentineld |\n|---|---|\n")
 	fmt.Fprintf(&b, "| Acknowledged writes lost | **%d** of %d |\n", r.lost, len(r.all))
-	checkTarget(progress, "lost writes", "0", r.lost == 0)
+	progress.checkTarget("lost writes", "0", r.lost == 0)
 	for _, row := range []struct {
 		what string
 		row
@@ -260,12 +259,12 @@ func (r *switchoverResults) table(progress io.Writer) string {
 	} {
 		res := result{row: row.row, ours: row.took}
 		least, median, most := quantiles(row.took)
-		checkTarget(progress, row.what, res.targetText(), res.meetsTarget())
+		progress.checkTarget(row.what, res.targetText(), res.meetsTarget())
 		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, formatTenths(least), formatTenths(median),
 			formatTenths(most))
 	}
 	fmt.Fprintf(&b, "| Full resyncs caused | **%d** |\n", r.fullSyncs)
-	checkTarget(progress, "full resyncs", "0", r.fullSyncs == 0)
+	progress.checkTarget("full resyncs", "0", r.fullSyncs == 0)
 	fmt.Fprintf(&b, "| Writes that failed after go-redis's retries | %d |\n", r.refused)
 	return b.String()
 }

@@ -30,7 +30,7 @@ type syncRoutes struct{ async, sync, direct string }
 
 // benchSyncProxy compares the proxy in synchronous mode with the asynchronous proxy and with clients
 // that send WAIT, and returns Markdown tables.
-func benchSyncProxy(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
+func benchSyncProxy(ctx context.Context, binary string, rounds int, progress *progressLog) (string, error) {
 	s, err := lab.New("")
 	if err != nil {
 		return "", err
@@ -102,7 +102,7 @@ func checkAllMembers(ctx context.Context, node *lab.Node, name string) error {
 }
 
 // costTable runs redis-benchmark through both proxies.
-func (r syncRoutes) costTable(ctx context.Context, rounds int, progress io.Writer) (string, error) {
+func (r syncRoutes) costTable(ctx context.Context, rounds int, progress *progressLog) (string, error) {
 	var b strings.Builder
 	b.WriteString("| `redis-benchmark -t set`, two replicas | Asynchronous proxy | Synchronous proxy | " +
 		"Synchronous ÷ asynchronous |\n|---|---|---|---|\n")
@@ -130,10 +130,10 @@ func (r syncRoutes) costTable(ctx context.Context, rounds int, progress io.Write
 		fmt.Fprintf(progress, "%s  asynchronous %v, synchronous %v\n", row.name, values[0], values[1])
 		async, sync := median(values[0]), median(values[1])
 		if latency {
-			checkTarget(progress, row.name, fmt.Sprintf("ratio ≤ %.1f", row.limit), sync/async <= row.limit)
+			progress.checkTarget(row.name, fmt.Sprintf("ratio ≤ %.1f", row.limit), sync/async <= row.limit)
 			fmt.Fprintf(&b, "| %s | %.3f | %.3f | **%.2f** |\n", row.name, async, sync, sync/async)
 		} else {
-			checkTarget(progress, row.name, fmt.Sprintf("ratio ≥ %.1f", row.limit), sync/async >= row.limit)
+			progress.checkTarget(row.name, fmt.Sprintf("ratio ≥ %.1f", row.limit), sync/async >= row.limit)
 			fmt.Fprintf(&b, "| %s | %s | %s | **%.2f** |\n", row.name, thousands(values[0]), thousands(values[1]),
 				sync/async)
 		}
@@ -143,7 +143,7 @@ func (r syncRoutes) costTable(ctx context.Context, rounds int, progress io.Write
 
 // waitTable compares the synchronous proxy with clients that send WAIT after each write.
 // redis-benchmark cannot send two commands in turn, so all rows use the clients of writeRate.
-func (r syncRoutes) waitTable(ctx context.Context, rounds int, progress io.Writer) (string, error) {
+func (r syncRoutes) waitTable(ctx context.Context, rounds int, progress *progressLog) (string, error) {
 	rows := []struct {
 		name, addr string
 		wait       bool

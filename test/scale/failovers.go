@@ -13,10 +13,38 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// measureFailovers kills the masters of the groups simultaneously, and returns the failover times
-// in ascending order. Each time runs from just before the kill until the last node has published
-// +switch-master and returned the new address.
-func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.Duration, error) {
+// failovers records the failovers of masters that were killed together.
+type failovers struct {
+	// killed is the time just before the kill.
+	killed time.Time
+	// switched has, by group, the time at which the last node had published +switch-master and
+	// returned the new address.
+	switched map[string]time.Time
+}
+
+// sinceKill returns the duration of each failover, including the detection of the failure.
+func (f *failovers) sinceKill() []time.Duration {
+	var took []time.Duration
+	for _, at := range f.switched {
+		took = append(took, at.Sub(f.killed))
+	}
+	return took
+}
+
+// splitAt divides each failover at the time of its detection, and returns both parts.
+func (f *failovers) splitAt(detected map[string]time.Time) (before, after []time.Duration, err error) {
+	for name, switched := range f.switched {
+		at, ok := detected[name]
+		if !ok {
+			return nil, nil, fmt.Errorf("%s was failed over, but no node published a down event for it", name)
+		}
+		before, after = append(before, at.Sub(f.killed)), append(after, switched.Sub(at))
+	}
+	return before, after, nil
+}
+
+// measureFailovers kills the masters of the groups simultaneously, and waits for their failovers.
+func (w *setup) measureFailovers(ctx context.Context, groups []*group) (*failovers, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*limit)
 	defer cancel()
 	old := map[string]string{}
@@ -35,7 +63,7 @@ func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.D
 		when[i] = map[string]time.Time{}
 		wg.Go(func() { errs[i] = w.recordSwitches(ctx, n, sub, old, when[i]) })
 	}
-	begun := time.Now()
+	f := &failovers{killed: time.Now(), switched: map[string]time.Time{}}
 	if err := w.kill(groups); err != nil {
 		return nil, err
 	}
@@ -43,18 +71,14 @@ func (w *setup) measureFailovers(ctx context.Context, groups []*group) ([]time.D
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	var took []time.Duration
-	for name := range old {
-		last := begun
-		for i := range when {
-			if t := when[i][name]; t.After(last) {
-				last = t
+	for _, ofNode := range when {
+		for name, at := range ofNode {
+			if at.After(f.switched[name]) {
+				f.switched[name] = at
 			}
 		}
-		took = append(took, last.Sub(begun))
 	}
-	slices.Sort(took)
-	return took, nil
+	return f, nil
 }
 
 // recordSwitches stores in when the time at which one node has both announced a group's switch and

@@ -3,12 +3,6 @@ package scale
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -18,153 +12,96 @@ const (
 	someGroups = 500
 	// someReal is the number of groups with real Redis servers. Their masters are killed.
 	someReal = 50
-	// idleWindow is how long CPU time and commands are measured on an idle cluster.
-	idleWindow     = 30 * time.Second
-	shortDownAfter = time.Second // down-after of the masters that are killed
+	// startUp covers the work that follows the addition of 500 masters. The longest part is the
+	// first inspection of their 1,000 instances, at 20 per second.
+	startUp = time.Minute
+	// shortDownAfter is down-after of the masters that are killed. It is below the default of
+	// crash-after-milliseconds, so every subject detects the failure by the same timer.
+	shortDownAfter = time.Second
+	// shortDownAfterWindow is how long the idle cluster is measured with shortDownAfter.
+	shortDownAfterWindow = 10 * time.Second
 )
 
 // fiveHundred adds 500 masters, measures the idle cluster, and kills 50 masters. With sentineld, it
 // then adds all masters again with a single command.
-func fiveHundred(ctx context.Context, o Options, theirs bool) (out sample, err error) {
-	w, err := newSetup(ctx, o, theirs, size{nodes: 3, groups: someGroups, genuine: someReal})
+func fiveHundred(ctx context.Context, o Options, of subject) (out sample, err error) {
+	w, err := newSetup(ctx, o, of, size{nodes: 3, groups: someGroups, genuine: someReal})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	out = sample{}
-	begun := time.Now()
-	if err := w.monitor(ctx, w.groups); err != nil {
-		return nil, err
+	steps := []func(context.Context, sample) error{w.addOneByOne, w.idleWithDefaults, w.idleWithShortDownAfter, w.killFifty}
+	if of != redisSentinel {
+		steps = append(steps, w.importAgain)
 	}
-	if err := w.waitUntilKnown(ctx, w.groups); err != nil {
-		return nil, err
+	for _, step := range steps {
+		if err := step(ctx, out); err != nil {
+			return nil, err
+		}
+		o.logf("%s: %v", of, out)
 	}
-	out["add"] = millisSince(begun)
-	o.logf("%s: %d added in %.0f ms", w.Name(), len(w.groups), out["add"])
-	if err := w.settle(ctx); err != nil {
-		return nil, err
-	}
-	if err := w.measureIdle(ctx, out, "rest", idleWindow); err != nil {
-		return nil, err
-	}
-	o.logf("%s: at rest: %v", w.Name(), out)
-	err = w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
-		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds",
-			fmt.Sprint(shortDownAfter.Milliseconds())).Err()
-	})
-	if err != nil {
-		return nil, err
-	}
-	if err := w.settle(ctx); err != nil {
-		return nil, err
-	}
-	profiles := w.profile(ctx, "fifty", 3*shortDownAfter)
-	took, err := w.measureFailovers(ctx, w.groups[:someReal])
-	if err := errors.Join(err, profiles()); err != nil {
-		return nil, err
-	}
-	out["fifty-median"], out["fifty-max"] = medianAndMax(took, shortDownAfter)
-	o.logf("%s: %d of %d died: median %.0f, max %.0f ms", w.Name(), someReal, someGroups, out["fifty-median"],
-		out["fifty-max"])
-	if theirs {
-		return out, nil
-	}
-	for _, s := range w.groups[:someReal] {
-		s.master, s.replica = s.replica, s.master
-	}
-	out["import"], err = w.importAgain(ctx)
-	return out, err
+	return out, nil
 }
 
-// measureIdle measures CPU, command rate and memory for the duration d. It stores them in out, with
-// name as the prefix of the keys.
-func (w *setup) measureIdle(ctx context.Context, out sample, name string, d time.Duration) error {
-	count, err := w.commands()
-	if err != nil {
+// addOneByOne adds all groups with one call each.
+func (w *setup) addOneByOne(ctx context.Context, out sample) error {
+	begun := time.Now()
+	if err := w.monitor(ctx, w.groups); err != nil {
 		return err
 	}
-	before, err := timesOf(w.Procs())
-	if err != nil {
+	if err := w.waitUntilKnown(ctx, w.groups); err != nil {
 		return err
 	}
-	profiles := w.profile(ctx, name, min(d, idleWindow))
-	if err := sleep(ctx, d); err != nil {
+	out["add"] = millisSince(begun)
+	return w.waitUntilSettled(ctx)
+}
+
+// idleWithDefaults measures the first minute, and then the steady state.
+func (w *setup) idleWithDefaults(ctx context.Context, out sample) error {
+	if err := w.measureIdle(ctx, out, "first", startUp); err != nil {
 		return err
 	}
-	if err := profiles(); err != nil {
+	window := w.o.Idle
+	if w.subject != thisBuild {
+		// The other subjects repeat all their work at least every ten seconds.
+		window = min(window, idleWindow)
+	}
+	return w.measureIdle(ctx, out, "rest", window)
+}
+
+// idleWithShortDownAfter lowers down-after, and measures the idle cluster again.
+func (w *setup) idleWithShortDownAfter(ctx context.Context, out sample) error {
+	if err := w.setDownAfter(ctx, shortDownAfter); err != nil {
 		return err
 	}
-	after, err := timesOf(w.Procs())
-	if err != nil {
+	return w.measureIdle(ctx, out, "short", shortDownAfterWindow)
+}
+
+// killFifty kills the real masters.
+func (w *setup) killFifty(ctx context.Context, out sample) error {
+	dying := w.groups[:someReal]
+	profiles := w.profile(ctx, "fifty", 3*shortDownAfter)
+	f, err := w.measureFailovers(ctx, dying)
+	if err := errors.Join(err, profiles()); err != nil {
 		return err
 	}
-	counted, err := w.commands()
-	if err != nil {
-		return err
+	out["fifty-median"], out["fifty-max"] = medianAndMax(f.sinceKill(), shortDownAfter)
+	for _, s := range dying {
+		s.master, s.replica = s.replica, s.master
 	}
-	simulated := 0
-	for _, f := range w.farms {
-		simulated += 2 * f.groups
-	}
-	out[name+"-cpu"] = after.busiest(before)
-	out[name+"-commands"] = float64(counted-count) / after.at.Sub(before.at).Seconds() / float64(simulated)
-	m, err := maxMemory(w.Procs())
-	out[name+"-memory"] = m / (1 << 20)
-	return err
+	return nil
 }
 
 // importAgain removes all groups and adds them again with one command.
-func (w *setup) importAgain(ctx context.Context) (float64, error) {
+func (w *setup) importAgain(ctx context.Context, out sample) error {
 	err := w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
 		return n.Do(ctx, "SENTINEL", "REMOVE", s.name).Err()
 	})
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return w.importAll(ctx, w.groups)
-}
-
-// importAll adds groups with the given options in one sentinelctl command. It returns the time, in
-// milliseconds, until every node knew them.
-func (w *setup) importAll(ctx context.Context, groups []*group, options ...string) (float64, error) {
-	var b strings.Builder
-	for _, s := range groups {
-		host, port, err := net.SplitHostPort(s.master)
-		if err != nil {
-			return 0, err
-		}
-		fmt.Fprintf(&b, "sentinel monitor %s %s %s %d\n", s.name, host, port, len(w.nodes)/2+1)
-		for _, o := range options {
-			name, value, _ := strings.Cut(o, " ")
-			fmt.Fprintf(&b, "sentinel %s %s %s\n", name, s.name, value)
-		}
-	}
-	file := filepath.Join(w.lab.Dir(), "sets.conf")
-	if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
-		return 0, err
-	}
-	begun := time.Now()
-	err := w.apply(ctx, file)
-	// After an error, the outcome may be unknown for some groups, so apply the file again.
-	for again := 0; err != nil && again < 2; again++ {
-		w.o.logf("%.300s", err)
-		err = w.apply(ctx, file)
-	}
-	if err != nil {
-		return 0, err
-	}
-	if err := w.waitUntilKnown(ctx, groups); err != nil {
-		return 0, err
-	}
-	return millisSince(begun), nil
-}
-
-func (w *setup) apply(ctx context.Context, file string) error {
-	var out strings.Builder
-	c := exec.CommandContext(ctx, w.o.Control, "--endpoints", w.grpcEndpoints(), "apply", file)
-	c.Stderr = &out
-	if err := c.Run(); err != nil {
-		return fmt.Errorf("sentinelctl apply: %w: %s", err, out.String())
-	}
-	return nil
+	profiles := w.profile(ctx, "apply", 2*time.Second)
+	out["import"], err = w.importAll(ctx, w.groups)
+	return errors.Join(err, profiles())
 }

@@ -13,8 +13,8 @@ import (
 
 // fromFile measures the first start of a node with 9,000 masters in its configuration file. It uses
 // a single node, as on a dedicated host, because three nodes would compete for the CPUs.
-func fromFile(ctx context.Context, o Options, _ bool) (out sample, err error) {
-	w, err := prepare(ctx, o, false, size{nodes: 1, groups: manyGroups}, "raft-timing wan")
+func fromFile(ctx context.Context, o Options, _ subject) (out sample, err error) {
+	w, err := prepare(ctx, o, thisBuild, size{nodes: 1, groups: manyGroups}, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}

@@ -28,8 +28,8 @@ const (
 
 // longLog fails over every master repeatedly. It measures the disk usage of the nodes, and how
 // quickly a killed node is ready again.
-func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
-	w, err := newSetup(ctx, o, false, size{nodes: 3, groups: logGroups}, "sentinel failover-brake 0")
+func longLog(ctx context.Context, o Options, _ subject) (out sample, err error) {
+	w, err := newSetup(ctx, o, thisBuild, size{nodes: 3, groups: logGroups}, "sentinel failover-brake 0")
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +45,11 @@ func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 	out = sample{}
 	for round := range logRounds {
 		begun := time.Now()
-		took, err := w.measureFailovers(ctx, w.groups)
+		f, err := w.measureFailovers(ctx, w.groups)
 		if err != nil {
 			return nil, err
 		}
+		took := f.sinceKill()
 		_, most := medianAndMax(took, downAfter)
 		if err := w.restartOldMasters(ctx); err != nil {
 			return nil, err

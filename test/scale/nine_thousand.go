@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"slices"
+	"time"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 const (
@@ -14,85 +18,114 @@ const (
 
 // nineThousand measures an idle cluster with 9,000 masters, and then kills 900 of them. It does not
 // run with redis-sentinel, which would exceed the file descriptor limit.
-func nineThousand(ctx context.Context, o Options, _ bool) (out sample, err error) {
+func nineThousand(ctx context.Context, o Options, _ subject) (out sample, err error) {
 	// This timing is recommended for thousands of masters.
-	w, err := newSetup(ctx, o, false, size{nodes: o.Nodes, groups: manyGroups}, "raft-timing wan")
+	w, err := newSetup(ctx, o, thisBuild, size{nodes: o.Nodes, groups: manyGroups}, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
+	few, err := w.memoryWithFewGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
 	out = sample{}
+	for _, step := range []func(context.Context, sample) error{w.importMany, w.idleWithMany, w.killRack} {
+		if err := step(ctx, out); err != nil {
+			return nil, err
+		}
+		o.logf("9,000 masters: %v", out)
+	}
+	out["many-memory-each"] = (out["many-memory"]*(1<<20) - few) / (2 * (manyGroups - someGroups)) / 1024
+	return out, nil
+}
+
+// memoryWithFewGroups adds the first 500 groups, and returns the memory of the largest node in bytes.
+func (w *setup) memoryWithFewGroups(ctx context.Context) (float64, error) {
 	all := w.groups
+	defer func() { w.groups = all }()
 	w.groups = all[:someGroups]
 	if _, err := w.importAll(ctx, w.groups); err != nil {
-		return nil, err
+		return 0, err
 	}
 	if err := w.settle(ctx); err != nil {
-		return nil, err
+		return 0, err
 	}
 	if err := sleep(ctx, idleWindow); err != nil {
-		return nil, err
+		return 0, err
 	}
-	few, err := maxMemory(w.Procs())
-	if err != nil {
-		return nil, err
-	}
-	w.groups = all
+	return maxMemory(w.Procs())
+}
+
+// importMany adds the remaining groups with one command.
+func (w *setup) importMany(ctx context.Context, out sample) error {
+	profiles := w.profile(ctx, "many-apply", 20*time.Second)
 	took, err := w.importAll(ctx, w.groups)
+	if err := errors.Join(err, profiles()); err != nil {
+		return err
+	}
+	out["many-import"] = took / 1000
+	return w.settle(ctx)
+}
+
+// idleWithMany measures the idle cluster, and counts its down events and elections.
+func (w *setup) idleWithMany(ctx context.Context, out sample) error {
+	down, err := w.recordDownEvents(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	o.logf("9,000 added in %.0f ms", took)
-	if err := w.settle(ctx); err != nil {
-		return nil, err
-	}
-	o.logf("9,000 at rest")
-	falsely, stop, err := w.countDownEvents(ctx)
+	defer down.stop()
+	before, err := w.highestTerm(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	err = w.measureIdle(ctx, out, "many", o.Rest)
-	stop()
+	if err := w.measureIdle(ctx, out, "many", w.o.Rest); err != nil {
+		return err
+	}
+	after, err := w.highestTerm(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	out["many-false"] = float64(falsely.Load())
-	out["many-memory-each"] = (out["many-memory"]*(1<<20) - few) / (2 * (manyGroups - someGroups)) / 1024
-	o.logf("at rest: %v", out)
-	// Kill every tenth master, across all farms.
+	down.stop()
+	out["many-false"], out["many-elections"] = float64(down.count), float64(after-before)
+	return nil
+}
+
+// highestTerm returns the highest Raft term of any node. Every election raises it.
+func (w *setup) highestTerm(ctx context.Context) (term uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for _, n := range w.Watcher.(*lab.Sentineld).Nodes {
+		status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		if err != nil {
+			return 0, fmt.Errorf("status of %s: %w", n.Name(), err)
+		}
+		term = max(term, status.GetTerm())
+	}
+	return term, nil
+}
+
+// killRack kills every tenth master, across all farms.
+func (w *setup) killRack(ctx context.Context, out sample) error {
 	var dying []*group
 	for i := 0; i < len(w.groups); i += manyGroups / manyDie {
 		dying = append(dying, w.groups[i])
 	}
-	died, err := w.measureFailovers(ctx, dying)
+	down, err := w.recordDownEvents(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	out["rack-median"], out["rack-max"] = medianAndMax(died, 0)
-	return out, nil
-}
-
-// countDownEvents counts the +sdown and +odown events of all nodes until stop is called.
-func (w *setup) countDownEvents(ctx context.Context) (n *atomic.Int64, stop func(), err error) {
-	n = &atomic.Int64{}
-	var stops []func()
-	stop = func() {
-		for _, s := range stops {
-			s()
-		}
+	profiles := w.profile(ctx, "rack", 10*time.Second)
+	f, err := w.measureFailovers(ctx, dying)
+	down.stop()
+	if err := errors.Join(err, profiles()); err != nil {
+		return err
 	}
-	for _, node := range w.nodes {
-		sub := node.Subscribe(ctx, "+sdown", "+odown")
-		stops = append(stops, func() { _ = sub.Close() })
-		if _, err := sub.Receive(ctx); err != nil {
-			stop()
-			return nil, nil, fmt.Errorf("subscribe: %w", err)
-		}
-		go func() {
-			for range sub.Channel() {
-				n.Add(1)
-			}
-		}()
+	detection, failover, err := f.splitAt(down.detected)
+	if err != nil {
+		return err
 	}
-	return n, stop, nil
+	out["rack-median"], out["rack-max"] = medianAndMax(f.sinceKill(), 0)
+	out["rack-detection"], out["rack-failover"] = millis(slices.Max(detection)), millis(slices.Max(failover))
+	return nil
 }

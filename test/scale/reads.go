@@ -27,8 +27,8 @@ const (
 
 // reads saturates one node with lookups of one master, first the leader and then a follower. It
 // reports the figures of the slower node.
-func reads(ctx context.Context, o Options, _ bool) (out sample, err error) {
-	w, err := newSetup(ctx, o, false, size{nodes: 3, groups: 1})
+func reads(ctx context.Context, o Options, _ subject) (out sample, err error) {
+	w, err := newSetup(ctx, o, thisBuild, size{nodes: 3, groups: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,19 +14,24 @@ import (
 
 // Options configure a benchmark run.
 type Options struct {
-	// Node, Control and Farm are the paths of sentineld, sentinelctl and farm.
-	Node, Control, Farm string
+	// Build is the directory with sentineld, sentinelctl and farm of this build.
+	Build string
+	// Baseline is the directory with sentineld and sentinelctl of v0.5.0. If it is set, they are
+	// also measured, in the experiments that compare.
+	Baseline string
+	// Sentinel also measures redis-sentinel, in the experiments that compare.
+	Sentinel bool
 	// Runs is the number of runs of each experiment.
 	Runs int
 	// Only selects the experiments whose name contains this string.
 	Only string
-	// Sentinel also measures redis-sentinel, in the experiments that support it.
-	Sentinel bool
+	// Idle is how long the steady state of this build is measured with 500 masters.
+	Idle time.Duration
 	// Nodes is the number of nodes that monitor the 9,000 masters.
 	Nodes int
 	// Rest is how long the idle cluster with 9,000 masters is measured.
 	Rest time.Duration
-	// Profiles is a directory for profiles of sentineld, which must then be built with the tag
+	// Profiles is a directory for profiles of this build, which must then be built with the tag
 	// "profile". Empty means no profiles.
 	Profiles string
 	Progress io.Writer
@@ -33,16 +40,25 @@ type Options struct {
 // limit is the timeout for waits. It is many times longer than any wait should take.
 const limit = 60 * time.Second
 
+// subject is a program under measurement. Its value is the heading of its column.
+type subject string
+
+const (
+	thisBuild     subject = "sentineld"
+	baseline      subject = "v0.5.0"
+	redisSentinel subject = "redis-sentinel"
+)
+
 // experiment produces some rows of the table.
 type experiment struct {
-	name   string
-	theirs bool // the experiment supports redis-sentinel
-	run    func(ctx context.Context, o Options, theirs bool) (sample, error)
+	name     string
+	compares bool // the experiment supports every subject, not only this build
+	run      func(ctx context.Context, o Options, of subject) (sample, error)
 }
 
 // experiments lists the experiments in the order in which they run.
 var experiments = []experiment{
-	{name: "five-hundred", theirs: true, run: fiveHundred},
+	{name: "five-hundred", compares: true, run: fiveHundred},
 	{name: "nine-thousand", run: nineThousand},
 	{name: "file", run: fromFile},
 	{name: "log", run: longLog},
@@ -50,28 +66,50 @@ var experiments = []experiment{
 	{name: "watchers", run: watchers},
 }
 
-// Run runs the selected experiments and returns their results.
+// Run runs the selected experiments and returns their results. Each run measures all subjects in
+// turn, so that a change in the machine's speed affects them all. After an error, the table
+// contains the results up to that point.
 func Run(ctx context.Context, o Options) (*Table, error) {
-	t := newTable(o.Runs)
-	for _, e := range experiments {
-		if !strings.Contains(e.name, o.Only) {
-			continue
-		}
+	t := newTable()
+	selected := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool {
+		return !strings.Contains(e.name, o.Only)
+	})
+	if len(selected) == 0 {
+		return t, fmt.Errorf("no experiment has %q in its name", o.Only)
+	}
+	for _, e := range selected {
 		for run := range o.Runs {
-			for _, theirs := range []bool{false, true} {
-				if theirs && !(e.theirs && o.Sentinel) {
-					continue
-				}
-				s, err := e.run(ctx, o, theirs)
+			for _, of := range o.subjects(e) {
+				s, err := e.run(ctx, o, of)
 				if err != nil {
-					return t, fmt.Errorf("%s, run %d, redis-sentinel %v: %w", e.name, run+1, theirs, err)
+					return t, fmt.Errorf("%s, run %d, %s: %w", e.name, run+1, of, err)
 				}
-				o.logf("%s, run %d, redis-sentinel %v: %v", e.name, run+1, theirs, s)
-				t.add(s, theirs)
+				o.logf("%s, run %d, %s: %v", e.name, run+1, of, s)
+				t.add(of, s)
 			}
 		}
 	}
 	return t, nil
+}
+
+// subjects returns the subjects that an experiment measures.
+func (o Options) subjects(e experiment) []subject {
+	all := []subject{thisBuild}
+	if e.compares && o.Baseline != "" {
+		all = append(all, baseline)
+	}
+	if e.compares && o.Sentinel {
+		all = append(all, redisSentinel)
+	}
+	return all
+}
+
+// program returns the path of a program of this build or of the baseline.
+func (o Options) program(of subject, name string) string {
+	if of == baseline {
+		return filepath.Join(o.Baseline, name)
+	}
+	return filepath.Join(o.Build, name)
 }
 
 func (o Options) logf(format string, args ...any) {

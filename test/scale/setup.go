@@ -19,14 +19,13 @@ import (
 
 // setup is a cluster of sentineld or redis-sentinel nodes, and the groups that it monitors.
 type setup struct {
-	o   Options
-	lab *lab.Lab
+	o       Options
+	subject subject
+	lab     *lab.Lab
 	lab.Watcher
-	// changeEveryNode is set if a configuration change must be sent to every node.
-	changeEveryNode bool
-	nodes           []*redis.Client
-	farms           []*farm
-	groups          []*group
+	nodes  []*redis.Client
+	farms  []*farm
+	groups []*group
 }
 
 // group is a master with one replica.
@@ -48,13 +47,13 @@ type size struct {
 }
 
 // newSetup starts the nodes and the servers. No group is monitored yet.
-func newSetup(ctx context.Context, o Options, theirs bool, n size, config ...string) (*setup, error) {
-	w, err := prepare(ctx, o, theirs, n, config...)
+func newSetup(ctx context.Context, o Options, of subject, n size, config ...string) (*setup, error) {
+	w, err := prepare(ctx, o, of, n, config...)
 	if err != nil {
 		return nil, err
 	}
 	err = w.startNodes(ctx)
-	if err == nil && !theirs {
+	if err == nil && of != redisSentinel {
 		err = poll.Until(ctx, w.Watcher.(*lab.Sentineld).Formed)
 	}
 	if err != nil {
@@ -64,28 +63,30 @@ func newSetup(ctx context.Context, o Options, theirs bool, n size, config ...str
 }
 
 // prepare is like newSetup, but does not start the nodes.
-func prepare(ctx context.Context, o Options, theirs bool, n size, config ...string) (_ *setup, err error) {
+func prepare(ctx context.Context, o Options, of subject, n size, config ...string) (_ *setup, err error) {
 	s, err := lab.New("")
 	if err != nil {
 		return nil, err
 	}
-	w := &setup{o: o, lab: s, changeEveryNode: theirs}
+	w := &setup{o: o, subject: of, lab: s}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
 		}
 	}()
-	if theirs {
+	if of == redisSentinel {
 		w.Watcher, err = s.NewRedisSentinel()
 	} else {
 		var cluster *lab.Cluster
-		cluster, err = s.NewCluster(n.nodes, harness.ClusterOptions{Binary: o.Node, Config: config})
+		cluster, err = s.NewCluster(n.nodes, harness.ClusterOptions{Binary: o.program(of, "sentineld"), Config: config})
 		w.Watcher = &lab.Sentineld{Cluster: cluster}
 	}
 	if err != nil {
 		return nil, err
 	}
-	w.enableProfiling()
+	for _, n := range w.profiledNodes() {
+		n.EnableProfiling()
+	}
 	if err := w.startRealGroups(ctx, n.genuine); err != nil {
 		return nil, err
 	}
@@ -168,7 +169,7 @@ func (w *setup) startRealGroups(ctx context.Context, n int) error {
 
 // startFarm starts the k-th farm and adds its groups to the setup.
 func (w *setup) startFarm(ctx context.Context, k, groups int) error {
-	f, err := newFarm(ctx, w.lab, w.o.Farm, k, groups)
+	f, err := newFarm(ctx, w.lab, w.o.program(thisBuild, "farm"), k, groups)
 	if err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (w *setup) changeEach(
 	change func(context.Context, *redis.Client, *group) error,
 ) error {
 	nodes := w.nodes
-	if !w.changeEveryNode {
+	if w.subject != redisSentinel {
 		nodes = nodes[:1]
 	}
 	for _, n := range nodes {
@@ -238,13 +239,32 @@ func (w *setup) masterAddr(ctx context.Context, n *redis.Client, name string) (s
 	return addr, nil
 }
 
-// settle waits until every node reports every master as up and with its replica. It then waits long
-// enough for another INFO probe of every instance.
+// settle waits until the masters have settled, and then long enough for another INFO probe of every
+// instance.
 func (w *setup) settle(ctx context.Context) error {
+	if err := w.waitUntilSettled(ctx); err != nil {
+		return err
+	}
+	return sleep(ctx, 12*time.Second)
+}
+
+// waitUntilSettled waits until every node reports every master as up and with its replica.
+func (w *setup) waitUntilSettled(ctx context.Context) error {
 	if err := slowPoll.Until(ctx, w.settled); err != nil {
 		return fmt.Errorf("the masters have not settled: %w", err)
 	}
-	return sleep(ctx, 12*time.Second)
+	return nil
+}
+
+// setDownAfter sets down-after of all groups, and waits until they have settled again.
+func (w *setup) setDownAfter(ctx context.Context, d time.Duration) error {
+	err := w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
+		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds", d.Milliseconds()).Err()
+	})
+	if err != nil {
+		return err
+	}
+	return w.settle(ctx)
 }
 
 func (w *setup) settled(ctx context.Context) error {

@@ -7,34 +7,21 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
-// clockTick is the kernel's unit of CPU time, 1/USER_HZ. USER_HZ is 100 on every Linux platform
-// that Go supports.
-const clockTick = 10 * time.Millisecond
-
-// cpuOf returns the user and system CPU time of a process (proc(5), stat).
+// cpuOf returns the user and system CPU time of a process, from its CPU-time clock. Unlike the
+// ticks in /proc, that clock counts nanoseconds.
 func cpuOf(p *harness.Process) (time.Duration, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID()))
-	if err != nil {
-		return 0, err
+	// Linux derives the clock's ID from the PID, as clock_getcpuclockid(3) does.
+	const schedulerClock = 2
+	var t unix.Timespec
+	if err := unix.ClockGettime(int32(^p.PID()<<3|schedulerClock), &t); err != nil {
+		return 0, fmt.Errorf("CPU time of %s: %w", p.Name(), err)
 	}
-	// The program name is in parentheses and may contain spaces.
-	_, rest, _ := strings.Cut(string(text), ") ")
-	fields := strings.Fields(rest)
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("stat of %s: %q", p.Name(), text)
-	}
-	var ticks int64
-	for _, f := range fields[11:13] {
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return 0, err
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * clockTick, nil
+	return time.Duration(t.Nano()), nil
 }
 
 // memoryOf returns the resident memory of a process in bytes (proc(5), statm).

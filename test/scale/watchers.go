@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"google.golang.org/protobuf/proto"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -34,7 +33,7 @@ const (
 
 // watchers opens many watches on one follower, and measures the time from a master switch on that
 // node until the last watcher receives it.
-func watchers(ctx context.Context, o Options, _ bool) (out sample, err error) {
+func watchers(ctx context.Context, o Options, _ subject) (out sample, err error) {
 	out = sample{}
 	for _, c := range []struct {
 		name  string
@@ -48,7 +47,7 @@ func watchers(ctx context.Context, o Options, _ bool) (out sample, err error) {
 }
 
 func (o Options) measureWatches(ctx context.Context, out sample, name string, conns int) (err error) {
-	w, err := newSetup(ctx, o, false, size{nodes: 3, groups: watchedSwitches})
+	w, err := newSetup(ctx, o, thisBuild, size{nodes: 3, groups: watchedSwitches})
 	if err != nil {
 		return err
 	}
@@ -56,14 +55,7 @@ func (o Options) measureWatches(ctx context.Context, out sample, name string, co
 	if err := w.monitor(ctx, w.groups); err != nil {
 		return err
 	}
-	err = w.changeEach(ctx, w.groups, func(ctx context.Context, n *redis.Client, s *group) error {
-		return n.Do(ctx, "SENTINEL", "SET", s.name, "down-after-milliseconds",
-			fmt.Sprint(shortDownAfter.Milliseconds())).Err()
-	})
-	if err != nil {
-		return err
-	}
-	if err := w.settle(ctx); err != nil {
+	if err := w.setDownAfter(ctx, shortDownAfter); err != nil {
 		return err
 	}
 	_, at, err := w.leaderAndFollower(ctx)
