@@ -24,6 +24,9 @@ func (c *client) info(args []string) string {
 			return s == name || s == "default" || s == "all" || s == "everything"
 		})
 	}
+	if i.recordedInfo != "" {
+		return bulk(selectSections(i.recordedInfo, wants))
+	}
 	i.catchUp(0)
 	var b infoText
 	b.Grow(infoSize)

@@ -60,6 +60,7 @@ type Instance struct {
 	crashAfter   string // set by CrashAfter, or ""
 	hangsAt      string // set by HangAt, or ""
 	config       map[string]string
+	recordedInfo string // set by ReplayInfo, or ""
 	listen       string // address of the real TCP port, or ""
 }
 

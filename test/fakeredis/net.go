@@ -28,6 +28,7 @@ type Net struct {
 	healed    chan struct{}    // closed and replaced when cuts change, and by Close
 	closed    bool
 	log       []Command
+	traffic   map[Sender]Traffic
 	keep      func(args []string) bool
 	delay     func(from, to string) time.Duration
 	name      string
@@ -70,7 +71,7 @@ func NewNetNamed(name string) *Net {
 	return &Net{
 		name:      name,
 		instances: map[raftfsm.Addr]*Instance{}, followers: map[raftfsm.Addr][]*Instance{}, cuts: map[cut]bool{},
-		silent: map[*pipeEnd]cut{},
+		silent: map[*pipeEnd]cut{}, traffic: map[Sender]Traffic{},
 		healed: make(chan struct{}), ports: 30000, keep: func([]string) bool { return true },
 	}
 }

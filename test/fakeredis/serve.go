@@ -24,6 +24,7 @@ type client struct {
 	user     string
 	loggedIn bool
 	closing  bool // close after the reply
+	counted  bool // the connection is included in the traffic
 	channels map[string]bool
 	// outputUntil is when the client will have read its last reply.
 	outputUntil time.Time
@@ -76,7 +77,7 @@ func (c *client) serve() {
 		if !c.waitUntilRunnable() {
 			return
 		}
-		reply, closing := c.execute(args)
+		reply, closing := c.execute(args, r.Buffered() > 0)
 		if _, err := c.conn.Write(reply); err != nil || closing {
 			return
 		}
@@ -84,8 +85,9 @@ func (c *client) serve() {
 	}
 }
 
-// execute runs one command atomically, as Redis does.
-func (c *client) execute(args []string) (reply []byte, closing bool) {
+// execute runs one command atomically, as Redis does. If pipelined is true, the client has already
+// sent another command.
+func (c *client) execute(args []string, pipelined bool) (reply []byte, closing bool) {
 	n := c.instance.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -94,6 +96,7 @@ func (c *client) execute(args []string) (reply []byte, closing bool) {
 		return nil, true
 	}
 	reply = c.dispatch(args)
+	c.countTraffic(args[0], pipelined)
 	return reply, c.closing
 }
 
