@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/probe"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -68,6 +69,9 @@ type harness struct {
 	running sync.WaitGroup
 	// lost, if set, provides lost writes and stores them. It must be set before there is a leader.
 	lost *lostStream
+	// views counts the calls of NotProbing, which the executor makes once per evaluation of a group.
+	// observations counts the executor's calls of Observe.
+	views, observations atomic.Int64
 }
 
 // member is one node of the harness.
@@ -370,6 +374,7 @@ func (o *leadership) Renewed() map[string]bool {
 }
 
 func (o *leadership) NotProbing(master string) (out []string) {
+	o.w.views.Add(1)
 	o.w.mu.Lock()
 	st, nodes := o.w.state, maps.Clone(o.w.nodes)
 	o.w.mu.Unlock()
@@ -450,10 +455,15 @@ func (w *harness) lendNothing() {
 	w.unlent = true
 }
 
-// lender is a fleet that lends connections only if the harness allows it.
+// lender is a fleet that lends connections only if the harness allows it, and counts observations.
 type lender struct {
 	*probe.Fleet
 	w *harness
+}
+
+func (l lender) Observe(a raftfsm.Addr) (detector.Observation, bool) {
+	l.w.observations.Add(1)
+	return l.Fleet.Observe(a)
 }
 
 func (l lender) Lend(ctx context.Context, a raftfsm.Addr) (*redisconn.Conn, func(), error) {
