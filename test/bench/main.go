@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.StringVar(&o.write, "write", "", "document to put the table into")
 	f.StringVar(&o.only, "only", "",
 		"only rows whose name contains this; with -protocol or -proxy, "+unpipelined+" is the rate at -P 1 alone; "+
-			"with -proxy, "+synchronous+" is synchronous mode alone")
+			"with -protocol, "+overTLS+" is the rates with TLS alone; with -proxy, "+synchronous+" is synchronous mode alone")
 	f.BoolVar(&o.sentinel, "sentinel", true, "measure redis-sentinel beside")
 	f.BoolVar(&o.protocol, "protocol", false,
 		"measure the Sentinel protocol: look-ups, subscribers, and what clients see of a crash")

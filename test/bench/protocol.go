@@ -14,6 +14,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
+// overTLS is the value of -only that measures just the lookup rates with TLS.
+const overTLS = "over-tls"
+
 const (
 	// lookupTarget is the minimum lookup rate relative to redis-sentinel. pipelinedTarget applies
 	// instead to pipelined lookups without TLS.
@@ -66,6 +69,8 @@ func benchProtocol(ctx context.Context, binary, only string, rounds int, progres
 		at := [2]string{mine.Addrs()[0], others.Addrs()[0]}
 		if load.tls != nil {
 			at = tls.addrs
+		} else if only == overTLS {
+			continue
 		}
 		if err := load.measure(ctx, rounds, at[0], at[1], progress); err != nil {
 			return "", err
@@ -74,6 +79,9 @@ func benchProtocol(ctx context.Context, binary, only string, rounds int, progres
 		if only == unpipelined {
 			return b.String(), nil
 		}
+	}
+	if only == overTLS {
+		return b.String(), nil
 	}
 	idle, err := idleSubscribers(ctx, mine, rounds, progress)
 	if err != nil {

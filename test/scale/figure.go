@@ -38,13 +38,20 @@ var figures = []figure{
 	{id: "add", what: "Add 500 masters with one call each", unit: "ms"},
 	{id: "import", what: "Add 500 masters with one `sentinelctl apply`", unit: "ms", target: atMostTimes(2, baseline)},
 	{
-		id: "rest-cpu", what: "500 masters and 500 replicas, idle, default down-after: CPU of the busiest node in the steady state",
-		unit: "% of a core", target: atMostTimes(0.6, redisSentinel),
+		id:     "rest-cpu",
+		what:   "500 masters and 500 replicas, idle, default down-after: CPU of the busiest node in the steady state",
+		unit:   "% of a core",
+		target: atMostTimes(0.6, redisSentinel),
 	},
 	{id: "first-cpu", what: "500 masters, idle: CPU of the busiest node in the first minute", unit: "% of a core"},
 	{id: "short-cpu", what: "500 masters, idle, down-after 1000 ms: CPU of the busiest node", unit: "% of a core"},
 	{id: "rest-commands", what: "500 masters, idle: commands that all nodes together send to one instance", unit: "/s"},
-	{id: "rest-memory", what: "500 masters, idle: resident memory of the largest node", unit: "MiB", target: atMost(50)},
+	{
+		id:     "rest-memory",
+		what:   "500 masters, idle: resident memory of the largest node",
+		unit:   "MiB",
+		target: atMost(50),
+	},
 	{id: "many-memory-each", what: "Resident memory per additional instance", unit: "KiB", target: atMost(20)},
 	{id: "many-import", what: "Grow from 500 to 9,000 masters with one `sentinelctl apply`", unit: "s"},
 	{

@@ -31,7 +31,12 @@ func fiveHundred(ctx context.Context, o Options, of subject) (out sample, err er
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	out = sample{}
-	steps := []func(context.Context, sample) error{w.addOneByOne, w.idleWithDefaults, w.idleWithShortDownAfter, w.killFifty}
+	steps := []func(context.Context, sample) error{
+		w.addOneByOne,
+		w.idleWithDefaults,
+		w.idleWithShortDownAfter,
+		w.killFifty,
+	}
 	if of != redisSentinel {
 		steps = append(steps, w.importAgain)
 	}

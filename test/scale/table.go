@@ -27,7 +27,10 @@ func (t *Table) add(of subject, s sample) {
 
 // measured returns the figures for which this build has a value.
 func (t *Table) measured() []figure {
-	return slices.DeleteFunc(slices.Clone(figures), func(f figure) bool { return len(t.byFigure[f.id][thisBuild]) == 0 })
+	return slices.DeleteFunc(
+		slices.Clone(figures),
+		func(f figure) bool { return len(t.byFigure[f.id][thisBuild]) == 0 },
+	)
 }
 
 // String returns the table in Markdown. A cell shows the median, followed by the individual runs.
