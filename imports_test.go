@@ -23,7 +23,7 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentineld/logging": {"internal/conf"},
 	"cmd/sentineld/ports": {
-		"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "proxy", "raftfsm",
+		"api/access", "cmd/sentineld/setup", "internal/certs", "internal/conf", "internal/socket", "proxy", "raftfsm",
 	},
 	"cmd/sentineld/setup": {"api/notify", "internal/certs", "internal/conf", "proxy", "raftfsm"},
 	"cmd/sentineld/standalone": {

@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -278,16 +277,19 @@ func (c *conn) flush() bool {
 		return !c.ended.Load()
 	}
 	c.mu.Lock()
-	n := c.tryWrite(c.out)
-	if n < len(c.out) {
-		c.enqueue(bytes.Clone(c.out[n:]), false)
+	mustDrain := false
+	if n := c.tryWrite(c.out); n < len(c.out) {
+		mustDrain = c.enqueue(c.out[n:], false)
 	}
 	drained := c.drained
 	c.mu.Unlock()
-	c.out = c.out[:0]
-	if drained != nil {
+	if mustDrain {
+		// Every TLS reply comes this way, so it must not cost a new goroutine.
+		c.drainQueue()
+	} else if drained != nil {
 		<-drained
 	}
+	c.out = c.out[:0]
 	return !c.ended.Load()
 }
 
@@ -305,7 +307,9 @@ func (c *conn) sendMessage(b []byte) {
 			"limit_bytes", maxQueuedMessageBytes)
 		c.killLocked()
 	default:
-		c.enqueue(b[n:], true)
+		if c.enqueue(b[n:], true) {
+			c.s.writers.Go(c.drainQueue)
+		}
 	}
 }
 
@@ -335,22 +339,23 @@ func (c *conn) tryWrite(b []byte) int {
 	return sent
 }
 
-// enqueue queues b without copying it, and starts a goroutine to write the queue if none is
-// running. message marks b as a Pub/Sub message. enqueue does not check the size limit. The caller
-// must hold mu.
-func (c *conn) enqueue(b []byte, message bool) {
+// enqueue queues b without copying it. It returns true if no goroutine is writing the queue, in
+// which case the caller must run drainQueue. message marks b as a Pub/Sub message. enqueue does not
+// check the size limit. The caller must hold mu.
+func (c *conn) enqueue(b []byte, message bool) (mustDrain bool) {
 	if c.ended.Load() {
-		return
+		return false
 	}
 	c.queue = append(c.queue, queuedWrite{b, message})
 	c.queuedBytes += len(b)
 	if message {
 		c.queuedMessageBytes += len(b)
 	}
-	if c.drained == nil {
-		c.drained = make(chan struct{})
-		c.s.writers.Go(c.drainQueue)
+	if c.drained != nil {
+		return false
 	}
+	c.drained = make(chan struct{})
+	return true
 }
 
 // drainQueue writes the queue until it is empty or the connection is closing, and then closes

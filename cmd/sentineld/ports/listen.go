@@ -117,7 +117,7 @@ func ListenSentinel(
 		}
 		l = WithRetry(l, port.directive, log)
 		if port.directive == "tls-port" {
-			l = requireTLS(l, own.Server(), respTLSRequired)
+			l = requireTLS(directListener{l}, own.Server(), respTLSRequired)
 		}
 		all = append(all, l)
 	}

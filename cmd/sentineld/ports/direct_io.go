@@ -1,0 +1,28 @@
+package ports
+
+import (
+	"net"
+
+	"github.com/raftsentinel/raftsentinel/internal/socket"
+)
+
+// directListener accepts connections that read and write through package socket, as the Sentinel
+// protocol server does on its plaintext port. Their reads must not overlap, and neither must their
+// writes. A TLS connection on top of them guarantees that.
+type directListener struct{ net.Listener }
+
+func (l directListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &directConn{Conn: c, read: socket.ReaderFrom(c), write: socket.WriterTo(c)}, nil
+}
+
+type directConn struct {
+	net.Conn
+	read, write func([]byte) (int, error)
+}
+
+func (c *directConn) Read(b []byte) (int, error)  { return c.read(b) }
+func (c *directConn) Write(b []byte) (int, error) { return c.write(b) }
