@@ -535,9 +535,20 @@ func (m *Master) InstanceRef(a Addr) *Instance {
 	return &m.Instances[i]
 }
 
-// Replicas returns the instances other than the committed master.
+// Replicas returns the instances other than the committed master. The caller must not modify the
+// slice, because it is a part of m.Instances if the master is first or last.
 func (m *Master) Replicas() []Instance {
-	return slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == m.Address })
+	for i := range m.Instances {
+		if m.Instances[i].Addr != m.Address {
+			continue
+		}
+		before, after := m.Instances[:i:i], slices.Clip(m.Instances[i+1:])
+		if i == 0 {
+			return after
+		}
+		return append(before, after...)
+	}
+	return slices.Clip(m.Instances)
 }
 
 // VotesAgainst returns all votes against the instance at a, in node order. Unlike

@@ -66,17 +66,19 @@ func (v View) MasterIsReplica() bool {
 
 // Instances returns the instances that take part in replication and in automatic decisions: all but
 // the quarantined ones. The caller must not change the slice.
-func (v View) Instances() []raftfsm.Instance {
-	quarantined := func(in raftfsm.Instance) bool { return in.Quarantine != nil }
-	if !slices.ContainsFunc(v.Master.Instances, quarantined) {
-		return v.Master.Instances
-	}
-	return slices.DeleteFunc(slices.Clone(v.Master.Instances), quarantined)
-}
+func (v View) Instances() []raftfsm.Instance { return withoutQuarantined(v.Master.Instances) }
 
 // Replicas returns [View.Instances] without the committed master.
-func (v View) Replicas() []raftfsm.Instance {
-	return slices.DeleteFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool { return in.Quarantine != nil })
+func (v View) Replicas() []raftfsm.Instance { return withoutQuarantined(v.Master.Replicas()) }
+
+// withoutQuarantined returns the instances that are not quarantined. It copies the slice only if it
+// must drop an instance.
+func withoutQuarantined(all []raftfsm.Instance) []raftfsm.Instance {
+	quarantined := func(in raftfsm.Instance) bool { return in.Quarantine != nil }
+	if !slices.ContainsFunc(all, quarantined) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), quarantined)
 }
 
 // AllAddrs returns the addresses of all instances, including the master and quarantined instances.
