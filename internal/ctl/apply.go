@@ -25,6 +25,8 @@ and port, are ignored.
 Lines such as "sentinel zone ZONE PATTERN..." replace the patterns of a zone, as "zone set" does.
 They are applied before the masters. Zones that are not in the file are kept, even with --prune.
 
+After the first 1,000 changes, the command makes 50 changes per second, so that the nodes keep up.
+
 With --dry-run, the command only prints the differences, and exits with code 5 if there are any.`,
 		Example: `  # Preview the changes
   sentinelctl apply /etc/redis/sentinel.conf --dry-run

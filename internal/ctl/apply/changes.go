@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -113,9 +114,16 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 	return nil
 }
 
-// maxConcurrentChanges is large enough for the nodes to batch their disk writes, and small enough
-// for each request to finish well within its timeout.
-const maxConcurrentChanges = 32
+const (
+	// maxConcurrentChanges is large enough for the nodes to batch their disk writes, and small enough
+	// for each request to finish well within its timeout.
+	maxConcurrentChanges = 256
+	// After a change is committed, every node still has to connect to the instances and read them.
+	// That work must not pile up until it delays Raft's heartbeats. After the first unpacedChanges,
+	// changes are therefore sent changeInterval apart.
+	unpacedChanges = 1000
+	changeInterval = 20 * time.Millisecond
+)
 
 // attemptAll sends the first change alone, to learn whether the cluster is reachable, and then the
 // others concurrently. It waits for all of them, and records the outcome in each change. Once the
@@ -132,10 +140,15 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 	}
 	var running errgroup.Group
 	running.SetLimit(maxConcurrentChanges)
+	pace := time.NewTicker(changeInterval)
+	defer pace.Stop()
 	for i, c := range changes {
 		if i == 0 {
 			one(c)
 			continue
+		}
+		if i >= unpacedChanges && !dryRun && fatal.Load() == nil {
+			<-pace.C
 		}
 		running.Go(func() error {
 			if first := fatal.Load(); first != nil {

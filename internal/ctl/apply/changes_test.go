@@ -158,6 +158,34 @@ func TestAttemptAll(t *testing.T) {
 	})
 }
 
+func TestManyChangesArePaced(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		changes int
+		dryRun  bool
+		want    time.Duration
+	}{
+		{"within the limit", unpacedChanges, false, 0},
+		{"beyond the limit", unpacedChanges + 100, false, 100 * changeInterval},
+		{"dry run", unpacedChanges + 100, true, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				changes := make([]*plan.Change, c.changes)
+				for i := range changes {
+					changes[i] = &plan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
+				}
+				succeed := func(context.Context, *plan.Change, bool) (bool, error) { return true, nil }
+				began := time.Now()
+				(&Applier{Console: &console.Console{}}).attemptAll(t.Context(), succeed, changes, c.dryRun)
+				if took := time.Since(began); took != c.want {
+					t.Errorf("the changes took %v; want %v", took, c.want)
+				}
+			})
+		})
+	}
+}
+
 // TestAttemptAgain checks that a change with an unknown outcome, as after a leader change, is sent
 // once more.
 func TestAttemptAgain(t *testing.T) {
