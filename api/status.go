@@ -182,7 +182,7 @@ func (r *statusReporter) localStatus(
 			countReadiness(out, m, *w.Ready)
 		}
 		found = append(found, doctor.CheckMaster(w)...)
-		if !v.observe(m.Address).HasEvidence() {
+		if o := v.observe(m.Address); !o.HasEvidence() {
 			unjudged++
 		}
 	}

@@ -31,7 +31,7 @@ func TestStartCountsTheExpiredKeysOfAnAOF(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := Observation{}.WithInfo(i, time.Now()).Start
+	s := new(Observation).WithInfo(i, time.Now()).Start
 	if s.HasLessDataThan(Dataset{Keys: 1000, Expiring: 910}) ||
 		!s.HasLessDataThan(Dataset{Keys: 1100, Expiring: 1010}) {
 		t.Errorf("got %+v, want the 1000 keys that the file had", s.Keys)

@@ -138,13 +138,13 @@ func (i *Info) Differs(j *Info) bool {
 	}
 	process := i.RunID != j.RunID || i.Role != j.Role || i.FailoverState != j.FailoverState
 	persisting := i.Loading != j.Loading || i.Saving != j.Saving || i.Rewriting != j.Rewriting
-	data := i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || (i.Size == 0) != (j.Size == 0) ||
-		i.ErrorReplies != j.ErrorReplies
+	data := i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || i.ErrorReplies != j.ErrorReplies
+	emptiness := (i.Size == 0) != (j.Size == 0) || (i.Keys > 0) != (j.Keys > 0)
 	master := i.MasterHost != j.MasterHost || i.MasterPort != j.MasterPort
 	link := i.MasterLinkUp != j.MasterLinkUp || i.SyncInProgress != j.SyncInProgress
 	settings := i.Priority != j.Priority || i.Unannounced != j.Unannounced || i.Zone != j.Zone
 	sameReplica := func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State }
-	return process || persisting || data || master || link || settings ||
+	return process || persisting || data || emptiness || master || link || settings ||
 		!slices.EqualFunc(i.Replicas, j.Replicas, sameReplica)
 }
 

@@ -265,7 +265,7 @@ func TestUntouched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := (Observation{Info: i, FirstReading: c.began}).Untouched(); got != c.want {
+		if got := (&Observation{Info: i, FirstReading: c.began}).Untouched(); got != c.want {
 			t.Errorf("%+v: got %t; want %t", c, got, c.want)
 		}
 	}

@@ -31,7 +31,7 @@ type Outage struct {
 // InSyncUntil reports whether the instance is an in-sync replica of a master that exited at the
 // given time: it was connected and responsive until then, and has not restarted since. If the time
 // is zero, only a replica that is still connected is in sync.
-func (o Observation) InSyncUntil(exited time.Time) bool {
+func (o *Observation) InSyncUntil(exited time.Time) bool {
 	i := o.Info
 	switch {
 	case i == nil || i.Role != raftfsm.RoleReplica || i.Loading:

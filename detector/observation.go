@@ -100,17 +100,17 @@ type FirstReading struct {
 // Untouched reports whether the current process has received no write since it started, according
 // to INFO. If a single reading is inconclusive, the change counter is compared with that of the
 // first reading.
-func (o Observation) Untouched() bool {
+func (o *Observation) Untouched() bool {
 	i := o.Info
 	return i != nil && (i.Untouched || i.Changes > 0 && o.FirstReading == FirstReading{i.RunID, i.Changes})
 }
 
 // IsVolatile reports whether the instance is known to have neither an AOF nor save points.
-func (o Observation) IsVolatile() bool { return o.Info != nil && !o.Info.AOF && o.SavesNothing }
+func (o *Observation) IsVolatile() bool { return o.Info != nil && !o.Info.AOF && o.SavesNothing }
 
 // ReadSinceOutage reports whether there is an INFO from after the instance's last outage. An earlier
 // INFO may come from a process that has exited.
-func (o Observation) ReadSinceOutage() bool { return o.Info != nil && o.InfoAt.After(o.Outage.Last) }
+func (o *Observation) ReadSinceOutage() bool { return o.Info != nil && o.InfoAt.After(o.Outage.Last) }
 
 // UnresponsiveAfter is how long a reply must be overdue before the instance is reported as
 // unresponsive, regardless of down-after. It is longer than a typical slow command.
@@ -119,7 +119,7 @@ const UnresponsiveAfter = 5 * time.Second
 // UnresponsiveFor returns how long this node has been waiting for a reply from the instance, or 0
 // if it is not waiting or a local error prevents probing. The time since the last reply is used
 // only while the instance is disconnected, because probes are rare if there are many instances.
-func (o Observation) UnresponsiveFor(now time.Time) time.Duration {
+func (o *Observation) UnresponsiveFor(now time.Time) time.Duration {
 	switch {
 	case o.LocalError != "":
 		return 0
@@ -133,19 +133,19 @@ func (o Observation) UnresponsiveFor(now time.Time) time.Duration {
 
 // HasEvidence reports whether the instance is down or has ever replied, even with an error. Earlier
 // replies do not count while a local error prevents probing.
-func (o Observation) HasEvidence() bool {
+func (o *Observation) HasEvidence() bool {
 	responded := o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero()
 	return o.Down || o.LocalError == "" && responded
 }
 
 // CurrentCause returns why an instance that is down is failing now. Use it for display and
 // diagnosis; votes use Cause.
-func (o Observation) CurrentCause() raftfsm.Cause { return cmp.Or(o.LatestCause, o.Cause) }
+func (o *Observation) CurrentCause() raftfsm.Cause { return cmp.Or(o.LatestCause, o.Cause) }
 
 // DownReason describes why an instance that is down is failing now, which may differ from the cause
 // that made it SDOWN. It returns the specific fault, such as BUSY, if one is known, and otherwise
 // the name of the cause.
-func (o Observation) DownReason() string {
+func (o *Observation) DownReason() string {
 	if fault := o.LastReplyClass.Fault(); fault != "" && o.CurrentCause() == raftfsm.CauseError {
 		return fault
 	}
@@ -154,7 +154,7 @@ func (o Observation) DownReason() string {
 
 // RejectionReason describes why a live instance rejects sentineld, as a phrase that follows its
 // name.
-func (o Observation) RejectionReason() string {
+func (o *Observation) RejectionReason() string {
 	if o.TLSError != "" {
 		return "fails the TLS handshake: " + o.TLSError
 	}

@@ -64,15 +64,16 @@ func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
 // WithInfo returns a copy of o with a new INFO reading that was taken at the given time. Only Info,
 // InfoAt and Start are updated.
-func (o Observation) WithInfo(i *Info, at time.Time) Observation {
-	o.Start, o.FullResync = o.nextStart(i, at), o.FullResync.Next(o.Info, i, at)
-	o.Info, o.InfoAt = i, at
-	return o
+func (o *Observation) WithInfo(i *Info, at time.Time) Observation {
+	next := *o
+	next.Start, next.FullResync = o.NextStart(i, at), o.FullResync.Next(o.Info, i, at)
+	next.Info, next.InfoAt = i, at
+	return next
 }
 
-// nextStart returns the [Start] that applies after the reading i. It changes if the process has
+// NextStart returns the [Start] that applies after the reading i. It changes if the process has
 // restarted, finished loading or been promoted.
-func (o Observation) nextStart(i *Info, at time.Time) *Start {
+func (o *Observation) NextStart(i *Info, at time.Time) *Start {
 	s := o.Start
 	if s == nil || s.RunID != i.RunID {
 		s = o.startOfNewProcess(i)
@@ -95,7 +96,7 @@ func (o Observation) nextStart(i *Info, at time.Time) *Start {
 
 // startOfNewProcess returns the [Start] of a process that this node has not read before. Only the
 // run ID and the facts about the previous process are set; [Start.withFirstReading] adds the rest.
-func (o Observation) startOfNewProcess(i *Info) *Start {
+func (o *Observation) startOfNewProcess(i *Info) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
 	case o.Start != nil && o.Start.At.IsZero(): // The previous process exited while it was loading.
@@ -210,7 +211,7 @@ func (s *Start) HasLessDataThan(d Dataset) bool {
 // Branch returns the branch that l needs in order to end in the instance's current history. The
 // caller must ensure that the instance is the committed master. Branch returns false if l is up to
 // date, or if the instance does not serve as a master.
-func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
+func (o *Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
 	i, s, last := o.Info, o.Start, l.Last()
 	servingMaster := s != nil && !i.Loading && i.Role == raftfsm.RoleMaster
 	if !servingMaster || !isValidReplID(i.ReplID) || i.ReplID == last.ReplID {

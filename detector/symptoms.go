@@ -2,6 +2,7 @@ package detector
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"time"
 )
@@ -14,6 +15,8 @@ type Clients struct {
 	Blocked, Timed int64
 	// Paused is true if Valkey 8.1 or later reports that writes are paused.
 	Paused bool
+	// NoSubscribers is true if the instance reports that no Pub/Sub channel has a subscriber.
+	NoSubscribers bool
 	// Errors are cumulative counters. Redis 6.0 reports only that of [RejectedConnections].
 	Errors [errorKinds]int64
 }
@@ -35,6 +38,8 @@ func (c *Clients) setField(name, value []byte) bool {
 		c.Timed = parseNumber(value, 0)
 	case "paused_actions":
 		c.Paused = string(value) != "none"
+	case "pubsub_channels":
+		c.NoSubscribers = string(value) == "0"
 	case "rejected_connections":
 		c.Errors[RejectedConnections] = parseNumber(value, 0)
 	case "errorstat_OOM":
@@ -147,31 +152,38 @@ func (s *Symptoms) Unsettled() bool {
 // Next returns the symptoms after the reading info, which arrived at now. The previous reading may
 // be nil. Next returns s itself if nothing has changed.
 func (s *Symptoms) Next(previous, info *Info, now time.Time) *Symptoms {
-	var before Symptoms
-	if s != nil {
-		before = *s
-	}
-	after := before
-	if previous == nil || previous.RunID != info.RunID || previous.Role != info.Role {
-		// Errors that were counted before this reading may be of any age.
-		previous = &Info{Written: info.Written, Clients: Clients{Errors: info.Clients.Errors}}
-		after.episodes = [symptomKinds]Episode{}
+	before := cmp.Or(s, &noSymptoms)
+	after := *before
+	// Errors that were counted before the first reading may be of any age.
+	base := counters{written: info.Written, errors: info.Clients.Errors}
+	if previous != nil && previous.RunID == info.RunID && previous.Role == info.Role {
+		base = counters{written: previous.Written, waiting: previous.Clients.Waiting(), errors: previous.Clients.Errors}
+	} else {
+		clear(after.episodes[:])
 	}
 	for kind := range symptomKinds {
-		after.episodes[kind] = nextEpisode(kind, after.episodes[kind], previous, info, now)
+		after.episodes[kind] = nextEpisode(kind, after.episodes[kind], base, info, now)
 		if needsHealthCheck(kind, before.episodes[kind], after.episodes[kind]) {
 			after.changed = now
 		}
 	}
-	if after == before {
+	if after == *before {
 		return s
 	}
 	return new(after)
 }
 
+// noSymptoms is the value that a nil *Symptoms stands for.
+var noSymptoms Symptoms
+
+// counters are the values of a reading that the next reading is compared with.
+type counters struct {
+	written, waiting int64
+	errors           [errorKinds]int64
+}
+
 // nextEpisode returns e extended, unchanged or ended, depending on whether info shows the symptom.
-// previous must be the preceding reading of the same process in the same role.
-func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) Episode {
+func nextEpisode(kind Symptom, e Episode, previous counters, info *Info, now time.Time) Episode {
 	switch kind {
 	case WritesPaused:
 		if info.Clients.Paused || info.AwaitsFailover() {
@@ -180,18 +192,18 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 		return Episode{}
 	case ClientsWaiting:
 		// A save lowers the count, so only an increase proves a write.
-		if info.Written > previous.Written {
+		if info.Written > previous.written {
 			e = Episode{}
 		}
 		switch waiting := info.Clients.Waiting(); {
-		case waiting > previous.Clients.Waiting():
+		case waiting > previous.waiting:
 			return e.extend(now, e.Count+1)
 		case waiting > 0 && e.Open():
 			return e.extend(now, e.Count)
 		}
 	default:
 		// CONFIG RESETSTAT lowers a counter. The next reading then compares with the new value.
-		if errors := info.Clients.Errors[kind] - previous.Clients.Errors[kind]; errors > 0 {
+		if errors := info.Clients.Errors[kind] - previous.errors[kind]; errors > 0 {
 			return e.extend(now, e.Count+errors)
 		}
 	}

@@ -303,23 +303,22 @@ func (t *Track) SilenceSince() (since time.Time, ok bool) {
 // Down returns the down state as of the last call to [Track.UpdateDownState].
 func (t *Track) Down() bool { return t.down }
 
-// Observation returns the down state, connection state and reply times that t tracks, as an
-// observation of the instance at a. The fields that come from INFO or an inspection are left for
-// the caller to set.
+// Describe sets the down state, connection state and reply times of o to those that t tracks. It
+// leaves the fields that come from INFO or an inspection.
+func (t *Track) Describe(o *Observation) {
+	o.LocalError, o.LocalErrorSince = t.localError, t.localErrorSince
+	o.Down, o.Cause, o.DownSince = t.down, t.downCause, t.downSince
+	o.LatestCause, o.Refusal = t.latestCause, t.refusal
+	o.AuthRejected = t.authRejected != [probeKinds]bool{}
+	o.Connected, o.Rebooted = t.connected, !t.rebootedAt.IsZero()
+	o.LastReply, o.LastAnyReply, o.LastReplyClass = t.lastReply, t.lastAnyReply, t.lastClass
+	o.LastPong, o.LastPingSent = t.lastPong, t.pendingSince
+	o.Outage = t.Outage()
+}
+
+// Observation returns an observation of the instance at a with only the fields of [Track.Describe].
 func (t *Track) Observation(a raftfsm.Addr) Observation {
-	return Observation{
-		LocalError: t.localError, LocalErrorSince: t.localErrorSince,
-		Addr: a,
-		Down: t.down, Cause: t.downCause, DownSince: t.downSince,
-		LatestCause: t.latestCause, Refusal: t.refusal,
-		AuthRejected:   t.authRejected != [probeKinds]bool{},
-		Connected:      t.connected,
-		LastReply:      t.lastReply,
-		LastAnyReply:   t.lastAnyReply,
-		LastPong:       t.lastPong,
-		Outage:         t.Outage(),
-		LastReplyClass: t.lastClass,
-		LastPingSent:   t.pendingSince,
-		Rebooted:       !t.rebootedAt.IsZero(),
-	}
+	o := Observation{Addr: a}
+	t.Describe(&o)
+	return o
 }

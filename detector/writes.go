@@ -54,7 +54,7 @@ const pingSize = 14
 // Add returns the history of a master's writes, updated with a new INFO reading; w is not modified.
 // Marks older than the group's failover-timeout are dropped. If the instance is not a master, the
 // result is empty. A reading is ignored if the instance is loading or reports no replication position.
-func (w Writes) Add(now time.Time, i *Info, o raftfsm.Options) Writes {
+func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}
 	}

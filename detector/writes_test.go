@@ -122,7 +122,7 @@ func TestWrites(t *testing.T) {
 			if r.change != nil {
 				r.change(i)
 			}
-			w = w.Add(at(r.at), i, keepForAnHour)
+			w = w.Add(at(r.at), i, &keepForAnHour)
 		}
 		h := History{ReplID: tc.id, Offset: tc.offset}
 		first, ok := w.OldestMissingWrite(h, at(cmp.Or(tc.read, 4000)))
@@ -143,13 +143,13 @@ func TestWritesAreBounded(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for i := range 3 * maxMarks {
 		w = w.Add(now.Add(time.Duration(i)*time.Second),
-			&Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: int64(1000 * i)}, keepForAnHour)
+			&Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: int64(1000 * i)}, &keepForAnHour)
 	}
 	if len(w.marks) != maxMarks {
 		t.Errorf("%d marks are kept; want %d", len(w.marks), maxMarks)
 	}
 	if w = w.Add(now.Add(3*time.Hour), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 1e9},
-		keepForAnHour); len(w.marks) != 1 {
+		&keepForAnHour); len(w.marks) != 1 {
 		t.Errorf("%d marks are kept after hours; want 1", len(w.marks))
 	}
 }
@@ -168,7 +168,7 @@ func TestBarriersAreNotWrites(t *testing.T) {
 		before := Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 100}
 		after := before
 		after.Offset, after.Written, after.LastSave = 8100, tc.written, tc.lastSave
-		w := Writes{}.Add(begin, &before, options).Add(begin.Add(time.Second), &after, options)
+		w := Writes{}.Add(begin, &before, &options).Add(begin.Add(time.Second), &after, &options)
 		first, ok := w.OldestMissingWrite(before.History(), begin.Add(time.Minute))
 		if !ok || first.IsZero() == tc.missing {
 			t.Errorf("%s: got %v, %t; want a missing write: %t", name, first, ok, tc.missing)

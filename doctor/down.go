@@ -132,7 +132,8 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 			resume)
 		return
 	}
-	if cause := w.Seen(m.Address).CurrentCause(); aboutRestart &&
+	master := w.Seen(m.Address)
+	if cause := master.CurrentCause(); aboutRestart &&
 		(cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "if Redis is still running, do not kill it: unblock it or fix the network. If it has exited, " +
 			f.Advice

@@ -123,7 +123,7 @@ func (n *node) probe(r *redis, c *cluster) {
 			n.synced[r.addr] = ""
 		}
 		o = o.WithInfo(i, c.now)
-		o.Writes = o.Writes.Add(c.now, i, c.master().Options)
+		o.Writes = o.Writes.Add(c.now, i, &c.master().Options)
 		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
 			n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
 		}
@@ -279,7 +279,8 @@ func (c *cluster) state(n *node) {
 			})
 		}
 	}
-	if b, missing := n.obs[m.Address].Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision &&
+	seen := n.obs[m.Address]
+	if b, missing := seen.Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision &&
 		c.st.FeatureLevel() >= raftfsm.QuarantineLevel {
 		facts.Branch = b.Proto()
 	}

@@ -153,10 +153,6 @@ func configFile(args []string) string {
 	return path
 }
 
-// gcPercent is the default for GOGC. Nearly all of the heap is long-lived, so half of Go's default
-// saves a quarter of the memory at little cost.
-const gcPercent = 50
-
 // serveNode runs a node until it is stopped or fails, and returns the exit code. It also sets the
 // process's signal handlers, traceback mode and default GOGC.
 func serveNode(ctx context.Context, o daemon.Options) int {
@@ -170,7 +166,7 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 	// which the service manager does not restart the process.
 	debug.SetTraceback("crash")
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+		o.OnMassFailure = tuneGC()
 	}
 	var err error
 	if o.Supervisor, err = systemd.FromEnvironment(); err != nil {

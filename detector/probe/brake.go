@@ -111,9 +111,10 @@ func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reach
 // isResponsive reports whether the instance is not down and has sent any reply, even an error,
 // within two probe periods.
 func (w *watch) isResponsive(now time.Time) bool {
-	seen := w.snapshot.Load()
-	return !seen.obs.Down && !seen.obs.LastAnyReply.IsZero() &&
-		now.Sub(seen.obs.LastAnyReply) <= 2*w.f.budgetedPeriod(seen.plan)
+	return w.published.check(func(s *snapshot) bool {
+		return !s.obs.Down && !s.obs.LastAnyReply.IsZero() &&
+			now.Sub(s.obs.LastAnyReply) <= 2*w.f.budgetedPeriod(s.plan)
+	})
 }
 
 // isLocal reports whether the addresses show that the instance runs on the same machine as node n,

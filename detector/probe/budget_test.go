@@ -15,10 +15,10 @@ import (
 // Raising a budget needs a reason in the commit message. The cost of a probe includes the wait for
 // the next probe, and a share of the fleet's periodic work.
 var (
-	pingAllocations = budget.Budget{Max: 22.8, RaceExtra: 1, Unit: "allocations per PING"}
-	pingBytes       = budget.Budget{Max: 2850, Unit: "bytes allocated per PING"}
-	infoAllocations = budget.Budget{Max: 31.2, RaceExtra: 3, Unit: "allocations per INFO"}
-	infoBytes       = budget.Budget{Max: 5500, Unit: "bytes allocated per INFO"}
+	pingAllocations = budget.Budget{Max: 4.5, RaceExtra: 1, Unit: "allocations per PING"}
+	pingBytes       = budget.Budget{Max: 130, Unit: "bytes allocated per PING"}
+	infoAllocations = budget.Budget{Max: 14, RaceExtra: 3, Unit: "allocations per INFO"}
+	infoBytes       = budget.Budget{Max: 2750, Unit: "bytes allocated per INFO"}
 )
 
 // These are the replies to INFO everything of a Redis 7.0 master with 5,000 keys and of its replica.

@@ -31,7 +31,10 @@ func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 	w.spare = nil
 	w.mu.Unlock()
 	if conn == nil {
-		conn = w.connect(ctx)
+		// Dialing needs twice the stack that probing does, and a goroutine rarely gives stack back.
+		var dialing sync.WaitGroup
+		dialing.Go(func() { conn = w.connect(ctx) })
+		dialing.Wait()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,6 +43,7 @@ func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 		w.publish()
 		return nil
 	}
+	w.conn = conn
 	w.track.RecordConnected()
 	w.tlsError = ""
 	w.infoDue = time.Time{} // The instance may have restarted, so read INFO first.

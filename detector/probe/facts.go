@@ -339,15 +339,15 @@ func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.I
 // after the last relevant change to m. It also returns false if the snapshot's plan is from another
 // revision of m, because that plan may miss removals; the group is compared again when the plan is
 // replaced.
-func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (*snapshot, bool) {
+func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (snapshot, bool) {
 	w, ok := f.lookupWatch(a)
 	if !ok {
-		return nil, false
+		return snapshot{}, false
 	}
-	seen := w.snapshot.Load()
+	seen := w.published.load()
 	if seen.infoPlan == nil || !seen.infoPlan.sameRecordedFacts(seen.plan) || seen.plan.group.Name != m.Name ||
 		seen.plan.group.Revision != m.Revision {
-		return nil, false
+		return snapshot{}, false
 	}
 	return seen, true
 }

@@ -486,7 +486,7 @@ func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 		r.start()
 		seen := func() bool {
 			w, ok := r.fleet.lookupWatch(addrOf(replica))
-			return ok && w.snapshot.Load().obs.Info != nil && w.snapshot.Load().obs.Info.InSync()
+			return ok && w.published.load().obs.Info != nil && w.published.load().obs.Info.InSync()
 		}
 		wait.Poller{Interval: time.Millisecond}.True(r.t, "the replica is seen in sync", seen)
 		if in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)); in.SyncedReplID != "" {

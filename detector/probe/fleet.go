@@ -43,7 +43,9 @@ type Options struct {
 	Dialer  redisconn.Dialer
 	// Observer disables probing and voting.
 	Observer bool
-	Log      *slog.Logger
+	// OnMassFailure, if set, is called when [Fleet.InMassFailure] becomes true. It must return quickly.
+	OnMassFailure func()
+	Log           *slog.Logger
 }
 
 // Fleet probes every instance of every group. Observations may be read at any time, from any
@@ -66,6 +68,7 @@ type Fleet struct {
 	stretch atomic.Int64
 	// unreachable counts the instances that are unreachable or are loading as a master.
 	unreachable atomic.Int64
+	downMasters downMasters
 
 	loop            watchdog.Loop // loop monitors the goroutine that runs [Fleet.followState].
 	watches         sync.Map      // Maps raftfsm.Addr to *watch.
@@ -125,6 +128,9 @@ func (f *Fleet) Run(ctx context.Context) error {
 	duties.Go(func() { f.factReporter.run(ctx) })
 	duties.Go(func() { f.runInspections(ctx) })
 	f.followState(ctx)
+	for w := range f.allWatches() {
+		w.stop()
+	}
 	f.watchGoroutines.Wait()
 	duties.Wait()
 	return nil
@@ -137,7 +143,9 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 	if !ok {
 		return detector.Observation{}, false
 	}
-	return w.snapshot.Load().obs, true
+	w.published.mu.Lock()
+	defer w.published.mu.Unlock()
+	return w.published.obs, true
 }
 
 // Probed returns the number of Redis instances that this node currently probes, including those
@@ -156,9 +164,9 @@ func (f *Fleet) Probed() int {
 func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 	o, ok := f.Observe(v.Instance)
 	if raftfsm.CountsAsDown(v.Cause) {
-		return ok && stanceOf(o) == stanceDown
+		return ok && stanceOf(&o) == stanceDown
 	}
-	return ok && stanceOf(o) == stanceAuth
+	return ok && stanceOf(&o) == stanceAuth
 }
 
 // Refresh requests an immediate INFO from the instance at a, without waiting for the reply.

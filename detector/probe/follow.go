@@ -32,7 +32,7 @@ func (f *Fleet) followState(ctx context.Context) {
 			revision = 0
 		}
 		f.featureLevel = s.FeatureLevel()
-		f.syncGroups(ctx, known, s, revision)
+		f.syncGroups(known, s, revision)
 		revision, cluster = s.Index(), s.Cluster().ID
 		f.loop.Rest()
 		select {
@@ -40,7 +40,7 @@ func (f *Fleet) followState(ctx context.Context) {
 			return
 		case <-changed:
 		case <-f.opts.Cluster.Removed():
-			f.syncGroups(ctx, known, raftfsm.New(), 0)
+			f.syncGroups(known, raftfsm.New(), 0)
 			<-ctx.Done()
 			return
 		}
@@ -49,14 +49,14 @@ func (f *Fleet) followState(ctx context.Context) {
 
 // syncGroups updates the watches of all groups that changed after the given revision, and records
 // the groups in known. It then recomputes the probe pacing and wakes both reporters.
-func (f *Fleet) syncGroups(ctx context.Context, known groups, s *raftfsm.State, revision uint64) {
+func (f *Fleet) syncGroups(known groups, s *raftfsm.State, revision uint64) {
 	for name := range s.ChangedSince(revision) {
-		f.syncGroup(ctx, known, s, name)
+		f.syncGroup(known, s, name)
 	}
 	if len(known) != s.MasterCount() { // A snapshot does not list the masters removed before it.
 		for name := range known {
 			if _, ok := s.Master(name); !ok {
-				f.syncGroup(ctx, known, s, name)
+				f.syncGroup(known, s, name)
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func (f *Fleet) syncGroups(ctx context.Context, known groups, s *raftfsm.State, 
 // syncGroup updates the watches of one group and its entry in known, and marks the group for both
 // reporters. An instance that left the group is no longer probed, unless it now belongs to another
 // group.
-func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, name string) {
+func (f *Fleet) syncGroup(known groups, s *raftfsm.State, name string) {
 	before := known[name]
 	if before == nil {
 		before = &group{}
@@ -88,9 +88,9 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 		}
 		members++
 		if other, owned := s.Owner(a); owned {
-			f.syncInstance(ctx, other, a, 0)
+			f.syncInstance(other, a, 0)
 		} else if w, watched := f.lookupWatch(a); watched {
-			f.demand -= w.snapshot.Load().plan.rate()
+			f.demand -= w.published.load().plan.rate()
 			w.stop()
 			f.watches.Delete(a)
 		}
@@ -102,7 +102,7 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 	}
 	known[name] = &group{addrs: now, removals: members}
 	for _, in := range m.Instances {
-		f.syncInstance(ctx, m, in.Addr, members)
+		f.syncInstance(m, in.Addr, members)
 	}
 	f.voteReporter.mark(name)
 	f.factReporter.mark(name)
@@ -110,16 +110,16 @@ func (f *Fleet) syncGroup(ctx context.Context, known groups, s *raftfsm.State, n
 
 // syncInstance starts a watch for the instance a of group m, or updates the plan of its watch.
 // members is the number of removals from the group, not its size; see [plan.removals].
-func (f *Fleet) syncInstance(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, members uint64) {
+func (f *Fleet) syncInstance(m *raftfsm.Master, a raftfsm.Addr, members uint64) {
 	p := f.planFor(m, a, members)
 	f.demand += p.rate()
 	f.shortestDownAfter.Store(min(f.shortestDownAfter.Load(), int64(p.limits.DownAfter)))
 	if w, ok := f.lookupWatch(a); ok {
-		f.demand -= w.snapshot.Load().plan.rate()
+		f.demand -= w.published.load().plan.rate()
 		w.replan(p)
 		return
 	}
-	w := newWatch(ctx, f, p)
+	w := newWatch(f, p)
 	f.watches.Store(a, w)
 	f.watchGoroutines.Go(w.run)
 }

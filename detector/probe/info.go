@@ -49,8 +49,10 @@ func (w *watch) failoverMayBeNear(now time.Time) bool {
 	if w.plan.failoverLikely || w.plan.isMaster {
 		return w.plan.failoverLikely
 	}
-	o, ok := w.f.Observe(w.plan.masterRecord.Addr)
-	return ok && !o.LastReply.IsZero() && now.Sub(o.LastReply) > w.plan.limits.DownAfter/2
+	master, ok := w.f.lookupWatch(w.plan.masterRecord.Addr)
+	return ok && master.published.check(func(s *snapshot) bool {
+		return !s.obs.LastReply.IsZero() && now.Sub(s.obs.LastReply) > w.plan.limits.DownAfter/2
+	})
 }
 
 // isLoadingMaster reports whether the instance is loading its data and will accept writes
@@ -64,7 +66,7 @@ func (w *watch) isLoadingMaster() bool {
 func (w *watch) refresh() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if o := w.snapshot.Load().obs; !o.Connected && !o.Down {
+	if o := &w.published.obs; !o.Connected && !o.Down {
 		w.redialRequested.Store(true)
 	}
 	w.infoRequested = true
@@ -76,48 +78,61 @@ func (w *watch) refresh() {
 // any moment since then. The caller holds mu.
 func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeResult) {
 	i := r.info
-	switch {
-	case i == nil && r.kind == detector.ProbeInfo:
-		w.infoDue = now.Add(fastInfoInterval)
-	case i != nil:
-		w.track.RecordRunID(now, i.RunID)
-		if w.info == nil || w.info.Role != i.Role {
-			w.roleSince = now
-		}
-		if w.info != nil && w.info.Role != i.Role {
-			w.roleChangedAt = now
-		}
-		savedNothing := w.inspection != nil && w.inspection.savesNothing
-		if w.info == nil || w.info.RunID != i.RunID {
-			w.inspection = nil
-			w.startedSafely = showsSafeStart(i, asked.record)
-		}
-		if i.RunID != w.began.RunID && !i.Loading {
-			w.began = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
-		}
-		if i.InSync() {
-			w.syncedReplID = i.ReplID
-		} else if i.SyncInProgress || i.ReplID != w.syncedReplID || w.info != nil && w.info.RunID != i.RunID {
-			w.syncedReplID = ""
-		}
-		w.start = detector.Observation{
-			Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage(), SavesNothing: savedNothing,
-		}.WithInfo(i, sent).Start
-		w.symptoms, w.fullResync = w.symptoms.Next(w.info, i, now), w.fullResync.Next(w.info, i, sent)
-		w.info, w.infoAt, w.infoPlan = i, sent, asked
-		w.writes = w.writes.Add(sent, i, w.plan.group.Options)
-		switch {
-		case !asked.sameRecordedFacts(w.plan), w.isLoadingMaster():
-			w.infoDue = now
-		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.HasLaggingReplica(), w.symptoms.Unsettled(),
-			w.plan.isMaster && now.Sub(w.roleChangedAt) < newMasterPeriod,
-			// Writes since the last reading would not count toward the failover loss limit.
-			w.plan.isMaster && w.plan.group.Options.MaxFailoverLoss > 0:
+	if i == nil {
+		if r.kind == detector.ProbeInfo {
 			w.infoDue = now.Add(fastInfoInterval)
-		default:
-			w.infoDue = now.Add(InfoEvery)
 		}
+		return
 	}
+	w.recordProcess(now, asked, i)
+	w.start = w.published.obs.NextStart(i, sent) // The snapshot still describes the previous reading.
+	w.symptoms = w.symptoms.Next(w.info, i, now)
+	w.recordReplication(sent, i)
+	w.info, w.infoAt, w.infoPlan = i, sent, asked
+	w.infoDue = now.Add(w.nextInfoAfter(now))
+}
+
+// recordProcess notes restarts and changes of role that the new reading i shows. The caller holds mu.
+func (w *watch) recordProcess(now time.Time, asked *plan, i *detector.Info) {
+	w.track.RecordRunID(now, i.RunID)
+	if w.info == nil || w.info.Role != i.Role {
+		w.roleSince = now
+	}
+	if w.info != nil && w.info.Role != i.Role {
+		w.roleChangedAt = now
+	}
+	if w.info == nil || w.info.RunID != i.RunID {
+		w.inspection = nil
+		w.startedSafely = showsSafeStart(i, asked.record)
+	}
+	if i.RunID != w.began.RunID && !i.Loading {
+		w.began = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
+	}
+}
+
+// recordReplication notes the writes and resyncs that the new reading i shows. The caller holds mu.
+func (w *watch) recordReplication(sent time.Time, i *detector.Info) {
+	if i.InSync() {
+		w.syncedReplID = i.ReplID
+	} else if i.SyncInProgress || i.ReplID != w.syncedReplID || w.info != nil && w.info.RunID != i.RunID {
+		w.syncedReplID = ""
+	}
+	w.fullResync = w.fullResync.Next(w.info, i, sent)
+	w.writes = w.writes.Add(sent, i, &w.plan.group.Options)
+}
+
+// nextInfoAfter returns the delay between the latest reading and the next. The caller holds mu.
+func (w *watch) nextInfoAfter(now time.Time) time.Duration {
+	switch i := w.info; {
+	case !w.infoPlan.sameRecordedFacts(w.plan), w.isLoadingMaster():
+		return 0
+	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.HasLaggingReplica(), w.symptoms.Unsettled(),
+		w.plan.isMaster && now.Sub(w.roleChangedAt) < newMasterPeriod,
+		// Writes since the last reading would not count toward the failover loss limit.
+		w.plan.isMaster && w.plan.group.Options.MaxFailoverLoss > 0:
+		return fastInfoInterval
+	}
+	return InfoEvery
 }
 
 // showsSafeStart reports whether i, this node's first reading of a process, shows that the process
@@ -135,10 +150,15 @@ func (w *watch) refreshMasterIfStale(i *detector.Info, p *plan) {
 	if i == nil || p.isMaster || i.Role != raftfsm.RoleReplica {
 		return
 	}
-	master, _ := w.f.Observe(p.masterRecord.Addr)
+	master, ok := w.f.lookupWatch(p.masterRecord.Addr)
+	if !ok {
+		return
+	}
 	newHistory := i.InSync() && !p.isGroupReplID(i.ReplID)
-	writesAtRisk := !i.MasterLinkUp && master.Connected && time.Since(master.InfoAt) >= fastInfoInterval
+	writesAtRisk := !i.MasterLinkUp && master.published.check(func(s *snapshot) bool {
+		return s.obs.Connected && time.Since(s.obs.InfoAt) >= fastInfoInterval
+	})
 	if newHistory || writesAtRisk {
-		w.f.Refresh(p.masterRecord.Addr)
+		master.refresh()
 	}
 }

@@ -55,7 +55,9 @@ func (f *Fleet) runInspections(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			f.inspectDue(ctx)
+			if !f.InMassFailure() {
+				f.inspectDue(ctx)
+			}
 		}
 	}
 }
@@ -84,9 +86,10 @@ func (f *Fleet) inspectDue(ctx context.Context) {
 // connection settings makes it due immediately. It is false while the instance is down, is loading,
 // rejects sentineld or has not returned an INFO yet.
 func (w *watch) needsInspection(now time.Time) bool {
-	s := w.snapshot.Load()
-	serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
-	return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue) || s.awaitsModules(now))
+	return w.published.check(func(s *snapshot) bool {
+		serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
+		return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue) || s.awaitsModules(now))
+	})
 }
 
 // awaitsModules reports whether a replica is unsuitable for synchronous mode because of missing modules, and
@@ -103,7 +106,7 @@ func (s *snapshot) awaitsModules(now time.Time) bool {
 func (w *watch) inspect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	seen := w.snapshot.Load()
+	seen := w.published.load()
 	known := &inspection{at: time.Now(), nextDue: time.Now().Add(inspectRetryDelay)}
 	// The connection has no name, because CLIENT SETNAME is one of the permissions to check.
 	conn, err := w.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
@@ -122,7 +125,7 @@ func (w *watch) inspect(ctx context.Context) {
 		known.nextDue = time.Now().Add(inspectInterval)
 	}
 	// If the instance has changed meanwhile, the next tick inspects it again.
-	if now := w.snapshot.Load(); now.plan.sameConnSettings(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID {
+	if now := w.published.load(); now.plan.sameConnSettings(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID {
 		w.setInspection(known)
 	}
 }

@@ -25,7 +25,7 @@ type loan struct {
 // caller leaves the connection unusable, the watch reconnects.
 func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
 	w, ok := f.lookupWatch(a)
-	if !ok || !w.snapshot.Load().obs.Connected {
+	if !ok || !w.published.load().obs.Connected {
 		return nil, nil, fmt.Errorf("instance %s: %w", a, errNoConnection)
 	}
 	l := &loan{conn: make(chan *redisconn.Conn), returned: make(chan struct{}), abandoned: ctx.Done()}
@@ -68,6 +68,8 @@ func (w *watch) serveLoan(ctx context.Context, conn *redisconn.Conn) bool {
 	}
 	w.loop.Rest()
 	defer w.loop.Step()
+	w.setConn(nil)
+	defer w.setConn(conn)
 	select {
 	case l.conn <- conn:
 	case <-l.abandoned:

@@ -17,11 +17,12 @@ type localErrors struct {
 func (f *Fleet) countLocalErrors() (s localErrors) {
 	for w := range f.allWatches() {
 		s.total++
-		if o := w.snapshot.Load().obs; o.LocalError != "" {
-			s.affected++
-			if o.LocalErrorSince.After(s.since) {
-				s.latestError, s.since = o.LocalError, o.LocalErrorSince
-			}
+		if !w.published.check(func(s *snapshot) bool { return s.obs.LocalError != "" }) {
+			continue
+		}
+		s.affected++
+		if o := w.published.load().obs; o.LocalErrorSince.After(s.since) {
+			s.latestError, s.since = o.LocalError, o.LocalErrorSince
 		}
 	}
 	return s

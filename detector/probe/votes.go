@@ -26,7 +26,7 @@ const (
 
 // stanceOf derives this node's stance from an observation. An instance that has given an acceptable
 // reply counts as up until it is SDOWN or rejects sentineld.
-func stanceOf(o detector.Observation) stance {
+func stanceOf(o *detector.Observation) stance {
 	switch {
 	case o.Down:
 		return stanceDown
@@ -162,7 +162,7 @@ func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *ra
 		if !ok {
 			continue
 		}
-		seen := w.snapshot.Load()
+		seen := w.published.load()
 		if seen.plan.group.Name != m.Name || seen.plan.group.Generation != m.Generation {
 			continue
 		}
@@ -176,7 +176,7 @@ func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *ra
 			}
 			continue
 		}
-		switch stanceOf(seen.obs) {
+		switch stanceOf(&seen.obs) {
 		case stanceNone:
 			continue
 		case stanceUp:

@@ -23,17 +23,17 @@ import (
 // Along the way, [watch.updateDownState] marks the instance down once it has been unresponsive for
 // down-after, and [watch.publish] makes the result visible to other goroutines.
 //
-// One goroutine does all of this. A second goroutine exists only during a silence, to try another
-// connection. Every wait, including network I/O, ends by the SDOWN deadline, so the instance is
+// One goroutine does all of this. A second goroutine exists only to dial, or to try another connection
+// during a silence. Every wait, including network I/O, ends by the SDOWN deadline, so the instance is
 // marked down on time rather than at the next probe.
 type watch struct {
-	f    *Fleet
-	addr raftfsm.Addr
-	seed uint64          // seed selects the grid steps on which probes are sent.
-	ctx  context.Context // ctx is canceled when the watch stops.
-	stop context.CancelFunc
-	// snapshot is the state that other goroutines read.
-	snapshot        atomic.Pointer[snapshot]
+	f      *Fleet
+	addr   raftfsm.Addr
+	seed   uint64          // seed selects the grid steps on which probes are sent.
+	ctx    context.Context // ctx is canceled by [watch.stop].
+	cancel context.CancelFunc
+	// published is the state that other goroutines read.
+	published       published
 	woken           chan struct{} // woken interrupts [watch.sleep].
 	loans           chan *loan    // loans holds at most one request that [watch.serveLoan] has not yet served.
 	loop            watchdog.Loop // loop rests during waits for a timer or the network.
@@ -64,45 +64,38 @@ type watch struct {
 	infoRequested bool      // An immediate INFO was requested.
 	forcedPing    bool      // The last probe was a PING that took priority over INFO.
 	infoAwaited   bool      // A caller is waiting for the last requested INFO.
-	// abort cancels the current connection or connection attempt. cancelIdle only interrupts
+	// cancelConn cancels the context of the current connection or connection attempt.
+	cancelConn context.CancelFunc
+	// conn is the current connection, or nil if there is none or it is lent. idling is true during
 	// [watch.idle].
-	abort, cancelIdle context.CancelFunc
-	dialAttempts      int    // Connection attempts since the last acceptable reply.
-	processGone       bool   // The last failed attempt was refused or reset.
-	tlsError          string // See [detector.Observation.TLSError].
-	fault             string // See [detector.Observation.Fault].
+	conn         *redisconn.Conn
+	idling       bool
+	dialAttempts int    // Connection attempts since the last acceptable reply.
+	processGone  bool   // The last failed attempt was refused or reset.
+	tlsError     string // See [detector.Observation.TLSError].
+	fault        string // See [detector.Observation.Fault].
 	// spare is a second connection that got a reply. secondConnPending is true while one is being
 	// tried, and secondConnAt is when the last attempt began.
 	spare              *redisconn.Conn
 	secondConnPending  bool
 	secondConnAt       time.Time
 	countedUnreachable bool        // The instance is counted in [Fleet.unreachable].
+	countedDownMaster  bool        // The instance is counted in [Fleet.downMasters].
 	inspection         *inspection // Nil if an inspection is needed.
 	profiler           profiler
 	fullResync         detector.FullResync
 }
 
-// snapshot is what a watch publishes. It is immutable.
-type snapshot struct {
-	obs detector.Observation
-	// plan is the plan under which the down state was computed. infoPlan is the plan under which
-	// the INFO was requested, or nil if there is no INFO.
-	plan, infoPlan *plan
-	inspection     *inspection
-	syncedReplID   string
-	startedSafely  bool
-}
-
 var hashSeed = maphash.MakeSeed()
 
 // newWatch returns a watch with an empty observation. Probing starts with [watch.run].
-func newWatch(ctx context.Context, f *Fleet, p *plan) *watch {
+func newWatch(f *Fleet, p *plan) *watch {
 	w := &watch{
 		f: f, addr: p.target.Addr, seed: maphash.Comparable(hashSeed, p.target.Addr),
-		woken: make(chan struct{}, 1), loans: make(chan *loan, 1), plan: p, abort: func() {}, cancelIdle: func() {},
+		woken: make(chan struct{}, 1), loans: make(chan *loan, 1), plan: p, cancelConn: func() {},
 	}
-	w.ctx, w.stop = context.WithCancel(ctx)
-	w.snapshot.Store(&snapshot{obs: detector.Observation{Addr: w.addr}, plan: p})
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.published.obs.Addr, w.published.plan = w.addr, p
 	return w
 }
 
@@ -110,14 +103,12 @@ func newWatch(ctx context.Context, f *Fleet, p *plan) *watch {
 func (w *watch) run() {
 	w.loop.Step()
 	for w.ctx.Err() == nil {
-		ctx, cancel := context.WithCancel(w.ctx)
-		w.mu.Lock()
-		w.abort = cancel
-		w.mu.Unlock()
+		ctx, cancel := w.newConnContext()
 		if conn := w.openConn(ctx); conn != nil {
 			for w.probe(ctx, conn) && w.idle(ctx, conn) && w.serveLoan(ctx, conn) {
 				continue
 			}
+			w.setConn(nil)
 			_ = conn.Close()
 		}
 		cancel()
@@ -125,11 +116,49 @@ func (w *watch) run() {
 	w.cleanUp()
 }
 
+// newConnContext returns the context of the next connection, which [watch.abort] cancels. It is not
+// derived from w.ctx, because a parent keeps a map of its children, and there is one per instance.
+func (w *watch) newConnContext() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cancelConn = cancel
+	if w.ctx.Err() != nil {
+		cancel()
+	}
+	return ctx, cancel
+}
+
+// stop makes [watch.run] return. It does not wait for that.
+func (w *watch) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cancel()
+	w.abort()
+}
+
+// setConn sets the connection that [watch.abort] interrupts.
+func (w *watch) setConn(conn *redisconn.Conn) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.conn = conn
+}
+
+// abort gives up the current connection or connection attempt. A borrower is not interrupted. The
+// caller holds mu.
+func (w *watch) abort() {
+	w.cancelConn()
+	if w.conn != nil {
+		w.conn.Interrupt()
+	}
+}
+
 // cleanUp closes the spare connection and removes the stopped watch from the fleet's counts.
 func (w *watch) cleanUp() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.setUnreachable(false)
+	w.setDownMaster(false)
 	if w.spare != nil {
 		_ = w.spare.Close()
 		w.spare = nil
@@ -141,42 +170,49 @@ func (w *watch) cleanUp() {
 // connection. It reads from the connection meanwhile, so a break is noticed immediately. It returns
 // false if the connection is no longer usable.
 func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
-	for {
-		listen, cancel := context.WithCancel(ctx)
-		w.mu.Lock()
-		now := time.Now()
-		next, wanted := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed), w.infoRequested || len(w.loans) > 0
-		until := w.capAtDownDeadline(next)
-		w.cancelIdle = cancel
-		w.mu.Unlock()
-		if wanted {
-			cancel()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	next, deferred := nextProbeTime(w.f.gridOrigin(), time.Now(), w.period(), w.seed), false
+	for ctx.Err() == nil {
+		if w.infoRequested || len(w.loans) > 0 {
 			return true
 		}
-		w.loop.Rest()
-		err := conn.Idle(deadlineContext{listen, until})
-		w.loop.Step()
-		cancel()
-		now = time.Now()
-		w.mu.Lock()
-		switch {
-		case ctx.Err() != nil:
-			w.track.RecordClosed()
+		until := w.capAtDownDeadline(next)
+		if err := w.waitIdle(conn, until); err != nil && ctx.Err() == nil {
+			w.recordBreak(time.Now(), err)
 			w.publish()
-		case isTimeout(err):
-			w.updateDownState(now, until)
-		case !errors.Is(err, context.Canceled):
-			w.recordBreak(now, err)
-			w.publish()
-		}
-		w.mu.Unlock()
-		switch {
-		case ctx.Err() != nil, !isTimeout(err) && !errors.Is(err, context.Canceled):
 			return false
-		case !now.Before(next):
+		}
+		now := time.Now()
+		w.updateDownState(now, until)
+		switch delay := w.deferral(now); {
+		case now.Before(next): // The plan may have changed.
+			if earlier := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed); earlier.Before(next) {
+				next = earlier
+			}
+		case delay > 0 && !deferred:
+			next, deferred = next.Add(delay), true
+		case ctx.Err() == nil:
 			return true
 		}
 	}
+	w.track.RecordClosed()
+	w.publish()
+	return false
+}
+
+// waitIdle reads from the idle connection until the given time, a wake-up or an abort. It returns
+// an error if the connection broke. The caller holds mu, which is released during the wait.
+func (w *watch) waitIdle(conn *redisconn.Conn, until time.Time) error {
+	conn.SetIdleDeadline(until)
+	w.idling = true
+	w.mu.Unlock()
+	w.loop.Rest()
+	err := conn.Idle()
+	w.loop.Step()
+	w.mu.Lock()
+	w.idling = false
+	return err
 }
 
 // probe sends PING or INFO and waits for the reply for as long as the connection lasts. While the
@@ -233,9 +269,8 @@ func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detecto
 		return r
 	}
 	r.info, r.err = info(ctx)
-	var refusal redisconn.ReplyError
-	switch {
-	case errors.As(r.err, &refusal):
+	switch refusal, refused := errors.AsType[redisconn.ReplyError](r.err); {
+	case refused:
 		r.class, r.err = detector.ClassifyReply(refusal.Text), nil
 	case r.err != nil:
 	case r.info.Loading:
@@ -246,9 +281,9 @@ func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detecto
 	return r
 }
 
-// deadlineContext is a context that reports a deadline without starting a timer, because a
-// connection applies the deadline to its socket. Done does not fire at the deadline, so this type
-// must not be used for dialing.
+// deadlineContext is the context of one probe. It starts no timer, because a connection applies the
+// deadline to its socket. It has no Done channel either, because [watch.abort] interrupts the socket.
+// It must therefore not be used for dialing.
 type deadlineContext struct {
 	context.Context
 	until time.Time
@@ -256,6 +291,9 @@ type deadlineContext struct {
 
 // Deadline implements [context.Context].
 func (b deadlineContext) Deadline() (time.Time, bool) { return b.until, true }
+
+// Done implements [context.Context].
+func (deadlineContext) Done() <-chan struct{} { return nil }
 
 // lateReadTimeout is the timeout for reading a reply that may already be in the socket.
 const lateReadTimeout = time.Millisecond
@@ -359,68 +397,6 @@ func (w *watch) handleProcessPause(pause time.Duration) {
 	}
 }
 
-// publish stores a new snapshot, and wakes the reporters and the callers of [Fleet.Changed] if the
-// change concerns them. It also logs a change of the down state. The caller holds mu.
-func (w *watch) publish() {
-	was := w.snapshot.Load()
-	next := &snapshot{
-		obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, inspection: w.inspection,
-		syncedReplID: w.syncedReplID, startedSafely: w.startedSafely,
-	}
-	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info,
-		w.infoAt, w.roleSince, w.writes
-	next.obs.FirstReading, next.obs.Start, next.obs.TLSError, next.obs.Fault = w.began, w.start, w.tlsError, w.fault
-	next.obs.Symptoms, next.obs.Profile, next.obs.FullResync = w.symptoms, w.profiler.last, w.fullResync
-	next.obs.RoundTrip = w.roundTrips.Estimate()
-	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
-		next.obs.Fault = "" // The instance hangs now, so an earlier error is out of date.
-	}
-	if w.inspection != nil {
-		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.inspection.denied, w.inspection.formerLogin,
-			w.inspection.savesNothing
-		next.obs.MemoryLimit = w.inspection.memoryLimit
-		next.obs.Modules = w.inspection.modules
-	}
-	w.snapshot.Store(next)
-	_, silent := w.track.SilenceSince()
-	if w.ctx.Err() != nil { // The watch has been stopped.
-		w.setUnreachable(false)
-		return
-	}
-	w.setUnreachable(next.obs.Down || silent && w.dialAttempts > 1 || w.isLoadingMaster())
-	voteChanged := stanceOf(next.obs) != stanceOf(was.obs)
-	causeChanged := next.obs.Down && next.obs.CurrentCause() != was.obs.CurrentCause()
-	if voteChanged || causeChanged && w.plan.group.Options.Synchronous() {
-		w.f.voteReporter.mark(w.plan.group.Name)
-		w.f.voteReporter.wake()
-	}
-	newInfo := next.obs.Info != was.obs.Info
-	if newInfo && next.mayDifferFromState() {
-		w.f.factReporter.mark(w.plan.group.Name)
-		w.f.factReporter.wake()
-	}
-	// If the master's writes depend on its replicas, it may have lost its connection to this one too.
-	requiresReplicas := w.plan.group.Options.Fence || w.plan.group.Options.Synchronous()
-	fenceAffected := requiresReplicas && next.obs.Connected != was.obs.Connected
-	if voteChanged || fenceAffected || newInfo && (w.infoAwaited || next.obs.Info.Differs(was.obs.Info)) {
-		w.f.notifyChange(w.plan.group.Name)
-	}
-	if voteChanged && next.obs.Down != was.obs.Down {
-		w.logDownState(next.obs)
-	}
-}
-
-// logDownState logs that the instance has become SDOWN or has recovered. The caller holds mu.
-func (w *watch) logDownState(o detector.Observation) {
-	if !o.Down {
-		w.f.opts.Log.Info("instance is no longer subjectively down", "master", w.plan.group.Name, "instance",
-			w.addr.String())
-		return
-	}
-	w.f.opts.Log.Info("instance is subjectively down", "master", w.plan.group.Name, "instance", w.addr.String(),
-		"cause", o.DownReason(), "silent_ms", time.Since(o.DownSince).Milliseconds())
-}
-
 // acquireDialSlot waits for a free dial slot and takes it. Like [watch.backOff], it keeps the down
 // state current while it waits. If ctx is canceled, it returns false without a slot.
 func (w *watch) acquireDialSlot(ctx context.Context) bool {
@@ -474,7 +450,9 @@ func (w *watch) capAtDownDeadline(at time.Time) time.Time {
 
 // wakeUp interrupts the current [watch.idle] or [watch.sleep]. The caller holds mu.
 func (w *watch) wakeUp() {
-	w.cancelIdle()
+	if w.idling {
+		w.conn.Interrupt()
+	}
 	select {
 	case w.woken <- struct{}{}:
 	default:

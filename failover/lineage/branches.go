@@ -116,7 +116,8 @@ func (l branches) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 // yet.
 func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(v.Master.Address)
-	b, missing := o.WithInfo(master, v.Now).Branch(v.Master.Lineage)
+	o = o.WithInfo(master, v.Now)
+	b, missing := o.Branch(v.Master.Lineage)
 	return b, missing && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }
 
@@ -124,7 +125,8 @@ func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool)
 // the state does not record lineages yet.
 func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(f.To)
-	b, ok := o.WithInfo(promoted, v.Now).Branch(v.Master.Lineage)
+	o = o.WithInfo(promoted, v.Now)
+	b, ok := o.Branch(v.Master.Lineage)
 	b.Master, b.Dropped, b.Failover = f.To, f.Dropped, true
 	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
 	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel

@@ -20,8 +20,7 @@ var (
 	errSubscribed     = errors.New("the connection is subscribed to a channel")
 	errTooLong        = errors.New("reply too long")
 	errPassword       = errors.New("password rejected")
-	// errDeadline is built once, because every idle period between two probes returns it.
-	errDeadline = fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)
+	errDeadline       = fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)
 )
 
 // The limits on the replies of one exchange, in bytes. Buffers grow with the bytes received, never
@@ -108,6 +107,12 @@ func (c *Conn) Close() error {
 	}
 	c.pendingReplies = 0
 	return c.net.Close()
+}
+
+// Interrupt makes the current read or write time out. Unlike other methods, it may be called from
+// any goroutine.
+func (c *Conn) Interrupt() {
+	_ = c.net.SetDeadline(time.Unix(1, 0)) // This fails only on a closed socket, on which nothing blocks.
 }
 
 // LocalAddr returns the local network address.
@@ -216,14 +221,17 @@ func (c *Conn) withContext(ctx context.Context, f func() error) error {
 		done := make(chan struct{})
 		stop := context.AfterFunc(ctx, func() {
 			defer close(done)
-			// This fails only on a closed socket, which also unblocks f.
-			_ = c.net.SetDeadline(time.Unix(1, 0))
+			c.Interrupt()
 		})
 		defer func() {
 			if !stop() {
 				<-done // Wait for the callback, or it could interrupt the next exchange.
 			}
 		}()
+	}
+	// A cancellation and its [Conn.Interrupt] may have come just before the deadline was set.
+	if err := ctx.Err(); errors.Is(err, context.Canceled) {
+		return err
 	}
 	err := f()
 	if !errors.Is(err, os.ErrDeadlineExceeded) {

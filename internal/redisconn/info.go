@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -106,13 +107,13 @@ func (a *infoReply) read(c *Conn) error {
 // parseInfo parses the replies to [Conn.nextInfoCommands], and notes which commands the next
 // reading needs.
 func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
-	var text []byte
+	sections := make([][]byte, 0, len(replies))
 	for _, r := range replies {
 		switch r := r.(type) {
 		case []byte:
-			text = joinSections(text, r)
+			sections = append(sections, r)
 		case string:
-			text = joinSections(text, []byte(r))
+			sections = append(sections, []byte(r))
 		case ReplyError:
 			c.multiSectionInfo = false // The instance may have rejected the multi-section form.
 			return nil, r
@@ -120,6 +121,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 			return nil, c.wrapError(infoCommands[0], fmt.Errorf("%w: unexpected reply of type %T", errProtocol, r))
 		}
 	}
+	text := joinSections(sections)
 	info, err := detector.ParseInfo(text)
 	if err != nil {
 		return nil, c.wrapError(infoCommands[0], err)
@@ -132,12 +134,12 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 	return info, nil
 }
 
-// joinSections concatenates two INFO sections. If a is nil, it returns b without copying.
-func joinSections(a, b []byte) []byte {
-	if a == nil {
-		return b
+// joinSections concatenates INFO sections. A single one is not copied.
+func joinSections(sections [][]byte) []byte {
+	if len(sections) == 1 {
+		return sections[0]
 	}
-	return slices.Concat(a, []byte("\r\n"), b)
+	return bytes.Join(sections, []byte("\r\n"))
 }
 
 // offsetIn returns the replication offset in an INFO text, or -1 if there is none.

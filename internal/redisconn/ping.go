@@ -7,9 +7,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 )
 
+var pingCommand = []string{"PING"}
+
 // Ping sends PING and classifies the reply. It returns an error only if the connection fails.
 func (c *Conn) Ping(ctx context.Context) (detector.ReplyClass, error) {
-	return classifyPing(c.Do(ctx, "PING"))
+	return classifyPing(c.Do(ctx, pingCommand...))
 }
 
 // PingLate is [Conn.ReadLate] for a PING.
@@ -19,9 +21,8 @@ func (c *Conn) PingLate(ctx context.Context) (detector.ReplyClass, error) {
 
 // classifyPing classifies the result of a PING. An error reply becomes a class, not an error.
 func classifyPing(reply any, err error) (detector.ReplyClass, error) {
-	var refused ReplyError
-	switch {
-	case errors.As(err, &refused):
+	switch refused, isReply := errors.AsType[ReplyError](err); {
+	case isReply:
 		if class := detector.ClassifyReply(refused.Text); class != detector.ReplyNone && class != detector.ReplyPong {
 			return class, nil
 		}

@@ -64,6 +64,8 @@ type Options struct {
 	// Exit terminates the process immediately. If it is nil, SENTINEL SIMULATE-FAILURE is
 	// unavailable.
 	Exit func(code int)
+	// OnMassFailure is [probe.Options.OnMassFailure].
+	OnMassFailure func()
 	// ConfigFile is the path that Config was read from, or "" if there is no file.
 	ConfigFile string
 	// Platform is the environment of the process, which determines the advice of findings.
@@ -297,6 +299,7 @@ func (d *Daemon) wire(o Options) error {
 	var err error
 	d.fleet, err = probe.New(probe.Options{
 		Cluster: self, Dialer: o.Dialer, Observer: d.config.NodeRole == conf.RoleObserver, Log: d.log,
+		OnMassFailure: o.OnMassFailure,
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,105 @@
+package probe
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// withGroups runs a test on a fleet that probes the given number of groups, each with one replica.
+// masterOf returns the address of a group's master.
+func withGroups(t *testing.T, groups int, test func(r *harness, masterOf func(int) string), options ...string) {
+	t.Helper()
+	withHarness(t, nil, func(r *harness) {
+		masterOf := func(i int) string { return fmt.Sprintf("10.9.0.%d:6379", 1+i) }
+		for i := range groups {
+			r.net.Add(masterOf(i))
+			r.net.Add(fmt.Sprintf("10.9.1.%d:6379", 1+i)).Replicate(addrOf(masterOf(i)))
+			r.fakeCluster.monitor(masterOf(i), masterOf(i), options...)
+		}
+		test(r, masterOf)
+	})
+}
+
+// Nothing replaces the masters in this test, as if they had no usable replica.
+func TestMassFailureIsTemporary(t *testing.T) {
+	withGroups(t, massFailureSize+1, func(r *harness, masterOf func(int) string) {
+		var calls atomic.Int64
+		r.fleet.opts.OnMassFailure = func() { calls.Add(1) }
+		check := func(when string, want bool, wantCalls int64) {
+			t.Helper()
+			if got := r.fleet.InMassFailure(); got != want || calls.Load() != wantCalls {
+				t.Errorf("%s: InMassFailure is %t after %d calls; want %t after %d", when, got, calls.Load(), want,
+					wantCalls)
+			}
+		}
+		r.start()
+		time.Sleep(3 * time.Second)
+		for i := range massFailureSize - 1 {
+			r.at(masterOf(i)).Crash()
+		}
+		time.Sleep(2 * time.Second)
+		check("with one master too few", false, 0)
+
+		r.at(masterOf(massFailureSize - 1)).Crash()
+		time.Sleep(2 * time.Second)
+		check("with enough masters", true, 1)
+		time.Sleep(massFailureLimit)
+		check("after the time limit", false, 1)
+
+		r.at(masterOf(massFailureSize)).Crash()
+		time.Sleep(2 * time.Second)
+		check("after a further failure", true, 2)
+		r.at(masterOf(0)).Restart(false)
+		r.at(masterOf(1)).Restart(false)
+		time.Sleep(2 * time.Second)
+		check("after two masters have returned", false, 2)
+	}, "down-after-milliseconds", "1000")
+}
+
+// During a mass failure, a healthy master is probed late but never looks unresponsive. If it
+// crashes, that is noticed as early as at any other time.
+func TestProbesYieldToMassFailure(t *testing.T) {
+	const period = 2 * time.Second
+	withGroups(t, massFailureSize+1, func(r *harness, masterOf func(int) string) {
+		healthy := masterOf(massFailureSize)
+		longestGap := func(during time.Duration) (gap time.Duration) {
+			for end := time.Now().Add(during); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				gap = max(gap, time.Since(r.observe(healthy).LastReply))
+			}
+			return gap
+		}
+		r.start()
+		time.Sleep(15 * time.Second)
+		if gap := longestGap(5 * time.Second); gap > period {
+			t.Fatalf("got %v between replies before the failure; want at most %v", gap, period)
+		}
+		for i := range massFailureSize {
+			r.at(masterOf(i)).Crash()
+		}
+		if gap := longestGap(7 * time.Second); gap <= period || gap >= 2*period {
+			t.Errorf("got %v between replies; want between one and two periods of %v", gap, period)
+		}
+		if !r.fleet.InMassFailure() {
+			t.Fatal("the mass failure has ended too early")
+		}
+		r.at(healthy).Crash()
+		if took := r.downAfter(healthy, 5*time.Second); took > 600*time.Millisecond {
+			t.Errorf("a further crash took %v to detect; want crash-after, which is 500 ms", took)
+		}
+	}, "down-after-milliseconds", "30000", "crash-after-milliseconds", "500")
+}
+
+func TestProbeDeferral(t *testing.T) {
+	for _, c := range []struct{ period, downAfter, want time.Duration }{
+		{2 * time.Second, 30 * time.Second, 1500 * time.Millisecond},
+		{6 * time.Second, 30 * time.Second, 3 * time.Second},
+		{400 * time.Millisecond, time.Second, 50 * time.Millisecond},
+		{50 * time.Millisecond, 100 * time.Millisecond, 0},
+	} {
+		if got := probeDeferral(c.period, c.downAfter); got != c.want {
+			t.Errorf("period %v, down-after %v: got %v, want %v", c.period, c.downAfter, got, c.want)
+		}
+	}
+}
