@@ -26,11 +26,13 @@ type cluster struct {
 	wait string
 	// cared is set if the next step depends on observations. lookAt is when the group is evaluated
 	// again in any case, and index is the state's index at the last evaluation.
-	cared  bool
-	lookAt time.Time
-	index  uint64
-	calm   int // rounds in which nothing has happened
-	backup *raftfsm.State
+	cared bool
+	// settled is the last evaluation if it found the group settled, and nil otherwise.
+	settled *settledGroup
+	lookAt  time.Time
+	index   uint64
+	calm    int // rounds in which nothing has happened
+	backup  *raftfsm.State
 	// dieAt is the leader's last action before it dies, or "" if it survives.
 	dieAt string
 	// leaderless is set while no node leads.
@@ -108,6 +110,7 @@ func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...s
 // leads makes a node the leader, with an empty memory.
 func (c *cluster) leads(n *node) {
 	c.newLeader()
+	c.settled = nil
 	c.failures, c.notBefore, c.ledSince = 0, time.Time{}, c.now
 	c.leader, c.obs, c.v.Self, c.v.Leader, c.cared = n, n.obs, n.id, n.id, true
 }
@@ -274,13 +277,15 @@ func (c *cluster) act() {
 // step performs the next step, and reports whether there was anything to do other than wait.
 func (c *cluster) step() bool {
 	for _, in := range c.master().Replicas() {
-		if c.master().Sync != nil && !c.obs[in.Addr].ReadSinceOutage() {
+		if o := c.obs[in.Addr]; c.master().Sync != nil && !o.ReadSinceOutage() {
 			c.refreshInfo(in.Addr)
 		}
 	}
 	c.v.TransferredAt = c.leader.transferredAt
 	c.countLiveKeys()
-	step := c.next()
+	v := c.view()
+	step := failover.Next(v)
+	c.checkSettled(v, step)
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}
 	}

@@ -39,7 +39,7 @@ func rememberMaster(v observed.View) observed.Master {
 	if v.MasterChanged() {
 		mem.Addr, mem.Since, mem.Absence, mem.RunIDWithKeys = v.Master.Address, v.Now, observed.Absence{}, ""
 	}
-	if i, fresh := v.Info(v.Master.Address); fresh && i.Role == raftfsm.RoleMaster && i.Keys > 0 {
+	if i, _ := v.Info(v.Master.Address); i != nil && i.Role == raftfsm.RoleMaster && i.Keys > 0 {
 		mem.RunIDWithKeys = i.RunID
 	}
 	mem.DownSince = observed.TrueSince(v.Master.IsODown(), mem.DownSince, v.Now)

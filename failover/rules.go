@@ -42,6 +42,20 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 	return false
 }
 
+// IsSettled reports whether a group is healthy and has nothing pending, given its next step. Neither
+// the passage of time nor a routine INFO can then change that step or the leader's memory. Only a
+// change of the state, of a down status, or an INFO that [detector.Info.Differs] can.
+func IsSettled(v observed.View, next steps.Step) bool {
+	m := v.Master
+	if rest, ok := next.(steps.Rest); !ok || rest != (steps.Rest{}) {
+		return false
+	}
+	hasException := slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
+		return in.Maintenance != nil || in.Isolated()
+	})
+	return v.Memory.Roles.SoleMaster && !hasException && !m.PausedOrHeld() && !DependsOnObservations(m)
+}
+
 // Next returns the next step for a group, and never nil. It depends only on the view, so a new
 // leader continues wherever the previous one stopped. Update the view's memory with [Remember]
 // first.

@@ -10,8 +10,8 @@ import (
 // Raising a budget needs a reason in the commit message. The observations also cover a loop that
 // visits the groups without evaluating them.
 var (
-	idleEvaluations  = budget.Budget{Max: 12.5, Unit: "evaluations per idle group and minute"}
-	idleObservations = budget.Budget{Max: 75, Unit: "observations read per idle group and minute"}
+	idleEvaluations  = budget.Budget{Max: 1.1, Unit: "evaluations per idle group and minute"}
+	idleObservations = budget.Budget{Max: 5.5, Unit: "observations read per idle group and minute"}
 )
 
 func TestBudgetOfIdleGroups(t *testing.T) {

@@ -24,6 +24,7 @@ type duties struct {
 	done      chan *group
 	running   int
 	seenIndex uint64 // index of the last state that the loop examined
+	scanTurn  int    // see [group.scanTurn]
 	workers   sync.WaitGroup
 	// lastFailback is the group that last proposed a failback, or nil.
 	lastFailback *group
@@ -57,13 +58,13 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	}()
 	e.o.Log.Info("leading", "term", term)
 	d.workers.Go(func() { d.runResolver(ctx) })
-	tick := time.NewTicker(fullScanInterval)
+	tick := time.NewTicker(scanInterval)
 	defer tick.Stop()
 	d.markAllDue(e.o.Cluster.State())
 	for {
 		e.loop.Step()
 		state, seen := e.o.Cluster.Changed(), e.o.Fleet.Changed()
-		d.markObserved(time.Now())
+		d.markObserved()
 		d.dispatchDue(ctx)
 		timer := time.NewTimer(d.agenda.timeToNext(time.Now()))
 		e.loop.Rest()
@@ -79,7 +80,7 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 			d.countDone(job)
 		case <-timer.C:
 		case <-tick.C:
-			d.markAllDue(e.o.Cluster.State())
+			d.scan()
 		}
 		timer.Stop()
 	}
@@ -112,36 +113,24 @@ func (d *duties) markAllDue(st *raftfsm.State) {
 	}
 }
 
-// markObserved queues the groups whose new observations can affect the next step: groups that
-// depend on observations, and groups whose master is unresponsive or has restarted. It consumes the
-// fleet's list of changed groups.
-func (d *duties) markObserved(now time.Time) {
+// scan queues every group for evaluation, except the settled ones whose turn it is not.
+func (d *duties) scan() {
+	d.scanTurn = (d.scanTurn + 1) % scansPerSettledScan
 	st := d.e.o.Cluster.State()
-	for _, name := range d.e.o.Fleet.TakeChangedMasters() {
-		s := d.groups[name]
-		if s == nil || s.busy { // a busy group is evaluated when its worker is done
-			continue
-		}
-		if m, ok := st.Master(name); s.dependsOnObservations ||
-			ok && (d.masterUnresponsive(m, now) || d.masterRestarted(m)) {
+	for name, s := range d.groups {
+		if !s.busy && (!s.settled || s.scanTurn == d.scanTurn) {
 			d.markDue(st, name)
 		}
 	}
 }
 
-// masterUnresponsive reports whether the master has not replied to this node for half of
-// down-after. It is false if the master has never replied or rejects the credentials, and for a
-// paused or held group.
-func (d *duties) masterUnresponsive(m *raftfsm.Master, now time.Time) bool {
-	o, ok := d.e.o.Fleet.Observe(m.Address)
-	usedToReply := ok && !o.AuthRejected && !o.LastReply.IsZero()
-	return usedToReply && !m.PausedOrHeld() && now.Sub(o.LastReply) >= m.Options.DownAfter/2
-}
-
-// masterRestarted reports whether the master's last INFO has another run ID than the state records.
-func (d *duties) masterRestarted(m *raftfsm.Master) bool {
-	o, ok := d.e.o.Fleet.Observe(m.Address)
-	return ok && o.Info != nil && o.Info.Restarted(m.InstanceRef(m.Address).RunID)
+// markObserved queues the groups whose observations have changed. It consumes the fleet's list of
+// changed groups.
+func (d *duties) markObserved() {
+	st := d.e.o.Cluster.State()
+	for _, name := range d.e.o.Fleet.TakeChangedMasters() {
+		d.markDue(st, name)
+	}
 }
 
 // workerDone returns a group to the loop, and queues it for its next step.
@@ -200,6 +189,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	}
 	if s == nil {
 		s = newGroup(name)
+		s.scanTurn = len(d.groups) % scansPerSettledScan
 		d.groups[name] = s
 	}
 	if step := d.decide(ctx, s); step != nil {

@@ -157,9 +157,11 @@ const (
 	// its own deadline, and most steps take milliseconds. Disconnecting 10,000 clients takes
 	// seconds.
 	stepTimeout = 30 * time.Second
-	// fullScanInterval is how often every group is evaluated, so that no change is missed. A broken
-	// replication link, for example, changes nothing in the state.
-	fullScanInterval = 5 * time.Second
+	// scanInterval is how often a group is evaluated even if nothing has changed, because its next
+	// step may depend on the time. For a group that [failover.IsSettled], the scan is only a
+	// safeguard, and one in scansPerSettledScan is enough.
+	scanInterval        = 5 * time.Second
+	scansPerSettledScan = 12
 	// transferRetryDelay is how long a voter that failed to take over leadership is not offered it
 	// again. Each attempt interrupts all of the leader's work.
 	transferRetryDelay = time.Minute
@@ -328,9 +330,9 @@ func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 }
 
 // baseView returns the view of a group without the leader's memory.
-func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
+func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe observer) observed.View {
 	v := observed.View{
-		State: s, Master: m, Observe: memoize(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(),
+		State: s, Master: m, Observe: memoize(observe, len(m.Instances)), Now: time.Now(), Self: e.o.Cluster.Self(),
 		Renewed:   e.o.Cluster.Renewed(),
 		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(),
 		BrakeReason: e.o.Fleet.Braked(), ReadingDelay: e.readingDelay(m),
@@ -350,13 +352,13 @@ type observer = func(raftfsm.Addr) (detector.Observation, bool)
 // memoize wraps observe so that it always returns the same observation for an instance. Otherwise a
 // reading that arrives during a decision would make the decision mix two moments. The result is not
 // safe for concurrent use.
-func memoize(observe observer) observer {
+func memoize(observe observer, instances int) observer {
 	type seen struct {
 		of raftfsm.Addr
 		o  detector.Observation
 		ok bool
 	}
-	var all []seen
+	all := make([]seen, 0, instances)
 	return func(a raftfsm.Addr) (detector.Observation, bool) {
 		for i := range all {
 			if all[i].of == a {
@@ -387,12 +389,14 @@ func (e *Executor) forgetInputs(name string) {
 // explainView returns the view for a prediction. On the leader it includes the inputs of the last
 // decision, so that the prediction matches what the loop does.
 func (e *Executor) explainView(s *raftfsm.State, m *raftfsm.Master) observed.View {
-	v := e.baseView(s, m)
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	if l, ok := e.lastInputs[m.Name]; ok {
-		v.Memory, v.LeadershipIndex, v.Observe = l.memory, l.startIndex, memoize(l.observe)
+	last, decided := e.lastInputs[m.Name]
+	e.mu.Unlock()
+	if !decided {
+		return e.baseView(s, m, e.o.Fleet.Observe)
 	}
+	v := e.baseView(s, m, last.observe)
+	v.Memory, v.LeadershipIndex = last.memory, last.startIndex
 	return v
 }
 

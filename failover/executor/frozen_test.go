@@ -14,7 +14,18 @@ func TestADecisionSeesOneMoment(t *testing.T) {
 		w.pass(6 * time.Second)
 		m := w.master()
 		d, s := &duties{e: o.e}, newGroup("m")
-		duty, bare, explained := d.viewOf(s, o.State(), m), o.e.baseView(o.State(), m), o.e.explainView(o.State(), m)
+		duty, bare, explained := d.viewOf(
+			s,
+			o.State(),
+			m,
+		), o.e.baseView(
+			o.State(),
+			m,
+			o.e.o.Fleet.Observe,
+		), o.e.explainView(
+			o.State(),
+			m,
+		)
 		for who, observe := range map[string]observer{
 			"duties": duty.Observe, "view": bare.Observe, "explanation": explained.Observe,
 		} {

@@ -21,10 +21,13 @@ import (
 // worker owns it while busy is true. The fields below mu are shared by the goroutines of one
 // worker.
 type group struct {
-	name                  string
-	busy                  bool
-	dependsOnObservations bool // a new observation can change the next step
-	memory                observed.Memory
+	name string
+	busy bool
+	// settled is the result of [failover.IsSettled] at the last evaluation. Of every
+	// [scansPerSettledScan] scans, only the one with the number scanTurn then evaluates the group.
+	settled  bool
+	scanTurn int
+	memory   observed.Memory
 	// wakeAt is when to evaluate the group again even if nothing changes, or zero for never.
 	// notBefore delays the next step after a failure.
 	wakeAt          time.Time
@@ -83,12 +86,11 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 	now := time.Now()
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
-	s.wakeAt = time.Time{}
+	s.wakeAt, s.settled = time.Time{}, false
 	if !ok {
 		return nil
 	}
 	s.pruneRemoved(m)
-	s.dependsOnObservations = failover.DependsOnObservations(m)
 	if now.Before(s.notBefore) {
 		s.wakeAt = s.notBefore
 		return nil
@@ -105,9 +107,9 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 	switch step := step.(type) {
 	case steps.Rest:
 		d.idle(s, m, step.Reason, step.For)
+		s.settled = failover.IsSettled(v, step) && len(s.uncommitted) == 0
 		return s.dueCorrection(now)
 	case steps.Measure:
-		s.dependsOnObservations = true
 		d.idle(s, m, step.Reason, step.For)
 		d.refresh(s, m, step.Instances, step.Urgent)
 		for _, a := range step.Profiles {
@@ -118,7 +120,6 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 		}
 		return s.dueCorrection(now)
 	case steps.Prepare:
-		s.dependsOnObservations = true
 		s.wakeAfter(step.For)
 		d.refresh(s, m, step.Instances, false)
 		if step.Candidate.IsZero() || s.connected(step.Candidate) || now.Before(s.redialAt[step.Candidate]) {
@@ -258,12 +259,11 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 // viewOf returns the leader's view of a group. It includes the memory and the INFO from control
 // connections, and omits nodes that recently failed to take over leadership.
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
-	v := d.e.baseView(st, m)
+	v := d.e.baseView(st, m, d.observer(s))
 	v.Memory, v.LeadershipIndex, v.TransferredAt = s.memory, d.startIndex, d.e.transferredAt()
 	v.Reachable = slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool {
 		return d.e.transferFailedRecently(id, v.Now)
 	})
-	v.Observe = memoize(d.observer(s))
 	return v
 }
 

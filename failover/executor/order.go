@@ -110,7 +110,7 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 		return nil, steps.Begin{},
 			raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", o.Master)}
 	}
-	v := e.baseView(st, m)
+	v := e.baseView(st, m, e.o.Fleet.Observe)
 	var refusal error
 	if o.Kind == raftfsm.KindPlanned {
 		var blockers []failover.Blocker
@@ -243,7 +243,7 @@ func (e *Executor) measure(
 			if selects == nil {
 				return candidates.Selection{}, nil
 			}
-			return selects(e.baseView(st, m)), nil
+			return selects(e.baseView(st, m, e.o.Fleet.Observe)), nil
 		}
 		select {
 		case <-ctx.Done():

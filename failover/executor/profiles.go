@@ -23,7 +23,7 @@ const (
 // and waits for them for a limited time. It skips unresponsive instances, and does nothing if the
 // master is one of them.
 func (e *Executor) readProfiles(ctx context.Context, m *raftfsm.Master, order failover.Order) {
-	v := e.baseView(e.o.Cluster.State(), m)
+	v := e.baseView(e.o.Cluster.State(), m, e.o.Fleet.Observe)
 	wait := profileWait
 	if order.RefuseHarm {
 		wait = requiredProfileWait
