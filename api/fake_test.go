@@ -236,6 +236,8 @@ func (f fakeFleet) Observe(a raftfsm.Addr) (Observation, bool) {
 	return o, ok
 }
 
+func (fakeFleet) InMassFailure() bool { return false }
+
 func (f fakeFleet) Probed() int { return len(f) }
 
 func (fakeFleet) WithholdReason() string { return "" }

@@ -117,6 +117,8 @@ type Fleet interface {
 	// WithholdReason returns why this node does not vote on some or all instances, or "" if it
 	// votes on all.
 	WithholdReason() string
+	// InMassFailure reports whether many masters have just failed, so that routine work should wait.
+	InMassFailure() bool
 }
 
 // Order is a failover or switchover that an operator has requested.

@@ -15,7 +15,7 @@ import (
 // Raising a budget needs a reason in the commit message. The scheduler reads an observation
 // whenever it visits an instance. The commands of the checks have their budgets in test/sim.
 var (
-	idleObservations = budget.Budget{Max: 85, Unit: "observations read per idle instance and minute"}
+	idleObservations = budget.Budget{Max: 78, Unit: "observations read per idle instance and minute"}
 	idleChecks       = budget.Budget{Max: 6.2, Unit: "checks per idle instance and minute"}
 	idleFullChecks   = budget.Budget{Max: 0.35, Unit: "full checks per idle instance and minute"}
 )

@@ -20,6 +20,8 @@ type findingCache struct {
 	// nodesOutdated is set when a diagnosis has examined the nodes since the leader last did.
 	nodesOutdated bool
 	groups        map[string]*groupState
+	// due is the buffer of [findingCache.startDueChecks], which may list every group each second.
+	due []groupCheck
 }
 
 // groupState is the leader's record of the checks of one group.

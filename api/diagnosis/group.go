@@ -29,16 +29,11 @@ func (s *Service) observation(a raftfsm.Addr) (o api.Observation) {
 // [Service.recordSentinels].
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCheck) examination {
 	m, facts := t.master, s.baseFacts(st)
+	last := t.state.last // It does not change while the group is busy.
 	facts.SyncErrors = s.syncErrorsFor(m)
 	refused := map[raftfsm.Addr]redisconn.Refused{}
-	expired := t.last.incomplete || facts.Now.Sub(t.last.at) >= fullCheckInterval
-	troubled := doctor.NeedsEarlyRecheck(t.last.findings) || !t.last.copies.Since.IsZero()
-	full := t.changed || t.symptoms || expired || troubled
 	for _, in := range m.Instances {
-		refused[in.Addr] = t.last.refusedCommands(m, in.Addr)
-		o := s.observation(in.Addr)
-		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && !in.Isolated()
-		full = full || unlinked || o.Symptoms.Unsettled()
+		refused[in.Addr] = last.refusedCommands(m, in.Addr)
 	}
 	check := func(scope Scope) doctor.Group {
 		return checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
@@ -56,7 +51,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 				Scope: scope, Slowlog: doctor.RepeatedFailovers(m, facts.Now) != nil, Refused: refused[a],
 				Observation: o,
 			}
-			if t.last.holders == nil && mayBorrow(st, m, a) {
+			if last.holders == nil && mayBorrow(st, m, a) {
 				v.Borrow = s.borrow
 			}
 			return s.inspector.CheckUp(ctx, m, a, v)
@@ -65,15 +60,15 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	hasProblem := func(in doctor.Instance) bool {
 		return len(in.Sentinels) > 0 || in.ConnectError != "" || in.AuthError != "" || in.AtMaxClients
 	}
-	if !full && !slices.ContainsFunc(check(SentinelsOnly).Instances, hasProblem) {
-		t.last.refused = refused
-		return t.last
+	if !t.reason.needsFullCheck() && !slices.ContainsFunc(check(SentinelsOnly).Instances, hasProblem) {
+		last.refused = refused
+		return last
 	}
 	g := check(Everything)
-	limits := s.fillUnresponsive(&g, t.last)
-	holders := carryOverClientHosts(&g, t.last)
-	if t.last.appliesTo(m) {
-		g.Resyncs = t.last.copies
+	limits := s.fillUnresponsive(&g, last)
+	holders := carryOverClientHosts(&g, last)
+	if last.appliesTo(m) {
+		g.Resyncs = last.copies
 	}
 	g.Resyncs = g.Resyncs.Next(g, facts.Now)
 	facts.Groups = []doctor.Group{g}
@@ -83,7 +78,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 		refused: refused, memoryLimits: limits,
 		holders:           holders,
 		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
-		sentinelsRecorded: sentinels != "" && (t.last.sentinelsRecorded || s.recordSentinels(ctx, st, m, sentinels)),
+		sentinelsRecorded: sentinels != "" && (last.sentinelsRecorded || s.recordSentinels(ctx, st, m, sentinels)),
 	}
 }
 

@@ -163,6 +163,8 @@ func (f fakeFleet) Observe(a raftfsm.Addr) (api.Observation, bool) {
 	return o, ok
 }
 
+func (fakeFleet) InMassFailure() bool { return false }
+
 // fakeLocal holds the node-local settings.
 type fakeLocal struct {
 	ip    string

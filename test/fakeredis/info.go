@@ -3,6 +3,7 @@ package fakeredis
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,7 @@ func (c *client) info(args []string) string {
 	if wants("stats") {
 		b.section("Stats")
 		b.WriteString(idleStats)
+		b.field("pubsub_channels", i.subscribedChannels())
 	}
 	if wants("replication") {
 		i.infoReplication(&b)
@@ -61,6 +63,15 @@ func (c *client) info(args []string) string {
 		}
 	}
 	return bulk(b.String())
+}
+
+// subscribedChannels returns the number of channels that have a subscriber.
+func (i *Instance) subscribedChannels() int {
+	channels := map[string]bool{}
+	for _, c := range i.clients() {
+		maps.Copy(channels, c.channels)
+	}
+	return len(channels)
 }
 
 // infoSize is the approximate size, in bytes, of all sections of a master with a few replicas.

@@ -3,7 +3,8 @@ package fakeredis
 import "strings"
 
 // The clients and stats sections have every field of Redis 7.0, so that benchmarks include the cost
-// of parsing them. All values are 0, so they never indicate a problem.
+// of parsing them. All values are 0, so they never indicate a problem. Only pubsub_channels is
+// simulated.
 var (
 	idleClients = zeroFields(`
 		connected_clients cluster_connections maxclients client_recent_max_input_buffer
@@ -14,7 +15,7 @@ var (
 		instantaneous_output_kbps instantaneous_input_repl_kbps instantaneous_output_repl_kbps rejected_connections
 		sync_full sync_partial_ok sync_partial_err expired_keys expired_stale_perc expired_time_cap_reached_count
 		expire_cycle_cpu_milliseconds evicted_keys evicted_clients total_eviction_exceeded_time
-		current_eviction_exceeded_time keyspace_hits keyspace_misses pubsub_channels pubsub_patterns
+		current_eviction_exceeded_time keyspace_hits keyspace_misses pubsub_patterns
 		pubsubshard_channels latest_fork_usec total_forks migrate_cached_sockets slave_expires_tracked_keys
 		active_defrag_hits active_defrag_misses active_defrag_key_hits active_defrag_key_misses
 		total_active_defrag_time current_active_defrag_time tracking_total_keys tracking_total_items
