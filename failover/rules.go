@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// DependsOnObservations reports, from the state alone, whether the next step for a group can change
-// when an observation changes. If not, the executor need not evaluate the group after every probe.
+// DependsOnObservations reports, from the state alone, whether a routine probe may change the next
+// step for a group.
 func DependsOnObservations(m *raftfsm.Master) bool {
 	failureSuspected := m.IsODown() || len(m.Votes) > 0
 	failoverPending := m.Await != nil || m.Failover != nil
@@ -51,9 +51,14 @@ func IsSettled(v observed.View, next steps.Step) bool {
 		return false
 	}
 	hasException := slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
-		return in.Maintenance != nil || in.Isolated()
+		_, limitsToRestore := m.OriginalLimits(in.Addr)
+		return in.Maintenance != nil || in.Isolated() || limitsToRestore
 	})
-	return v.Memory.Roles.SoleMaster && !hasException && !m.PausedOrHeld() && !DependsOnObservations(m)
+	if hasException || m.PausedOrHeld() || DependsOnObservations(m) {
+		return false
+	}
+	// A replica that waits for a retry or for its turn causes no step yet.
+	return v.Memory.Roles.SoleMaster && topology.Reconcile(v).Done
 }
 
 // Next returns the next step for a group, and never nil. It depends only on the view, so a new

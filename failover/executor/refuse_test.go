@@ -423,3 +423,23 @@ func TestStepOfAClosedFailover(t *testing.T) {
 		}
 	})
 }
+
+// Nothing reports that an instance accepts REPLICAOF again, so the group must not count as settled
+// while it waits for a retry. The durations cover all phases of the scan of settled groups.
+func TestRefusedRepointIsRetried(t *testing.T) {
+	for _, refusal := range []time.Duration{30 * time.Second, 50 * time.Second, 70 * time.Second} {
+		play(t, func(t *testing.T, w *harness) {
+			all := w.redis(2)
+			w.lead("a", nil)
+			w.pass(20 * time.Second)
+			all[2].Deny("replicaof", "slaveof")
+			all[2].Replicate(all[1].Addr())
+			w.pass(refusal)
+			if w.converged() {
+				t.Fatal("the replica was repointed although it refuses the command")
+			}
+			all[2].Deny()
+			w.until("repointed", 16*time.Second, w.converged)
+		})
+	}
+}
