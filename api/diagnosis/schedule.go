@@ -20,7 +20,7 @@ const (
 	// maxChecksPerSecond limits how many instances the leader checks per second. With more than 500
 	// instances, each may be checked less often than checkInterval.
 	maxChecksPerSecond = 50
-	// maxRoutineChecksPerSecond is the lower limit for checks with [reasonRoutine].
+	// maxRoutineChecksPerSecond limits how many of those checks may have [reasonRoutine].
 	maxRoutineChecksPerSecond = 10
 )
 
@@ -56,14 +56,6 @@ func (r checkReason) rank() checkReason {
 	return r
 }
 
-// limit returns how many instances may be checked in one second, before checks for this reason have to wait.
-func (r checkReason) limit() int {
-	if r == reasonRoutine {
-		return maxRoutineChecksPerSecond
-	}
-	return maxChecksPerSecond
-}
-
 // groupCheck is one scheduled check of a group.
 type groupCheck struct {
 	master *raftfsm.Master
@@ -72,7 +64,7 @@ type groupCheck struct {
 }
 
 // startDueChecks returns the checks to run in this second and marks their groups as busy. They are
-// ordered by rank, then by waiting time, and limited by [checkReason.limit]. It skips groups whose
+// ordered by rank, then by waiting time, and limited to the rates above. It skips groups whose
 // master is being replaced, and forgets groups that were removed. If onlySymptoms is true, it
 // starts checks only for that reason.
 func (c *findingCache) startDueChecks(
@@ -92,21 +84,24 @@ func (c *findingCache) startDueChecks(
 		if g.busy || replacing {
 			continue
 		}
-		if reason := g.reasonToCheck(m, now, observe); reason == reasonSymptoms || reason != notDue && !onlySymptoms {
+		if reason := g.reasonToCheck(m, now, observe, onlySymptoms); reason != notDue {
 			due = append(due, groupCheck{master: m, state: g, reason: reason})
 		}
 	}
 	slices.SortFunc(due, func(a, b groupCheck) int {
 		return cmp.Or(cmp.Compare(a.reason.rank(), b.reason.rank()), a.state.checkedAt.Compare(b.state.checkedAt))
 	})
-	n := 0
-	for visits := 0; n < len(due) && visits < due[n].reason.limit(); n++ {
+	n, visits, routineVisits := 0, 0, 0
+	for ; n < len(due) && visits < maxChecksPerSecond && routineVisits < maxRoutineChecksPerSecond; n++ {
 		g := due[n].state
 		if g.outdated {
 			g.last.refused = nil
 		}
 		g.busy, g.outdated, g.checkedAt = true, false, now
 		visits += len(due[n].master.Instances)
+		if due[n].reason == reasonRoutine {
+			routineVisits += len(due[n].master.Instances)
+		}
 	}
 	c.due = due
 	return slices.Clone(due[:n])
@@ -135,6 +130,7 @@ func (g *groupState) reasonToCheck(
 	m *raftfsm.Master,
 	now time.Time,
 	observe func(raftfsm.Addr) api.Observation,
+	onlySymptoms bool,
 ) checkReason {
 	var newSymptoms, troubled, subscribers bool
 	for i := range m.Instances {
@@ -147,13 +143,14 @@ func (g *groupState) reasonToCheck(
 	}
 	last := &g.last
 	changed := g.outdated || !last.appliesTo(m) || last.master.Revision != m.Revision
+	// A lasting incident goes first only every other second, so that it cannot starve the rest.
+	symptoms := newSymptoms || now.Unix()%2 == 0 && doctor.HurtsClients(last.findings)
 	switch {
-	case !changed && !newSymptoms && now.Sub(g.checkedAt) < checkInterval:
+	case onlySymptoms && !symptoms, !changed && !newSymptoms && now.Sub(g.checkedAt) < checkInterval:
 		return notDue
 	case last.master != nil && !last.appliesTo(m):
 		return reasonNewMaster
-	// A lasting incident goes first only every other second, so that it cannot starve the rest.
-	case newSymptoms, now.Unix()%2 == 0 && doctor.HurtsClients(last.findings):
+	case symptoms:
 		return reasonSymptoms
 	case changed:
 		return reasonChanged

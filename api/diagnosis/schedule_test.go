@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,8 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// quietFleet reports healthy instances without subscribers, except for the one at the host in
-// subscribed.
+// quietFleet reports healthy instances without subscribers, except for those whose host starts
+// with subscribed.
 type quietFleet struct {
 	fakeFleet
 	subscribed  atomic.Value
@@ -22,7 +23,8 @@ type quietFleet struct {
 }
 
 func (f *quietFleet) Observe(a raftfsm.Addr) (api.Observation, bool) {
-	info := &detector.Info{Clients: detector.Clients{NoSubscribers: f.subscribed.Load() != a.Host}}
+	prefix, ok := f.subscribed.Load().(string)
+	info := &detector.Info{Clients: detector.Clients{NoSubscribers: !strings.HasPrefix(a.Host, prefix) || !ok}}
 	return api.Observation{Connected: true, LastAnyReply: time.Now(), Info: info, InfoAt: time.Now()}, true
 }
 
@@ -57,6 +59,21 @@ func TestRoutineChecksHaveALowerLimit(t *testing.T) {
 		if _, full := c.takeCounts(); full != 1000 {
 			t.Errorf("got %d full checks in %v; want one of each instance", full, fullCheckInterval)
 		}
+	})
+}
+
+// 250 instances with subscribers use half of the limit, which leaves room for the routine checks.
+func TestOtherChecksDoNotStarveRoutineChecks(t *testing.T) {
+	leadingMany(t, func(t *testing.T, h harness, _ *countingInspector, f *quietFleet) {
+		f.subscribed.Store("10.2.0.")
+		pass(140 * time.Second)
+		h.service.cache.update(func() {
+			for name, g := range h.service.cache.groups {
+				if since := time.Since(g.checkedAt); since >= 140*time.Second {
+					t.Fatalf("%s was last checked %v ago; want a routine check since then", name, since)
+				}
+			}
+		})
 	})
 }
 
