@@ -36,7 +36,9 @@ override values from the Sentinels.
 The import updates a master that already exists in sentineld only if that master is paused. If the
 master is not paused, the command only reports how the imported configuration differs from the
 current one. With --dry-run, nothing is changed, and the command exits with code 5 if there are
-changes to make.`,
+changes to make.
+
+After the first 1,000 changes, the command makes 50 changes per second, as apply does.`,
 		Example: `  # Preview the import
   sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 --dry-run
 

@@ -132,6 +132,10 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool {
 		return c.Request == nil || c.Err != nil
 	})
+	if paced := time.Duration(len(changes)-unpacedChanges) * changeInterval; paced >= time.Second && !dryRun {
+		a.Console.Noticef("making %d changes at a limited rate; this takes about %v", len(changes),
+			paced.Round(time.Second))
+	}
 	var fatal atomic.Pointer[error]
 	one := func(c *plan.Change) {
 		if err := a.attempt(ctx, try, c, dryRun); err != nil {
@@ -149,6 +153,9 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 		}
 		if i >= unpacedChanges && !dryRun && fatal.Load() == nil {
 			<-pace.C
+		}
+		if err := ctx.Err(); err != nil {
+			fatal.CompareAndSwap(nil, &err)
 		}
 		running.Go(func() error {
 			if first := fatal.Load(); first != nil {

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -177,13 +178,32 @@ func TestManyChangesArePaced(t *testing.T) {
 				}
 				succeed := func(context.Context, *plan.Change, bool) (bool, error) { return true, nil }
 				began := time.Now()
-				(&Applier{Console: &console.Console{}}).attemptAll(t.Context(), succeed, changes, c.dryRun)
+				(&Applier{Console: &console.Console{Err: io.Discard}}).attemptAll(t.Context(), succeed, changes, c.dryRun)
 				if took := time.Since(began); took != c.want {
 					t.Errorf("the changes took %v; want %v", took, c.want)
 				}
 			})
 		})
 	}
+}
+
+// An interrupt between two paced changes leaves no doubt about the changes that were not sent.
+func TestInterruptWhilePaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		changes := make([]*plan.Change, unpacedChanges+10)
+		for i := range changes {
+			changes[i] = &plan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(changeInterval*5/2, cancel)
+		try := func(ctx context.Context, _ *plan.Change, _ bool) (bool, error) { return true, ctx.Err() }
+		(&Applier{Console: &console.Console{}}).attemptAll(ctx, try, changes, false)
+		for i, c := range changes {
+			if sent := i < unpacedChanges+2; c.Done != sent || c.Skipped == sent {
+				t.Errorf("change %d: got done %t, skipped %t; want done %t", i, c.Done, c.Skipped, sent)
+			}
+		}
+	})
 }
 
 // TestAttemptAgain checks that a change with an unknown outcome, as after a leader change, is sent
