@@ -1,67 +1,98 @@
 package probe
 
 import (
-	"sync/atomic"
+	"sync"
 	"time"
 )
 
 // When many masters fail at once, the CPU limits how fast they are replaced. Routine work then
 // yields to the failovers.
 const (
-	// massFailureSize is the number of masters that must be down at the same time.
-	massFailureSize = 10
-	// massFailureLimit is how long after the latest failure work yields, because some masters may
-	// have no replica that can take over.
-	massFailureLimit = 10 * time.Second
-	// maxProbeDeferral keeps readings within the age that [InfoEvery] promises.
+	// A mass failure means that massFailureSize masters have gone down within massFailureWindow, and that
+	// as many are still waiting for a successor. The window ends it even if they have no usable replica.
+	massFailureSize   = 10
+	massFailureWindow = 10 * time.Second
+	// maxProbeDeferral limits how much later a hang is detected if its probe is deferred.
 	maxProbeDeferral = 3 * time.Second
+	// overloadDelay is how long a goroutine must have waited for the CPU to show an overload.
+	overloadDelay = 20 * time.Millisecond
 )
 
-// downMasters counts the masters that this node considers down, and that have not been replaced.
+// downMasters tracks the masters that this node considers down, and that have not been replaced.
 type downMasters struct {
-	count atomic.Int64
-	// latestAt is when the count last rose, or nil.
-	latestAt atomic.Pointer[time.Time]
+	mu    sync.Mutex
+	count int
+	// latest holds the times of the latest failures, oldest first.
+	latest [massFailureSize]time.Time
+}
+
+// add counts a master that has gone down, and reports whether that begins a mass failure.
+func (d *downMasters) add(now time.Time) (began bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	was := d.areMany(now)
+	d.count++
+	copy(d.latest[:], d.latest[1:])
+	d.latest[massFailureSize-1] = now
+	return !was && d.areMany(now)
+}
+
+// remove stops counting a master that has returned or has been replaced.
+func (d *downMasters) remove() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.count--
+}
+
+// areMany reports whether there is a mass failure. The caller holds mu.
+func (d *downMasters) areMany(now time.Time) bool {
+	return d.count >= massFailureSize && now.Sub(d.latest[0]) < massFailureWindow
 }
 
 // InMassFailure reports whether many masters have just failed and are waiting for their failovers.
 func (f *Fleet) InMassFailure() bool {
-	d := &f.downMasters
-	return d.count.Load() >= massFailureSize && time.Since(*d.latestAt.Load()) < massFailureLimit
+	f.downMasters.mu.Lock()
+	defer f.downMasters.mu.Unlock()
+	return f.downMasters.areMany(time.Now())
 }
 
 // setDownMaster sets whether this watch is counted in [Fleet.downMasters]. The caller holds mu.
 func (w *watch) setDownMaster(down bool) {
-	d := &w.f.downMasters
 	switch {
 	case down && !w.countedDownMaster:
-		began := !w.f.InMassFailure()
-		d.latestAt.Store(new(time.Now()))
-		if d.count.Add(1) >= massFailureSize && began && w.f.opts.OnMassFailure != nil {
+		if w.f.downMasters.add(time.Now()) && w.f.opts.OnMassFailure != nil {
 			w.f.opts.OnMassFailure()
 		}
 	case !down && w.countedDownMaster:
-		d.count.Add(-1)
+		w.f.downMasters.remove()
 	}
 	w.countedDownMaster = down
 }
 
-// deferral returns how long the probe that is due now should wait for the failovers of other groups.
-// Only a routine probe of a responsive instance waits. The caller holds mu.
+// isOverloaded reports whether the node has thousands of probes to send, and its goroutines wait for
+// the CPU. That happens during a garbage collection on a busy machine. Raft's heartbeats would then
+// queue behind the probes, and the leader would lose its lease.
+func (f *Fleet) isOverloaded(now time.Time) bool {
+	return f.stretch.Load() > 1000 && f.Overdue(now) > overloadDelay
+}
+
+// deferral returns how long the probe that is due now should wait for more urgent work.
+// The result is positive only for a routine probe of a responsive instance. The caller holds mu.
 func (w *watch) deferral(now time.Time) time.Duration {
-	if !w.f.InMassFailure() {
+	if !w.f.InMassFailure() && !w.f.isOverloaded(now) {
 		return 0
 	}
 	_, silent := w.track.SilenceSince()
 	if silent || w.plan.failoverLikely || w.failoverMayBeNear(now) || w.isLoadingMaster() || w.symptoms.Unconfirmed() {
 		return 0
 	}
-	return probeDeferral(w.period(), w.plan.limits.DownAfter)
+	return min(probeDeferral(w.period(), w.plan.limits.DownAfter), w.infoAt.Add(maxInfoAge).Sub(now))
 }
 
 // probeDeferral returns the longest delay of one probe that leaves a healthy instance looking
 // responsive. The brake distrusts an instance after two periods without a reply, and the leader
 // prepares a failover after half of down-after.
 func probeDeferral(period, downAfter time.Duration) time.Duration {
-	return max(0, min(period*3/4, downAfter*45/100-period, maxProbeDeferral))
+	longestGap := min(period*7/4, downAfter*45/100)
+	return max(0, min(longestGap-roundUpToGrid(period), maxProbeDeferral))
 }

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
 // withGroups runs a test on a fleet that probes the given number of groups, each with one replica.
@@ -34,6 +36,7 @@ func TestMassFailureIsTemporary(t *testing.T) {
 					wantCalls)
 			}
 		}
+		restart := func(i *fakeredis.Instance) { i.Restart(false) }
 		r.start()
 		time.Sleep(3 * time.Second)
 		for i := range massFailureSize - 1 {
@@ -45,14 +48,22 @@ func TestMassFailureIsTemporary(t *testing.T) {
 		r.at(masterOf(massFailureSize - 1)).Crash()
 		time.Sleep(2 * time.Second)
 		check("with enough masters", true, 1)
-		time.Sleep(massFailureLimit)
+		time.Sleep(massFailureWindow)
 		check("after the time limit", false, 1)
 
 		r.at(masterOf(massFailureSize)).Crash()
 		time.Sleep(2 * time.Second)
-		check("after a further failure", true, 2)
-		r.at(masterOf(0)).Restart(false)
-		r.at(masterOf(1)).Restart(false)
+		check("after a single further failure", false, 1)
+
+		for _, change := range []func(*fakeredis.Instance){restart, (*fakeredis.Instance).Crash} {
+			for i := range massFailureSize {
+				change(r.at(masterOf(i)))
+			}
+			time.Sleep(2 * time.Second)
+		}
+		check("after a second mass failure", true, 2)
+		restart(r.at(masterOf(0)))
+		restart(r.at(masterOf(1)))
 		time.Sleep(2 * time.Second)
 		check("after two masters have returned", false, 2)
 	}, "down-after-milliseconds", "1000")
@@ -91,11 +102,34 @@ func TestProbesYieldToMassFailure(t *testing.T) {
 	}, "down-after-milliseconds", "30000", "crash-after-milliseconds", "500")
 }
 
+func TestOverload(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		stretch int64
+		late    time.Duration
+		want    bool
+	}{
+		{"many probes, on time", 3000, 0, false},
+		{"many probes, late", 3000, 2 * overloadDelay, true},
+		{"few probes, late", 1000, 2 * overloadDelay, false},
+	} {
+		withHarness(t, nil, func(r *harness) {
+			r.fleet.stretch.Store(c.stretch)
+			r.fleet.pulse.Beat(time.Now())
+			if got := r.fleet.isOverloaded(time.Now().Add(gridStep + c.late)); got != c.want {
+				t.Errorf("%s: got %t, want %t", c.name, got, c.want)
+			}
+		})
+	}
+}
+
 func TestProbeDeferral(t *testing.T) {
 	for _, c := range []struct{ period, downAfter, want time.Duration }{
 		{2 * time.Second, 30 * time.Second, 1500 * time.Millisecond},
 		{6 * time.Second, 30 * time.Second, 3 * time.Second},
 		{400 * time.Millisecond, time.Second, 50 * time.Millisecond},
+		{333 * time.Millisecond, time.Second, 50 * time.Millisecond},
+		{110 * time.Millisecond, 1100 * time.Millisecond, 0},
 		{50 * time.Millisecond, 100 * time.Millisecond, 0},
 	} {
 		if got := probeDeferral(c.period, c.downAfter); got != c.want {

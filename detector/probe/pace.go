@@ -81,13 +81,19 @@ func gridPhase(s *raftfsm.State, self string) time.Duration {
 // gridOrigin returns the origin of this node's probe grid.
 func (f *Fleet) gridOrigin() time.Time { return f.origin.Add(time.Duration(f.phase.Load())) }
 
+// roundUpToGrid returns the real interval between probes with the given period.
+func roundUpToGrid(period time.Duration) time.Duration {
+	step := min(gridStep, period)
+	return (period + step - 1) / step * step
+}
+
 // nextProbeTime returns the first probe time after now. Probe times lie on a grid shared by the
 // process, so that one wake-up serves many instances. seed spreads instances with a long period
 // over the steps of the grid.
 func nextProbeTime(origin, now time.Time, period time.Duration, seed uint64) time.Time {
 	step := min(gridStep, period)
-	slots := uint64((period + step - 1) / step)
-	period = time.Duration(slots) * step
+	period = roundUpToGrid(period)
+	slots := uint64(period / step)
 	first := origin.Add(time.Duration(seed%slots) * step)
 	if now.Before(first) {
 		return first
