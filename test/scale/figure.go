@@ -62,8 +62,8 @@ var figures = []figure{
 		id: "many-memory", what: "9,000 masters, idle: resident memory of the largest node",
 		unit: "MiB", target: atMost(420),
 	},
-	{id: "many-false", what: "9,000 masters, idle: false down events", target: never()},
-	{id: "many-elections", what: "9,000 masters, idle: leader elections", target: never()},
+	{id: "many-false", what: "9,000 masters, added and idle: false down events", target: never()},
+	{id: "many-elections", what: "9,000 masters, added and idle: leader elections", target: never()},
 	{
 		id: "rack-median", what: "900 of 9,000 masters killed together: median failover time, including detection",
 		unit: "ms",

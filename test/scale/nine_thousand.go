@@ -30,7 +30,7 @@ func nineThousand(ctx context.Context, o Options, _ subject) (out sample, err er
 		return nil, err
 	}
 	out = sample{}
-	for _, step := range []func(context.Context, sample) error{w.importMany, w.idleWithMany, w.killRack} {
+	for _, step := range []func(context.Context, sample) error{w.importAndIdle, w.killRack} {
 		if err := step(ctx, out); err != nil {
 			return nil, err
 		}
@@ -68,8 +68,9 @@ func (w *setup) importMany(ctx context.Context, out sample) error {
 	return w.settle(ctx)
 }
 
-// idleWithMany measures the idle cluster, and counts its down events and elections.
-func (w *setup) idleWithMany(ctx context.Context, out sample) error {
+// importAndIdle adds the remaining groups, and measures the idle cluster. It counts the down events
+// and elections of both phases.
+func (w *setup) importAndIdle(ctx context.Context, out sample) error {
 	down, err := w.recordDownEvents(ctx)
 	if err != nil {
 		return err
@@ -77,6 +78,9 @@ func (w *setup) idleWithMany(ctx context.Context, out sample) error {
 	defer down.stop()
 	before, err := w.highestTerm(ctx)
 	if err != nil {
+		return err
+	}
+	if err := w.importMany(ctx, out); err != nil {
 		return err
 	}
 	if err := w.measureIdle(ctx, out, "many", w.o.Rest); err != nil {
