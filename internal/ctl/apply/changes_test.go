@@ -178,7 +178,8 @@ func TestManyChangesArePaced(t *testing.T) {
 				}
 				succeed := func(context.Context, *plan.Change, bool) (bool, error) { return true, nil }
 				began := time.Now()
-				(&Applier{Console: &console.Console{Err: io.Discard}}).attemptAll(t.Context(), succeed, changes, c.dryRun)
+				a := &Applier{Console: &console.Console{Err: io.Discard}}
+				a.attemptAll(t.Context(), succeed, changes, c.dryRun)
 				if took := time.Since(began); took != c.want {
 					t.Errorf("the changes took %v; want %v", took, c.want)
 				}
