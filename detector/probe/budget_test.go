@@ -16,7 +16,7 @@ import (
 // the next probe, and a share of the fleet's periodic work.
 var (
 	pingAllocations = budget.Budget{Max: 4.5, RaceExtra: 1, Unit: "allocations per PING"}
-	pingBytes       = budget.Budget{Max: 130, Unit: "bytes allocated per PING"}
+	pingBytes       = budget.Budget{Max: 130, RaceExtra: 16, Unit: "bytes allocated per PING"}
 	infoAllocations = budget.Budget{Max: 14, RaceExtra: 3, Unit: "allocations per INFO"}
 	infoBytes       = budget.Budget{Max: 2750, Unit: "bytes allocated per INFO"}
 )

@@ -13,7 +13,7 @@ import (
 // Sizes of a connection's buffers, in bytes.
 const (
 	firstBuffer   = 128
-	maxKeptBuffer = 256 // A larger buffer is released after its exchange.
+	maxKeptBuffer = 512 // A larger buffer is released after its exchange.
 	infoBuffer    = 16 << 10
 	maxDepth      = 8
 	maxLine       = 64 << 10

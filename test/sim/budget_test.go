@@ -31,7 +31,7 @@ var (
 
 	// This is the average of the three nodes. It excludes goroutine stacks. The allowance per cluster is
 	// for values that are initialized on first use.
-	liveHeap = budget.Budget{Max: 10300, PerCluster: 8000, Unit: "bytes of live heap per instance and node"}
+	liveHeap = budget.Budget{Max: 10500, PerCluster: 8000, Unit: "bytes of live heap per instance and node"}
 
 	// The allowance per cluster is for the down reports, which each node sends in a few batches.
 	failoverEntries = budget.Budget{Max: 5, PerCluster: 30, Unit: "log entries per failover"}
@@ -71,6 +71,13 @@ func TestBudgetOfIdleInstances(t *testing.T) {
 }
 
 func TestBudgetOfLiveHeap(t *testing.T) {
+	// Libraries such as protobuf build tables on first use. Those belong to the process, not to an instance.
+	simulate(t, 3, func(_ *testing.T, w *harness) {
+		w.start()
+		w.addPairs(1)
+		w.monitorWithDefaults()
+		w.passUnchecked(12 * time.Second)
+	})
 	checkBudgets(t, func(w *harness, groups int) budget.Costs {
 		w.addPairs(groups)
 		memory := budget.MeasureMemory(func() {
