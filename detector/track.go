@@ -315,10 +315,3 @@ func (t *Track) Describe(o *Observation) {
 	o.LastPong, o.LastPingSent = t.lastPong, t.pendingSince
 	o.Outage = t.Outage()
 }
-
-// Observation returns an observation of the instance at a with only the fields of [Track.Describe].
-func (t *Track) Observation(a raftfsm.Addr) Observation {
-	o := Observation{Addr: a}
-	t.Describe(&o)
-	return o
-}

@@ -256,7 +256,7 @@ func TestTrackNoticesAReboot(t *testing.T) {
 		want bool
 	}{{processA, false}, {infoPong, false}, {processB, true}, {loading, true}, {pong, false}} {
 		s.do(&tr, moment(i))
-		if got := tr.Observation(raftfsm.Addr{}).Rebooted; got != s.want {
+		if got := describe(&tr).Rebooted; got != s.want {
 			t.Errorf("step %d: got %v; want %v", i, got, s.want)
 		}
 	}
@@ -281,7 +281,7 @@ func moment(ms int) time.Time {
 }
 
 func describe(t *Track) string {
-	o := t.Observation(raftfsm.Addr{})
+	o := describe(t)
 	switch {
 	case o.Down:
 		return "down " + raftfsm.CauseName(o.Cause) + " since " +
@@ -311,4 +311,10 @@ func TestRebootLimitSpansProcesses(t *testing.T) {
 			t.Errorf("down is %t after %d s", track.Down(), 3*(n+1))
 		}
 	}
+}
+
+// describe returns a new observation with the fields of [Track.Describe].
+func describe(t *Track) (o Observation) {
+	t.Describe(&o)
+	return o
 }
