@@ -8,6 +8,9 @@ const (
 	LongestProbePeriod  = 2 * time.Second
 )
 
+// MaxInfoAge is the age that the latest INFO of a responsive instance does not exceed.
+const MaxInfoAge = 15 * time.Second
+
 // ProbePeriod returns the interval between probes: a tenth of down-after, clamped to the limits.
 func ProbePeriod(downAfter time.Duration) time.Duration {
 	return min(max(downAfter/10, ShortestProbePeriod), LongestProbePeriod)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -166,8 +167,5 @@ func (g *groupState) reasonToCheck(
 // rulesOutSubscribers reports whether a current INFO shows that an instance has no subscribers.
 // Every Sentinel subscribes to the hello channel.
 func rulesOutSubscribers(o *api.Observation, now time.Time) bool {
-	return o.Connected && o.Info != nil && o.Info.Clients.NoSubscribers && now.Sub(o.InfoAt) < maxInfoAge
+	return o.Connected && o.Info != nil && o.Info.Clients.NoSubscribers && now.Sub(o.InfoAt) < detector.MaxInfoAge
 }
-
-// maxInfoAge is the age that the latest INFO of a responsive instance never exceeds.
-const maxInfoAge = 15 * time.Second

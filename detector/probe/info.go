@@ -9,10 +9,9 @@ import (
 
 const (
 	// InfoEvery is how often an INFO replaces a PING. The probe nearest to the due time is used, so
-	// a reading is at most maxInfoAge old even if probes are rare. Load balancer checks and the health
-	// check of a group reject readings older than 20 s.
-	InfoEvery  = 10 * time.Second
-	maxInfoAge = 15 * time.Second
+	// a reading is at most [detector.MaxInfoAge] old even if probes are rare. Load balancer checks and
+	// the health check of a group reject readings older than 20 s.
+	InfoEvery = 10 * time.Second
 	// fastInfoInterval is the shorter INFO interval that applies after INFO was refused, or while a
 	// replica is not receiving its master's writes. Such a replica cannot be promoted after its
 	// master fails until it has been seen in sync under the master's current history, and its lag
