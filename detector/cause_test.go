@@ -24,11 +24,11 @@ func TestCurrentCause(t *testing.T) {
 		track.RecordReply(now, ProbePing, ReplyMisconf)
 		track.RecordReply(now, ProbeInfo, ReplyPong)
 		track.UpdateDownState(now.Add(time.Second), limits)
-		if o := describe(&track); o.CurrentCause() != raftfsm.CauseError || o.Refusal != ReplyMisconf {
+		if o := observationOf(&track); o.CurrentCause() != raftfsm.CauseError || o.Refusal != ReplyMisconf {
 			t.Fatalf("got %+v, want MISCONF", o)
 		}
 		fail(&track, now.Add(2*time.Second))
-		o := describe(&track)
+		o := observationOf(&track)
 		if o.CurrentCause() != want || o.DownReason() != raftfsm.CauseName(want) || o.Refusal != ReplyNone ||
 			o.Cause != raftfsm.CauseError {
 			t.Errorf("got %+v (%s), want the current cause %v, and the SDOWN cause unchanged", o, o.DownReason(), want)

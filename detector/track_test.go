@@ -256,7 +256,7 @@ func TestTrackNoticesAReboot(t *testing.T) {
 		want bool
 	}{{processA, false}, {infoPong, false}, {processB, true}, {loading, true}, {pong, false}} {
 		s.do(&tr, moment(i))
-		if got := describe(&tr).Rebooted; got != s.want {
+		if got := observationOf(&tr).Rebooted; got != s.want {
 			t.Errorf("step %d: got %v; want %v", i, got, s.want)
 		}
 	}
@@ -281,7 +281,7 @@ func moment(ms int) time.Time {
 }
 
 func describe(t *Track) string {
-	o := describe(t)
+	o := observationOf(t)
 	switch {
 	case o.Down:
 		return "down " + raftfsm.CauseName(o.Cause) + " since " +
@@ -313,8 +313,8 @@ func TestRebootLimitSpansProcesses(t *testing.T) {
 	}
 }
 
-// describe returns a new observation with the fields of [Track.Describe].
-func describe(t *Track) (o Observation) {
+// observationOf returns a new observation with the fields of [Track.Describe].
+func observationOf(t *Track) (o Observation) {
 	t.Describe(&o)
 	return o
 }
