@@ -19,6 +19,8 @@ import (
 // Net is a network of instances. If it is created inside a testing/synctest bubble, it uses the
 // bubble's virtual time. One lock guards all of its state, and is never held while waiting.
 type Net struct {
+	batchReplies bool // see [Net.BatchReplies]
+
 	mu        sync.Mutex
 	instances map[raftfsm.Addr]*Instance
 	order     []*Instance                  // in the order they were added
@@ -245,6 +247,11 @@ func (n *Net) LogOnly(keep func(args []string) bool) {
 	defer n.mu.Unlock()
 	n.keep = keep
 }
+
+// BatchReplies makes the servers send the replies to a pipeline in one write, as Redis does. By default,
+// each reply is sent separately, so that a test can inject a fault between two commands. Call it before
+// the first connection is opened.
+func (n *Net) BatchReplies() { n.batchReplies = true }
 
 // Close closes every connection and waits until all goroutines have exited.
 func (n *Net) Close() {

@@ -65,6 +65,7 @@ func (i *Instance) accept(conn net.Conn, host string) {
 func (c *client) serve() {
 	defer c.disconnect()
 	r := bufio.NewReaderSize(c.conn, 512)
+	var unsent []byte
 	for {
 		args, err := readCommand(r)
 		if err != nil {
@@ -78,6 +79,13 @@ func (c *client) serve() {
 			return
 		}
 		reply, closing := c.execute(args, r.Buffered() > 0)
+		if c.instance.net.batchReplies && r.Buffered() > 0 && !closing {
+			unsent = append(unsent, reply...)
+			continue
+		}
+		if unsent != nil {
+			reply, unsent = append(unsent, reply...), nil
+		}
 		if _, err := c.conn.Write(reply); err != nil || closing {
 			return
 		}
