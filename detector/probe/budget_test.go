@@ -17,8 +17,8 @@ import (
 var (
 	pingAllocations = budget.Budget{Max: 4.5, RaceExtra: 1, Unit: "allocations per PING"}
 	pingBytes       = budget.Budget{Max: 130, RaceExtra: 16, Unit: "bytes allocated per PING"}
-	infoAllocations = budget.Budget{Max: 14, RaceExtra: 3, Unit: "allocations per INFO"}
-	infoBytes       = budget.Budget{Max: 2750, Unit: "bytes allocated per INFO"}
+	infoAllocations = budget.Budget{Max: 12, RaceExtra: 3, Unit: "allocations per INFO"}
+	infoBytes       = budget.Budget{Max: 2200, Unit: "bytes allocated per INFO"}
 )
 
 // These are the replies to INFO everything of a Redis 7.0 master with 5,000 keys and of its replica.

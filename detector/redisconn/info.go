@@ -2,7 +2,6 @@ package redisconn
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -73,35 +72,34 @@ func (c *Conn) nextInfoCommands() [][]string {
 
 // Info reads and parses INFO. If the instance rejects the command, the error is a [ReplyError].
 func (c *Conn) Info(ctx context.Context) (*detector.Info, error) {
-	var a infoReply
-	err := c.roundTrip(ctx, maxLargeReply, func() error { return a.read(c) }, c.nextInfoCommands()...)
-	return a.info, cmp.Or(err, a.replyErr)
+	var replies infoReplies
+	err := c.roundTrip(ctx, maxLargeReply, func() error { return replies.read(c) }, c.nextInfoCommands()...)
+	if err != nil {
+		return nil, err
+	}
+	defer c.in.finish()
+	return c.parseInfo(replies)
 }
 
 // InfoLate continues to read the reply to a [Conn.Info] call that timed out, and sends nothing.
 // After a reply, the connection is usable again; see [Conn.ReadLate].
 func (c *Conn) InfoLate(ctx context.Context) (*detector.Info, error) {
-	var a infoReply
-	err := c.resumeRead(ctx, len(c.nextInfoCommands()), func() error { return a.read(c) })
-	return a.info, cmp.Or(err, a.replyErr)
-}
-
-// infoReply is the result of an INFO exchange.
-type infoReply struct {
-	info     *detector.Info
-	replyErr error // The reply was complete, but was an error or could not be parsed.
-}
-
-// read reads the INFO replies and parses them into a, directly from the connection's buffer. It
-// returns only connection errors; an error reply or a parse error goes to a.replyErr.
-func (a *infoReply) read(c *Conn) error {
-	replies, err := c.in.readRepliesInPlace(len(c.nextInfoCommands()))
-	if err != nil {
-		return err
+	var replies infoReplies
+	if err := c.resumeRead(ctx, len(c.nextInfoCommands()), func() error { return replies.read(c) }); err != nil {
+		return nil, err
 	}
-	a.info, a.replyErr = c.parseInfo(replies)
-	c.in.finish()
-	return nil
+	defer c.in.finish()
+	return c.parseInfo(replies)
+}
+
+// infoReplies are the replies of an INFO exchange. They point into the connection's buffer until
+// [reader.finish]. Parse them after the exchange has returned: the frames of both together would
+// double the stack of every probe.
+type infoReplies []any
+
+func (r *infoReplies) read(c *Conn) (err error) {
+	*r, err = c.in.readRepliesInPlace(len(c.nextInfoCommands()))
+	return err
 }
 
 // parseInfo parses the replies to [Conn.nextInfoCommands], and notes which commands the next

@@ -13,7 +13,7 @@ import (
 // Sizes of a connection's buffers, in bytes.
 const (
 	firstBuffer   = 128
-	maxKeptBuffer = 512 // A larger buffer is released after its exchange.
+	maxKeptBuffer = 256 // A larger output buffer is released after its exchange.
 	infoBuffer    = 16 << 10
 	maxDepth      = 8
 	maxLine       = 64 << 10
@@ -44,8 +44,10 @@ func appendBulk(b []byte, s string) []byte {
 // reader parses RESP2 replies. It keeps the bytes of an exchange until all replies are complete, so
 // that parsing can restart from the first byte after a timeout.
 type reader struct {
-	src   io.Reader
-	buf   []byte
+	src io.Reader
+	buf []byte
+	// small is the buffer for short replies, while buf is a larger one.
+	small []byte
 	pos   int // The bytes before this index have been parsed.
 	limit int // The maximum size of one exchange, in bytes.
 }
@@ -65,27 +67,29 @@ func (r *reader) begin() error {
 // point into a buffer after it is returned.
 var infoBufferPool = sync.Pool{New: func() any { return new([infoBuffer]byte) }}
 
-// releaseBuffer releases the buffer if it is larger than [maxKeptBuffer].
+// releaseBuffer releases a large buffer, and returns to the small one.
 func (r *reader) releaseBuffer() {
-	if cap(r.buf) <= maxKeptBuffer {
+	if cap(r.buf) <= firstBuffer {
 		return
 	}
 	if cap(r.buf) == infoBuffer {
 		infoBufferPool.Put((*[infoBuffer]byte)(r.buf[:infoBuffer]))
 	}
-	r.buf, r.pos = nil, 0
+	r.buf, r.pos = r.small, 0
 }
 
-// allocBuffer returns an empty buffer with a capacity of more than size bytes. A buffer of the size
-// for INFO replies comes from a pool, to which [reader.releaseBuffer] returns it.
-func allocBuffer(size int) []byte {
-	switch {
-	case size < maxKeptBuffer:
-		return make([]byte, 0, max(firstBuffer, 4*size))
+// growBuffer moves the contents to a larger buffer. A buffer of the size for INFO replies comes from a
+// pool, to which [reader.releaseBuffer] returns it.
+func (r *reader) growBuffer() {
+	switch size := cap(r.buf); {
+	case size == 0:
+		r.small = make([]byte, 0, firstBuffer)
+		r.buf = r.small
 	case size < infoBuffer:
-		return infoBufferPool.Get().(*[infoBuffer]byte)[:0]
+		r.buf = append(infoBufferPool.Get().(*[infoBuffer]byte)[:0], r.buf...)
+	default:
+		r.buf = append(make([]byte, 0, 4*size), r.buf...)
 	}
-	return make([]byte, 0, 4*size)
 }
 
 // readReplies reads n replies. It always parses from the first byte of the exchange, so it can be
@@ -283,7 +287,7 @@ func (r *reader) fill() error {
 		return fmt.Errorf("%w: the limit is %d bytes", errTooLong, r.limit)
 	}
 	if len(r.buf) == cap(r.buf) {
-		r.buf = append(allocBuffer(cap(r.buf)), r.buf...)
+		r.growBuffer()
 	}
 	n, err := r.src.Read(r.buf[len(r.buf):cap(r.buf)])
 	r.buf = r.buf[:len(r.buf)+n]
