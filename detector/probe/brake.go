@@ -71,7 +71,7 @@ func (r *voteReporter) releaseBrake() {
 func (f *Fleet) countMasters(s *raftfsm.State, now time.Time) (c detector.Census) {
 	for m := range s.Masters() {
 		c.Masters++
-		if w, ok := f.lookupWatch(m.Address); ok && !w.isResponsive(now) {
+		if w, ok := f.watches.lookup(m.Address); ok && !w.isResponsive(now) {
 			c.Silent++
 		}
 	}
@@ -88,7 +88,7 @@ func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reach
 	here, away := false, false
 	for m := range s.Masters() {
 		for _, in := range m.Instances {
-			w, ok := f.lookupWatch(in.Addr)
+			w, ok := f.watches.lookup(in.Addr)
 			if !ok {
 				continue
 			}

@@ -59,7 +59,7 @@ func TestStoppedWatchIsNotCountedAsUnreachable(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(third).Crash()
 		time.Sleep(5 * time.Second)
-		w, _ := r.fleet.lookupWatch(addrOf(third))
+		w, _ := r.fleet.watches.lookup(addrOf(third))
 		if lost := r.fleet.unreachable.Load(); lost != 1 {
 			t.Fatalf("%d instances count as unreachable; want 1", lost)
 		}

@@ -108,6 +108,10 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 	}
 	var todo []*raftlogv1.StateFacts
 	for _, name := range t.take() {
+		if len(todo) == maxConcurrentProposals {
+			t.mark(name) // The group is compared in the next round.
+			continue
+		}
 		facts := t.changedFacts(s, name)
 		since, held := t.trackDifference(name, facts, now)
 		due := since.Add(turn << t.backoffDoublings(name, now))
@@ -117,13 +121,11 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 			sooner(due.Sub(now))
 		case held.After(now):
 			sooner(held.Sub(now))
-		case len(todo) < maxConcurrentProposals:
+		default:
 			todo = append(todo, facts)
 			if !leading {
 				t.recordCorrection(name, now)
 			}
-		default:
-			sooner(time.Millisecond)
 		}
 	}
 	var wg sync.WaitGroup
@@ -340,7 +342,7 @@ func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.I
 // revision of m, because that plan may miss removals; the group is compared again when the plan is
 // replaced.
 func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (snapshot, bool) {
-	w, ok := f.lookupWatch(a)
+	w, ok := f.watches.lookup(a)
 	if !ok {
 		return snapshot{}, false
 	}

@@ -485,7 +485,7 @@ func TestInSyncIsRecordedEvenAfterTheMasterDies(t *testing.T) {
 		r.fakeCluster.monitor("m", master)
 		r.start()
 		seen := func() bool {
-			w, ok := r.fleet.lookupWatch(addrOf(replica))
+			w, ok := r.fleet.watches.lookup(addrOf(replica))
 			return ok && w.published.load().obs.Info != nil && w.published.load().obs.Info.InSync()
 		}
 		wait.Poller{Interval: time.Millisecond}.True(r.t, "the replica is seen in sync", seen)

@@ -3,7 +3,6 @@ package probe
 import (
 	"context"
 	"errors"
-	"iter"
 	"log/slog"
 	"maps"
 	"math"
@@ -69,11 +68,10 @@ type Fleet struct {
 	// unreachable counts the instances that are unreachable or are loading as a master.
 	unreachable atomic.Int64
 	downMasters downMasters
-	// runQueue is sampled only while the fleet is at its probe limit.
-	runQueue runQueue
+	routine     routineQueue
 
 	loop            watchdog.Loop // loop monitors the goroutine that runs [Fleet.followState].
-	watches         sync.Map      // Maps raftfsm.Addr to *watch.
+	watches         watchSet
 	watchGoroutines sync.WaitGroup
 	// dials is a semaphore with one slot per dial in flight. It is not an errgroup limit, because a
 	// slow dial gives its slot back after [maxDialSlotTime], before the dial has finished.
@@ -126,11 +124,12 @@ func (f *Fleet) Run(ctx context.Context) error {
 	f.origin = now.Add(-time.Duration(now.UnixNano() % int64(gridStep)))
 	var duties sync.WaitGroup
 	duties.Go(func() { f.detectPauses(ctx) })
+	duties.Go(func() { f.runRoutineProbes(ctx) })
 	duties.Go(func() { f.voteReporter.run(ctx) })
 	duties.Go(func() { f.factReporter.run(ctx) })
 	duties.Go(func() { f.runInspections(ctx) })
 	f.followState(ctx)
-	for w := range f.allWatches() {
+	for _, w := range f.watches.all() {
 		w.stop()
 	}
 	f.watchGoroutines.Wait()
@@ -141,7 +140,7 @@ func (f *Fleet) Run(ctx context.Context) error {
 // Observe returns the latest observation of the instance at a. ok is false if the instance is not
 // probed.
 func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
-	w, ok := f.lookupWatch(a)
+	w, ok := f.watches.lookup(a)
 	if !ok {
 		return detector.Observation{}, false
 	}
@@ -152,13 +151,7 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 
 // Probed returns the number of Redis instances that this node currently probes, including those
 // that are down.
-func (f *Fleet) Probed() int {
-	n := 0
-	for range f.allWatches() {
-		n++
-	}
-	return n
-}
+func (f *Fleet) Probed() int { return len(f.watches.all()) }
 
 // StandsBy reports whether this node would still cast its committed vote v: the instance is still
 // SDOWN or, for an authentication vote, still rejects sentineld. It returns false if the instance
@@ -175,7 +168,7 @@ func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 // [detector.Observation.InfoAt] shows when the reading has been updated. Refresh does nothing if
 // the instance is not probed.
 func (f *Fleet) Refresh(a raftfsm.Addr) {
-	if w, ok := f.lookupWatch(a); ok {
+	if w, ok := f.watches.lookup(a); ok {
 		w.refresh()
 	}
 }
@@ -217,48 +210,19 @@ func (f *Fleet) forgetChanges(master string) {
 	delete(f.changes.groups, master)
 }
 
-// lookupWatch returns the watch that probes the Redis instance at a, or false if this node does not
-// probe it. Any goroutine may call it.
-func (f *Fleet) lookupWatch(a raftfsm.Addr) (*watch, bool) {
-	w, ok := f.watches.Load(a)
-	if !ok {
-		return nil, false
-	}
-	return w.(*watch), true
-}
-
-// allWatches yields the watch of every probed instance, in no particular order. A watch that is
-// added or removed during the iteration may or may not be included.
-func (f *Fleet) allWatches() iter.Seq[*watch] {
-	return func(yield func(*watch) bool) {
-		f.watches.Range(func(_, w any) bool { return yield(w.(*watch)) })
-	}
-}
-
 // detectPauses detects pauses of this process until ctx is canceled. After a pause, it restarts the
-// timers of all instances that the pause may have affected. It also takes the samples for
-// [Fleet.isOverloaded].
+// timers of all instances that the pause may have affected.
 func (f *Fleet) detectPauses(ctx context.Context) {
-	tick := time.NewTicker(gridStep)
-	defer tick.Stop()
-	for {
+	f.onEveryGridStep(ctx, func() {
 		f.pulse.Lock()
 		late := f.pulse.Beat(time.Now())
 		f.pulse.Unlock()
 		if detector.IsSignificantPause(late, time.Duration(f.shortestDownAfter.Load())) {
-			for w := range f.allWatches() {
+			for _, w := range f.watches.all() {
 				w.handleProcessPause(late)
 			}
 		}
-		if f.isAtProbeLimit() {
-			f.runQueue.sample()
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+	})
 }
 
 // Overdue returns how long this process's own heartbeat is overdue. A large value means that the
@@ -275,7 +239,7 @@ func (f *Fleet) Overdue(now time.Time) time.Duration {
 func (f *Fleet) Stuck() time.Duration {
 	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.voteReporter.loop.Stuck(), f.factReporter.loop.Stuck(),
 		f.countLocalErrors().allAffectedFor(time.Now()))
-	for w := range f.allWatches() {
+	for _, w := range f.watches.all() {
 		stuck = max(stuck, w.loop.Stuck())
 	}
 	return stuck

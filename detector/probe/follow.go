@@ -89,10 +89,10 @@ func (f *Fleet) syncGroup(known groups, s *raftfsm.State, name string) {
 		members++
 		if other, owned := s.Owner(a); owned {
 			f.syncInstance(other, a, 0)
-		} else if w, watched := f.lookupWatch(a); watched {
+		} else if w, watched := f.watches.lookup(a); watched {
 			f.demand -= w.published.load().plan.rate()
 			w.stop()
-			f.watches.Delete(a)
+			f.watches.remove(a)
 		}
 	}
 	if !ok {
@@ -114,12 +114,12 @@ func (f *Fleet) syncInstance(m *raftfsm.Master, a raftfsm.Addr, members uint64) 
 	p := f.planFor(m, a, members)
 	f.demand += p.rate()
 	f.shortestDownAfter.Store(min(f.shortestDownAfter.Load(), int64(p.limits.DownAfter)))
-	if w, ok := f.lookupWatch(a); ok {
+	if w, ok := f.watches.lookup(a); ok {
 		f.demand -= w.published.load().plan.rate()
 		w.replan(p)
 		return
 	}
 	w := newWatch(f, p)
-	f.watches.Store(a, w)
+	f.watches.add(w)
 	f.watchGoroutines.Go(w.run)
 }

@@ -49,7 +49,7 @@ func (w *watch) failoverMayBeNear(now time.Time) bool {
 	if w.plan.failoverLikely || w.plan.isMaster {
 		return w.plan.failoverLikely
 	}
-	master, ok := w.f.lookupWatch(w.plan.masterRecord.Addr)
+	master, ok := w.f.watches.lookup(w.plan.masterRecord.Addr)
 	return ok && master.published.check(func(s *snapshot) bool {
 		return !s.obs.LastReply.IsZero() && now.Sub(s.obs.LastReply) > w.plan.limits.DownAfter/2
 	})
@@ -151,7 +151,7 @@ func (w *watch) refreshMasterIfStale(i *detector.Info, p *plan) {
 	if i == nil || p.isMaster || i.Role != raftfsm.RoleReplica {
 		return
 	}
-	master, ok := w.f.lookupWatch(p.masterRecord.Addr)
+	master, ok := w.f.watches.lookup(p.masterRecord.Addr)
 	if !ok {
 		return
 	}

@@ -66,9 +66,12 @@ func (f *Fleet) runInspections(ctx context.Context) {
 func (f *Fleet) inspectDue(ctx context.Context) {
 	var due []*watch
 	now := time.Now()
-	for w := range f.allWatches() {
-		if len(due) < inspectionsPerTick && w.needsInspection(now) {
+	for _, w := range f.watches.all() {
+		if w.needsInspection(now) {
 			due = append(due, w)
+		}
+		if len(due) == inspectionsPerTick {
+			break
 		}
 	}
 	var each errgroup.Group

@@ -24,7 +24,7 @@ type loan struct {
 // connected. The caller must call giveBack, and the instance is not probed until then. If the
 // caller leaves the connection unusable, the watch reconnects.
 func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
-	w, ok := f.lookupWatch(a)
+	w, ok := f.watches.lookup(a)
 	if !ok || !w.published.load().obs.Connected {
 		return nil, nil, fmt.Errorf("instance %s: %w", a, errNoConnection)
 	}

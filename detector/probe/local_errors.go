@@ -15,7 +15,7 @@ type localErrors struct {
 
 // countLocalErrors counts the local errors in the latest observations of all instances.
 func (f *Fleet) countLocalErrors() (s localErrors) {
-	for w := range f.allWatches() {
+	for _, w := range f.watches.all() {
 		s.total++
 		if !w.published.check(func(s *snapshot) bool { return s.obs.LocalError != "" }) {
 			continue

@@ -138,27 +138,6 @@ func TestFlappingMastersDoNotProlongMassFailureForever(t *testing.T) {
 	})
 }
 
-func TestFleetIsOverloadedOnlyIfProbesAreManyAndLate(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		stretch int64
-		late    time.Duration
-		want    bool
-	}{
-		{"many probes, on time", 3000, 0, false},
-		{"many probes, late", 3000, 2 * overloadDelay, true},
-		{"few probes, late", 1000, 2 * overloadDelay, false},
-	} {
-		withHarness(t, nil, func(r *harness) {
-			r.fleet.stretch.Store(c.stretch)
-			r.fleet.runQueue.waitingSince = time.Now()
-			if got := r.fleet.isOverloaded(time.Now().Add(c.late)); got != c.want {
-				t.Errorf("%s: got %t, want %t", c.name, got, c.want)
-			}
-		})
-	}
-}
-
 func TestProbeDeferralIsLimitedByPeriodAndDownAfter(t *testing.T) {
 	for _, c := range []struct{ period, downAfter, want time.Duration }{
 		{2 * time.Second, 30 * time.Second, 1500 * time.Millisecond},

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"context"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -34,9 +35,6 @@ func stretchPeriod(period, downAfter time.Duration, stretch int64) time.Duration
 	bound := min((2 * downAfter / 5).Truncate(gridStep), maxProbeInterval)
 	return max(period, min(period*time.Duration(stretch)/1000, bound))
 }
-
-// isAtProbeLimit reports whether the plans request more than [probesPerSecond].
-func (f *Fleet) isAtProbeLimit() bool { return f.stretch.Load() > 1000 }
 
 // budgetedPeriod returns the probe period of a plan after stretching it to fit the probe budget.
 func (f *Fleet) budgetedPeriod(p *plan) time.Duration {
@@ -83,6 +81,22 @@ func gridPhase(s *raftfsm.State, self string) time.Duration {
 
 // gridOrigin returns the origin of this node's probe grid.
 func (f *Fleet) gridOrigin() time.Time { return f.origin.Add(time.Duration(f.phase.Load())) }
+
+// onEveryGridStep calls do immediately and then at every step of the probe grid, until ctx is canceled.
+// The process is awake at those times anyway.
+func (f *Fleet) onEveryGridStep(ctx context.Context, do func()) {
+	timer := time.NewTimer(gridStep)
+	defer timer.Stop()
+	for {
+		timer.Reset(time.Until(nextProbeTime(f.gridOrigin(), time.Now(), gridStep, 0)))
+		do()
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+	}
+}
 
 // roundUpToGrid returns the real interval between probes with the given period.
 func roundUpToGrid(period time.Duration) time.Duration {

@@ -101,7 +101,7 @@ func TestProcessPauseDoesNotCountTowardDownAfter(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		time.Sleep(900 * time.Millisecond)
-		w, _ := r.fleet.lookupWatch(addrOf(master))
+		w, _ := r.fleet.watches.lookup(addrOf(master))
 		w.handleProcessPause(99 * time.Millisecond)
 		w.handleProcessPause(300 * time.Millisecond)
 		if took := r.downAfter(master, 2*time.Second); took != time.Second {
@@ -111,7 +111,7 @@ func TestProcessPauseDoesNotCountTowardDownAfter(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		r.downAfter(master, 2*time.Second)
-		w, _ := r.fleet.lookupWatch(addrOf(master))
+		w, _ := r.fleet.watches.lookup(addrOf(master))
 		w.handleProcessPause(time.Minute)
 		synctest.Wait()
 		if !r.observe(master).Down {
@@ -135,7 +135,7 @@ func TestLateDeadlineRestartsTheTimers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withGroup(t, func(r *harness) {
 				time.Sleep(time.Millisecond) // The heartbeat comes at full tenths of a second.
-				w, _ := r.fleet.lookupWatch(addrOf(master))
+				w, _ := r.fleet.watches.lookup(addrOf(master))
 				w.mu.Lock()
 				w.track.RecordBreak(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
 				w.updateDownState(time.Now(), stall(r.fleet))

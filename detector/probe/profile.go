@@ -28,7 +28,7 @@ type profiler struct {
 // RefreshProfile requests a new INFO and a new [detector.Profile] of the instance at a, and does not
 // wait for them. [Fleet.Changed] fires when the reading has finished or failed.
 func (f *Fleet) RefreshProfile(a raftfsm.Addr) {
-	w, ok := f.lookupWatch(a)
+	w, ok := f.watches.lookup(a)
 	if !ok {
 		return
 	}

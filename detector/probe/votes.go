@@ -158,7 +158,7 @@ func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report
 // which marks the group again.
 func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *raftlogv1.Report) {
 	for _, in := range m.Instances {
-		w, ok := r.f.lookupWatch(in.Addr)
+		w, ok := r.f.watches.lookup(in.Addr)
 		if !ok {
 			continue
 		}

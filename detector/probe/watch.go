@@ -71,6 +71,7 @@ type watch struct {
 	// [watch.idle].
 	conn         *redisconn.Conn
 	idling       bool
+	wait         idleWait
 	dialAttempts int    // Connection attempts since the last acceptable reply.
 	processGone  bool   // The last failed attempt was refused or reset.
 	tlsError     string // See [detector.Observation.TLSError].
@@ -150,8 +151,15 @@ func (w *watch) setConn(conn *redisconn.Conn) {
 func (w *watch) abort() {
 	w.cancelConn()
 	if w.conn != nil {
-		w.conn.Interrupt()
+		w.interrupt()
 	}
+}
+
+// interrupt ends the current read or write. The watch then no longer counts as idle, so that the routine
+// queue cannot undo the interruption with a new deadline. The caller holds mu.
+func (w *watch) interrupt() {
+	w.idling = false
+	w.conn.Interrupt()
 }
 
 // cleanUp closes the spare connection and removes the stopped watch from the fleet's counts.
@@ -173,26 +181,25 @@ func (w *watch) cleanUp() {
 func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	next, deferred := nextProbeTime(w.f.gridOrigin(), time.Now(), w.period(), w.seed), false
+	now := time.Now()
+	next := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed)
 	for ctx.Err() == nil {
 		if w.infoRequested || len(w.loans) > 0 {
 			return true
 		}
-		until := w.capAtDownDeadline(next)
-		if err := w.waitIdle(conn, until); err != nil && ctx.Err() == nil {
+		w.scheduleProbe(next, w.deferral(now, next))
+		if err := w.waitIdle(conn); err != nil && ctx.Err() == nil {
 			w.recordBreak(time.Now(), err)
 			w.publish()
 			return false
 		}
-		now := time.Now()
-		w.updateDownState(now, until)
-		switch delay := w.deferral(now); {
+		now = time.Now()
+		w.updateDownState(now, w.wait.deadline)
+		switch {
 		case now.Before(next): // The plan may have changed.
 			if earlier := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed); earlier.Before(next) {
 				next = earlier
 			}
-		case delay > 0 && !deferred:
-			next, deferred = next.Add(delay), true
 		case ctx.Err() == nil:
 			return true
 		}
@@ -202,10 +209,9 @@ func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 	return false
 }
 
-// waitIdle reads from the idle connection until the given time, a wake-up or an abort. It returns
+// waitIdle reads from the idle connection until its deadline, a wake-up or an abort. It returns
 // an error if the connection broke. The caller holds mu, which is released during the wait.
-func (w *watch) waitIdle(conn *redisconn.Conn, until time.Time) error {
-	conn.SetIdleDeadline(until)
+func (w *watch) waitIdle(conn *redisconn.Conn) error {
 	w.idling = true
 	w.mu.Unlock()
 	w.loop.Rest()
@@ -452,7 +458,7 @@ func (w *watch) capAtDownDeadline(at time.Time) time.Time {
 // wakeUp interrupts the current [watch.idle] or [watch.sleep]. The caller holds mu.
 func (w *watch) wakeUp() {
 	if w.idling {
-		w.conn.Interrupt()
+		w.interrupt()
 	}
 	select {
 	case w.woken <- struct{}{}:
