@@ -109,7 +109,8 @@ const reconnectTime = 3 * time.Second
 func transferForReplica(v observed.View) steps.Step {
 	for _, vote := range v.Master.Votes {
 		a := vote.Instance
-		if vote.Node != v.Self || a == v.Master.Address || v.Responds(a) || !inMinority(v, a) {
+		if vote.Node != v.Self || a == v.Master.Address || v.Responds(a) || !inMinority(v, a) ||
+			wasJustReplacedAsDown(v, a) {
 			continue
 		}
 		// A node that has just lost the master has not voted yet.
@@ -126,6 +127,18 @@ func transferForReplica(v observed.View) steps.Step {
 		}
 	}
 	return nil
+}
+
+// revoteTime is how long the nodes may need after a switch to vote against the old master again.
+const revoteTime = time.Second
+
+// wasJustReplacedAsDown reports whether a failover has just replaced the instance at a, which a majority
+// considered down. The switch has discarded those votes. The leader is the first to vote again, so its
+// single vote is no sign of a broken link.
+func wasJustReplacedAsDown(v observed.View, a raftfsm.Addr) bool {
+	f := v.Master.LatestFailover()
+	return f != nil && f.Switched && f.From == a && 2*len(f.Votes) > v.State.Voters() &&
+		v.Now.Sub(time.UnixMilli(f.SwitchedAtMs)).Abs() < revoteTime
 }
 
 // mayTakeOver reports whether another node is a reachable voter that is not drained.

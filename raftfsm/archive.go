@@ -58,6 +58,14 @@ func (a archive) replaceDroppable(name string, before, after []*Failover) archiv
 	return a
 }
 
+// LatestFailover returns the open failover, or else the last closed one. It returns nil if there is neither.
+func (m *Master) LatestFailover() *Failover {
+	if m.Failover == nil && len(m.History) > 0 {
+		return m.History[len(m.History)-1]
+	}
+	return m.Failover
+}
+
 // addHistory appends a closed failover to the history of m. If the archive then exceeds
 // ArchiveBytes, it drops the oldest records of any master.
 func (d *draft) addHistory(m *Master, f *Failover) {

@@ -158,10 +158,7 @@ func (r *Plan) planInstance(
 // instance does not count toward parallel-syncs. It may need a full resync but was not serving as a
 // replica, so the replicas, which can continue from their offsets, do not wait for it.
 func formerMaster(m *raftfsm.Master) raftfsm.Addr {
-	f := m.Failover
-	if f == nil && len(m.History) > 0 {
-		f = m.History[len(m.History)-1]
-	}
+	f := m.LatestFailover()
 	if f == nil || !f.Switched {
 		return raftfsm.Addr{}
 	}

@@ -1,0 +1,26 @@
+package failover_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+)
+
+// A switch discards all votes, and the leader is the first to vote again. If it asked the other nodes
+// about every old master, a mass failure would cause thousands of requests.
+func TestLeaderWaitsForVotesAgainstOldMasterBeforeAskingOtherNodes(t *testing.T) {
+	s := newScene(t, 1)
+	s.down(addr(1), "a", "b", "c")
+	s.begin()
+	s.promoted(addr(2), 1001)
+	s.switched()
+	s.down(addr(1), "a")
+	if step, asks := s.next().(steps.CheckReach); asks {
+		t.Fatalf("got %+v immediately after the switch; want no request to other nodes", step)
+	}
+	s.pass(time.Second)
+	if got := is[steps.CheckReach](t, s.next()).Instance; got != addr(1) {
+		t.Errorf("the other nodes are asked about %s; want %s", got, addr(1))
+	}
+}
