@@ -83,7 +83,10 @@ func (s *Service) Duties(ctx context.Context, _ uint64) error {
 		}
 	})
 	work.Wait()
-	s.cache.update(func() { s.cache.nodes, s.cache.groups, s.cache.due = nil, nil, nil })
+	s.cache.update(func() {
+		s.cache.nodes, s.cache.groups, s.cache.due = nil, nil, nil
+		s.cache.tracked, s.cache.trackedIn = nil, nil
+	})
 	return nil
 }
 

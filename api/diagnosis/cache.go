@@ -20,6 +20,9 @@ type findingCache struct {
 	// nodesOutdated is set when a diagnosis has examined the nodes since the leader last did.
 	nodesOutdated bool
 	groups        map[string]*groupState
+	// tracked lists the groups of the state trackedIn. It saves a walk of the state each second.
+	tracked   []groupCheck
+	trackedIn *raftfsm.State
 	// due is the buffer of [findingCache.startDueChecks], which may list every group each second.
 	due []groupCheck
 }

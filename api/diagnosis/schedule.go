@@ -78,8 +78,8 @@ func (c *findingCache) startDueChecks(
 	defer c.mu.Unlock()
 	c.trackGroups(st)
 	due := c.due[:0]
-	for m := range st.Masters() {
-		g := c.groups[m.Name]
+	for _, tracked := range c.tracked {
+		m, g := tracked.master, tracked.state
 		replacing := m.Failover != nil && !m.Failover.Switched ||
 			m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < checkInterval
 		if g.busy || replacing {
@@ -112,11 +112,15 @@ func (c *findingCache) startDueChecks(
 func (c *findingCache) trackGroups(st *raftfsm.State) {
 	if c.groups == nil {
 		c.groups = map[string]*groupState{}
+	} else if st == c.trackedIn {
+		return
 	}
+	c.tracked, c.trackedIn = c.tracked[:0], st
 	for m := range st.Masters() {
 		if c.groups[m.Name] == nil {
 			c.groups[m.Name] = &groupState{}
 		}
+		c.tracked = append(c.tracked, groupCheck{master: m, state: c.groups[m.Name]})
 	}
 	if len(c.groups) > st.MasterCount() {
 		maps.DeleteFunc(c.groups, func(name string, _ *groupState) bool {
