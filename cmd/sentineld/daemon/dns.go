@@ -18,7 +18,9 @@ func (d *Daemon) refreshHostNames(ctx context.Context) error {
 		}
 		for m := range st.Masters() {
 			for _, in := range m.Instances {
-				hosts = append(hosts, in.Addr.Host)
+				if in.Addr.IsHostname() {
+					hosts = append(hosts, in.Addr.Host)
+				}
 			}
 		}
 		return hosts
