@@ -24,12 +24,15 @@ func (w *watch) deferral(now, due time.Time) time.Duration {
 }
 
 // probeDeferral returns the longest delay of one probe that leaves a healthy instance looking
-// responsive. The brake distrusts an instance after two periods without a reply, and the leader
-// prepares a failover after half of down-after.
+// responsive. The brake distrusts an instance after two periods without a reply.
 func probeDeferral(period, downAfter time.Duration) time.Duration {
 	if period < gridStep { // The probes are due between the steps at which the routine queue is served.
 		return 0
 	}
-	longestGap := min(period*7/4, downAfter*45/100)
+	longestGap := min(period*7/4, maxProbeGap(downAfter))
 	return max(0, min(longestGap-roundUpToGrid(period), maxProbeDeferral))
 }
+
+// maxProbeGap returns the longest time between two probes, including all delays. The leader prepares a
+// failover after half of down-after without a reply.
+func maxProbeGap(downAfter time.Duration) time.Duration { return downAfter * 45 / 100 }

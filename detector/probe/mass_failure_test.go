@@ -145,6 +145,7 @@ func TestProbeDeferralIsLimitedByPeriodAndDownAfter(t *testing.T) {
 		{400 * time.Millisecond, time.Second, 50 * time.Millisecond},
 		{333 * time.Millisecond, time.Second, 50 * time.Millisecond},
 		{110 * time.Millisecond, 1100 * time.Millisecond, 0},
+		{50 * time.Millisecond, 500 * time.Millisecond, 0},
 		{50 * time.Millisecond, 100 * time.Millisecond, 0},
 	} {
 		if got := probeDeferral(c.period, c.downAfter); got != c.want {

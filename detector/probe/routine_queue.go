@@ -15,7 +15,7 @@ const routineBatch = 32
 // priority, which Go's scheduler cannot do. If each watch were woken by its own timer, thousands would
 // queue ahead of Raft's heartbeats whenever the CPU is short, and the leader would lose its lease.
 //
-// No probe depends on the queue: a watch that is not woken probes at the end of its [watch.deferral].
+// No probe depends on the queue: a watch that is not woken probes when its read deadline expires.
 type routineQueue struct {
 	mu sync.Mutex
 	// slots are ordered by time. There are few, because probe times lie on a grid.
@@ -115,11 +115,21 @@ func (w *watch) serveRoutineProbe(due time.Time, postpone bool) {
 		return
 	}
 	if postpone && !w.wait.postponed {
-		if delay := w.deferral(time.Now(), due).Truncate(gridStep); delay > 0 {
-			w.scheduleProbe(due.Add(delay), delay)
-			w.wait.postponed = true
+		if delay := w.deferral(time.Now(), due); delay > 0 {
+			w.postponeProbe(due, delay)
 			return
 		}
 	}
 	w.interrupt()
+}
+
+// postponeProbe moves a probe by up to delay. If down-after allows it, the probe keeps its low priority for
+// as long again, because the failovers may still be using the CPU. The caller holds mu.
+func (w *watch) postponeProbe(due time.Time, delay time.Duration) {
+	if delay > gridStep {
+		delay = delay.Truncate(gridStep)
+	}
+	left := maxProbeGap(w.plan.limits.DownAfter) - roundUpToGrid(w.f.budgetedPeriod(w.plan)) - delay
+	w.scheduleProbe(due.Add(delay), max(0, min(delay, left)))
+	w.wait.postponed = true
 }

@@ -23,27 +23,37 @@ func TestRoutineProbeIsLateByAtMostItsDeferralIfQueueIsNotServed(t *testing.T) {
 	}, "down-after-milliseconds", "30000")
 }
 
-// Postponing a probe moves the deadline of the socket, which is also how a watch is woken.
-func TestPostponingARoutineProbeDoesNotDelayARefresh(t *testing.T) {
+func TestPostponedProbeIsSentWithinHalfOfDownAfter(t *testing.T) {
+	const downAfter = 10 * time.Second
+	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
+		r.start()
+		time.Sleep(time.Second)
+		r.fleet.stretch.Store(3000) // The period grows from 1 s to 3 s.
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
+		w.serveRoutineProbe(w.wait.queuedFor, true)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if gap := w.wait.deadline.Sub(r.observe(masterOf(0)).LastReply); !w.wait.postponed || gap >= downAfter/2 {
+			r.t.Errorf("got %+v, and a gap of up to %v; want a postponed probe within %v", w.wait, gap, downAfter/2)
+		}
+	}, "down-after-milliseconds", "10000")
+}
+
+// Postponing a probe moves the deadline of the socket, which would undo a wake-up.
+func TestWokenWatchIsNoLongerIdle(t *testing.T) {
 	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
 		r.start()
 		time.Sleep(15 * time.Second)
+		synctest.Wait()
 		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
-		for range 20 {
-			time.Sleep(gridStep + time.Millisecond)
-			synctest.Wait()
-			w.mu.Lock()
-			due := w.wait.queuedFor
-			w.mu.Unlock()
-			if due.IsZero() {
-				r.t.Fatal("the probe of a healthy master is not queued")
-			}
-			w.refresh()
-			w.serveRoutineProbe(due, true)
-			synctest.Wait()
-			if age := time.Since(r.observe(masterOf(0)).InfoAt); age != 0 {
-				r.t.Fatalf("the INFO is %v old after a refresh", age)
-			}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		before := w.idling
+		w.wakeUp()
+		if !before || w.idling {
+			r.t.Errorf("idling is %t before the wake-up and %t after it; want true and false", before, w.idling)
 		}
 	}, "down-after-milliseconds", "30000")
 }

@@ -68,7 +68,7 @@ type watch struct {
 	// cancelConn cancels the context of the current connection or connection attempt.
 	cancelConn context.CancelFunc
 	// conn is the current connection, or nil if there is none or it is lent. idling is true during
-	// [watch.idle].
+	// the wait of [watch.idle], until that wait is interrupted.
 	conn         *redisconn.Conn
 	idling       bool
 	wait         idleWait
@@ -497,7 +497,7 @@ func (w *watch) replan(p *plan) {
 		w.infoRequested = true
 	}
 	w.publish()
-	if w.infoRequested || !p.sameConnSettings(was) || p.limits != was.limits {
+	if w.infoRequested || becameLikely || !p.sameConnSettings(was) || p.limits != was.limits {
 		w.wakeUp()
 	}
 }

@@ -46,7 +46,7 @@ func appendBulk(b []byte, s string) []byte {
 type reader struct {
 	src io.Reader
 	buf []byte
-	// small is the buffer for short replies, while buf is a larger one.
+	// small is the buffer for short replies. It is kept while buf is a larger buffer.
 	small []byte
 	pos   int // The bytes before this index have been parsed.
 	limit int // The maximum size of one exchange, in bytes.
