@@ -134,11 +134,19 @@ const revoteTime = time.Second
 
 // wasJustReplacedAsDown reports whether a failover has just replaced the instance at a, which a majority
 // considered down. The switch has discarded those votes. The leader is the first to vote again, so its
-// single vote is no sign of a broken link.
+// single vote does not indicate a broken link.
 func wasJustReplacedAsDown(v observed.View, a raftfsm.Addr) bool {
 	f := v.Master.LatestFailover()
-	return f != nil && f.Switched && f.From == a && 2*len(f.Votes) > v.State.Voters() &&
-		v.Now.Sub(time.UnixMilli(f.SwitchedAtMs)).Abs() < revoteTime
+	if f == nil || !f.Switched || f.From != a || v.Now.Sub(time.UnixMilli(f.SwitchedAtMs)).Abs() >= revoteTime {
+		return false
+	}
+	votes := 0
+	for _, vote := range f.Votes {
+		if raftfsm.CountsAsDown(vote.Cause) && v.State.IsVoter(vote.Node) {
+			votes++
+		}
+	}
+	return 2*votes > v.State.Voters()
 }
 
 // mayTakeOver reports whether another node is a reachable voter that is not drained.

@@ -24,3 +24,13 @@ func TestLeaderWaitsForVotesAgainstOldMasterBeforeAskingOtherNodes(t *testing.T)
 		t.Errorf("the other nodes are asked about %s; want %s", got, addr(1))
 	}
 }
+
+func TestLeaderAsksImmediatelyAboutOldMasterThatOnlyItConsideredDown(t *testing.T) {
+	s := newScene(t, 1, "quorum", "1")
+	s.down(addr(1), "a")
+	s.begin()
+	s.promoted(addr(2), 1001)
+	s.switched()
+	s.down(addr(1), "a")
+	is[steps.CheckReach](t, s.next())
+}
