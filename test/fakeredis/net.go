@@ -19,7 +19,7 @@ import (
 // Net is a network of instances. If it is created inside a testing/synctest bubble, it uses the
 // bubble's virtual time. One lock guards all of its state, and is never held while waiting.
 type Net struct {
-	batchReplies bool // see [Net.BatchReplies]
+	economical bool // see [Net.SaveCPU]
 
 	mu        sync.Mutex
 	instances map[raftfsm.Addr]*Instance
@@ -248,10 +248,10 @@ func (n *Net) LogOnly(keep func(args []string) bool) {
 	n.keep = keep
 }
 
-// BatchReplies makes the servers send the replies to a pipeline in one write, as Redis does. By default,
-// each reply is sent separately, so that a test can inject a fault between two commands. Call it before
-// the first connection is opened.
-func (n *Net) BatchReplies() { n.batchReplies = true }
+// SaveCPU makes the servers cheaper, for benchmarks. Their system calls bypass Go's scheduler, and they send
+// the replies to a pipeline in one write, as Redis does. A test can then no longer inject a fault between
+// two such replies. Call it before the first connection is opened.
+func (n *Net) SaveCPU() { n.economical = true }
 
 // Close closes every connection and waits until all goroutines have exited.
 func (n *Net) Close() {

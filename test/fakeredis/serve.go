@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/socket"
 )
 
 // client is one connection to an instance.
@@ -64,7 +66,11 @@ func (i *Instance) accept(conn net.Conn, host string) {
 
 func (c *client) serve() {
 	defer c.disconnect()
-	r := bufio.NewReaderSize(c.conn, 512)
+	conn := c.conn
+	if c.instance.net.economical {
+		conn = socket.Direct(conn)
+	}
+	r := bufio.NewReaderSize(conn, 512)
 	var unsent []byte
 	for {
 		args, err := readCommand(r)
@@ -79,14 +85,14 @@ func (c *client) serve() {
 			return
 		}
 		reply, closing := c.execute(args, r.Buffered() > 0)
-		if c.instance.net.batchReplies && r.Buffered() > 0 && !closing {
+		if c.instance.net.economical && r.Buffered() > 0 && !closing {
 			unsent = append(unsent, reply...)
 			continue
 		}
 		if unsent != nil {
 			reply, unsent = append(unsent, reply...), nil
 		}
-		if _, err := c.conn.Write(reply); err != nil || closing {
+		if _, err := conn.Write(reply); err != nil || closing {
 			return
 		}
 		c.instance.crashIfArmed(args[0])

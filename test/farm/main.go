@@ -80,7 +80,7 @@ type farm struct {
 func (f *farm) addGroup(host string, port int) error {
 	addr := net.JoinHostPort(host, strconv.Itoa(port))
 	n := fakeredis.NewNetNamed(addr)
-	n.BatchReplies()
+	n.SaveCPU()
 	n.LogOnly(func([]string) bool { f.count.Add(1); return false })
 	master := n.Add(addr)
 	replica := n.Add(net.JoinHostPort(host, strconv.Itoa(port+1)))

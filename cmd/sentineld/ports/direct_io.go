@@ -16,13 +16,5 @@ func (l directListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &directConn{Conn: c, read: socket.ReaderFrom(c), write: socket.WriterTo(c)}, nil
+	return socket.Direct(c), nil
 }
-
-type directConn struct {
-	net.Conn
-	read, write func([]byte) (int, error)
-}
-
-func (c *directConn) Read(b []byte) (int, error)  { return c.read(b) }
-func (c *directConn) Write(b []byte) (int, error) { return c.write(b) }
