@@ -103,6 +103,7 @@ func New(o Options) (*Fleet, error) {
 	if o.Cluster == nil || o.Log == nil {
 		return nil, errOptions
 	}
+	o.Dialer.DirectIO = true
 	f := &Fleet{opts: o, dials: make(chan struct{}, maxConcurrentDials)}
 	f.pulse.Every = gridStep
 	f.changes.changed, f.changes.groups = make(chan struct{}), map[string]bool{}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/socket"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -60,6 +61,8 @@ type Dialer struct {
 	// the system CAs. TLSDefault enables TLS for targets that do not set it.
 	TLS        func(host string) *tls.Config
 	TLSDefault bool
+	// DirectIO makes connections without TLS use [socket.Direct]. That suits many short exchanges.
+	DirectIO bool
 }
 
 // Dial connects, authenticates and sets the client name, all within ctx. An empty clientName leaves
@@ -90,6 +93,9 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 			return nil, fmt.Errorf("instance %s: %w", t.Addr, err)
 		}
 		nc = tc
+	}
+	if d.DirectIO {
+		nc = socket.Direct(nc)
 	}
 	c := &Conn{net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc}}
 	if err := c.initSession(ctx, t, clientName); err != nil {
