@@ -8,7 +8,8 @@ const (
 	LongestProbePeriod  = 2 * time.Second
 )
 
-// MaxInfoAge is the age that the latest INFO of a responsive instance does not exceed.
+// MaxInfoAge is the age that the latest INFO of a responsive instance does not exceed, unless the node
+// is short of CPU time.
 const MaxInfoAge = 15 * time.Second
 
 // ProbePeriod returns the interval between probes: a tenth of down-after, clamped to the limits.

@@ -9,30 +9,38 @@ import (
 // maxProbeDeferral limits how much later a hang is detected if its probe is deferred.
 const maxProbeDeferral = 3 * time.Second
 
-// deferral returns how long the probe that is due at the given time may wait for more urgent work.
-// The result is positive only for a routine probe of a responsive instance. The caller holds mu.
-func (w *watch) deferral(now, due time.Time) time.Duration {
+// maxQueueDelay limits how long a probe waits in the routine queue, including a deferral. Routine readings
+// are at most about 12 s apart, and load balancer checks reject those that are older than 20 s.
+const maxQueueDelay = 7500 * time.Millisecond
+
+// isRoutine reports whether the next probe may wait for more urgent work, because the instance is
+// responsive and no decision depends on it. The caller holds mu.
+func (w *watch) isRoutine(now time.Time) bool {
 	_, silent := w.track.SilenceSince()
 	if silent || w.plan.failoverLikely || w.failoverMayBeNear(now) || w.isLoadingMaster() || w.symptoms.Unconfirmed() {
-		return 0
+		return false
 	}
-	if w.info == nil || w.nextInfoAfter(now) < InfoEvery { // Decisions rely on the frequent readings.
-		return 0
-	}
-	untilInfoExpires := max(0, w.infoAt.Add(detector.MaxInfoAge).Sub(due))
+	return w.info != nil && w.nextInfoAfter(now) >= InfoEvery // Decisions rely on the frequent readings.
+}
+
+// deferral returns how long a mass failure postpones the routine probe that is due at the given time. The
+// caller holds mu.
+func (w *watch) deferral(due time.Time) time.Duration {
+	untilInfoExpires := w.infoAt.Add(detector.MaxInfoAge).Sub(due).Truncate(gridStep)
 	return min(probeDeferral(w.f.budgetedPeriod(w.plan), w.plan.limits.DownAfter), untilInfoExpires)
 }
 
 // probeDeferral returns the longest delay of one probe that leaves a healthy instance looking
 // responsive. The brake distrusts an instance after two periods without a reply.
 func probeDeferral(period, downAfter time.Duration) time.Duration {
-	if period < gridStep { // The probes are due between the steps at which the routine queue is served.
-		return 0
-	}
-	longestGap := min(period*7/4, maxProbeGap(downAfter))
-	return max(0, min(longestGap-roundUpToGrid(period), maxProbeDeferral))
+	return max(0, min(period*7/4-roundUpToGrid(period), queueDelayLimit(period, downAfter), maxProbeDeferral))
 }
 
-// maxProbeGap returns the longest time between two probes, including all delays. The leader prepares a
-// failover after half of down-after without a reply.
-func maxProbeGap(downAfter time.Duration) time.Duration { return downAfter * 45 / 100 }
+// queueDelayLimit returns how long a probe may wait in the routine queue. The leader prepares a failover
+// after half of down-after without a reply.
+func queueDelayLimit(period, downAfter time.Duration) time.Duration {
+	if period < gridStep { // The probes are due between the steps at which the queue is served.
+		return 0
+	}
+	return max(0, min(downAfter*45/100-roundUpToGrid(period), maxQueueDelay))
+}

@@ -30,12 +30,9 @@ type routineSlot struct {
 	watches []*watch
 }
 
-// idleWait describes a watch's wait for its next probe.
-type idleWait struct {
-	deadline time.Time
-	// queuedFor is the time of the watch's slot in the routine queue, or zero. Entries in other slots
-	// are outdated.
-	queuedFor time.Time
+// queuedProbe is a watch's place in the routine queue. Its entries in other slots are outdated.
+type queuedProbe struct {
+	due time.Time
 	// postponed is true if a mass failure has moved the probe to a later slot.
 	postponed bool
 }
@@ -94,16 +91,17 @@ func (f *Fleet) runRoutineProbes(ctx context.Context) {
 	})
 }
 
-// scheduleProbe makes the wait of an idle watch end when its next probe is due. If the probe may be
-// deferred by maxDelay, the routine queue wakes the watch, and the deadline only limits the delay. The
-// caller holds mu.
-func (w *watch) scheduleProbe(due time.Time, maxDelay time.Duration) {
-	w.wait = idleWait{deadline: w.capAtDownDeadline(due.Add(maxDelay))}
-	w.conn.SetIdleDeadline(w.wait.deadline)
-	if maxDelay > 0 {
-		w.wait.queuedFor = due
-		w.f.routine.add(w, due)
+// queueProbe adds the watch to the routine queue if its next probe is routine. It returns the latest
+// time for that probe. The caller holds mu.
+func (w *watch) queueProbe(now, due time.Time) (latest time.Time) {
+	w.queued = queuedProbe{}
+	limit := queueDelayLimit(w.f.budgetedPeriod(w.plan), w.plan.limits.DownAfter)
+	if limit == 0 || !w.isRoutine(now) {
+		return due
 	}
+	w.queued.due = due
+	w.f.routine.add(w, due)
+	return due.Add(limit)
 }
 
 // serveRoutineProbe wakes the watch if it is still waiting to send the probe that is due at the given
@@ -111,25 +109,15 @@ func (w *watch) scheduleProbe(due time.Time, maxDelay time.Duration) {
 func (w *watch) serveRoutineProbe(due time.Time, postpone bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.idling || !w.wait.queuedFor.Equal(due) {
+	if !w.idling || !w.queued.due.Equal(due) {
 		return
 	}
-	if postpone && !w.wait.postponed {
-		if delay := w.deferral(time.Now(), due); delay > 0 {
-			w.postponeProbe(due, delay)
+	if postpone && !w.queued.postponed && w.isRoutine(time.Now()) {
+		if delay := w.deferral(due); delay > 0 {
+			w.queued = queuedProbe{due: due.Add(delay), postponed: true}
+			w.f.routine.add(w, w.queued.due)
 			return
 		}
 	}
-	w.interrupt()
-}
-
-// postponeProbe moves a probe by up to delay. If down-after allows it, the probe keeps its low priority for
-// as long again, because the failovers may still be using the CPU. The caller holds mu.
-func (w *watch) postponeProbe(due time.Time, delay time.Duration) {
-	if delay > gridStep {
-		delay = delay.Truncate(gridStep)
-	}
-	left := maxProbeGap(w.plan.limits.DownAfter) - roundUpToGrid(w.f.budgetedPeriod(w.plan)) - delay
-	w.scheduleProbe(due.Add(delay), max(0, min(delay, left)))
-	w.wait.postponed = true
+	w.conn.Interrupt()
 }

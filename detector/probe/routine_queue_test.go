@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRoutineProbeIsLateByAtMostItsDeferralIfQueueIsNotServed(t *testing.T) {
+func TestRoutineProbeIsSentAtItsDeadlineIfQueueIsNotServed(t *testing.T) {
 	const period, downAfter, poll = 2 * time.Second, 30 * time.Second, 10 * time.Millisecond
 	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
 		r.start()
@@ -17,45 +17,24 @@ func TestRoutineProbeIsLateByAtMostItsDeferralIfQueueIsNotServed(t *testing.T) {
 			r.fleet.routine.takeDue(end.Add(time.Hour)) // The watches of this slot are never woken.
 			gap = max(gap, time.Since(r.observe(masterOf(0)).LastReply))
 		}
-		if want := period + probeDeferral(period, downAfter); gap > want || gap < want-poll {
+		if want := period + maxQueueDelay; gap > want || gap < want-poll {
 			t.Errorf("got up to %v between replies; want %v", gap, want)
 		}
 	}, "down-after-milliseconds", "30000")
 }
 
-func TestPostponedProbeIsSentWithinHalfOfDownAfter(t *testing.T) {
-	const downAfter = 10 * time.Second
-	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
-		r.start()
-		time.Sleep(time.Second)
-		r.fleet.stretch.Store(3000) // The period grows from 1 s to 3 s.
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
-		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
-		w.serveRoutineProbe(w.wait.queuedFor, true)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if gap := w.wait.deadline.Sub(r.observe(masterOf(0)).LastReply); !w.wait.postponed || gap >= downAfter/2 {
-			r.t.Errorf("got %+v, and a gap of up to %v; want a postponed probe within %v", w.wait, gap, downAfter/2)
+func TestQueueDelayKeepsProbesWithinHalfOfDownAfter(t *testing.T) {
+	for _, c := range []struct{ period, downAfter, want time.Duration }{
+		{2 * time.Second, 15 * time.Minute, 7500 * time.Millisecond},
+		{10 * time.Second, 30 * time.Second, 3500 * time.Millisecond},
+		{100 * time.Millisecond, time.Second, 350 * time.Millisecond},
+		{333 * time.Millisecond, time.Second, 50 * time.Millisecond},
+		{50 * time.Millisecond, 500 * time.Millisecond, 0},
+	} {
+		if got := queueDelayLimit(c.period, c.downAfter); got != c.want {
+			t.Errorf("period %v, down-after %v: got %v, want %v", c.period, c.downAfter, got, c.want)
 		}
-	}, "down-after-milliseconds", "10000")
-}
-
-// Postponing a probe moves the deadline of the socket, which would undo a wake-up.
-func TestWokenWatchIsNoLongerIdle(t *testing.T) {
-	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
-		r.start()
-		time.Sleep(15 * time.Second)
-		synctest.Wait()
-		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		before := w.idling
-		w.wakeUp()
-		if !before || w.idling {
-			r.t.Errorf("idling is %t before the wake-up and %t after it; want true and false", before, w.idling)
-		}
-	}, "down-after-milliseconds", "30000")
+	}
 }
 
 func TestRoutineQueueReturnsDueSlotsInOrder(t *testing.T) {

@@ -68,10 +68,10 @@ type watch struct {
 	// cancelConn cancels the context of the current connection or connection attempt.
 	cancelConn context.CancelFunc
 	// conn is the current connection, or nil if there is none or it is lent. idling is true during
-	// the wait of [watch.idle], until that wait is interrupted.
+	// [watch.idle].
 	conn         *redisconn.Conn
 	idling       bool
-	wait         idleWait
+	queued       queuedProbe
 	dialAttempts int    // Connection attempts since the last acceptable reply.
 	processGone  bool   // The last failed attempt was refused or reset.
 	tlsError     string // See [detector.Observation.TLSError].
@@ -151,15 +151,8 @@ func (w *watch) setConn(conn *redisconn.Conn) {
 func (w *watch) abort() {
 	w.cancelConn()
 	if w.conn != nil {
-		w.interrupt()
+		w.conn.Interrupt()
 	}
-}
-
-// interrupt ends the current read or write. The watch then no longer counts as idle, so that the routine
-// queue cannot undo the interruption with a new deadline. The caller holds mu.
-func (w *watch) interrupt() {
-	w.idling = false
-	w.conn.Interrupt()
 }
 
 // cleanUp closes the spare connection and removes the stopped watch from the fleet's counts.
@@ -187,14 +180,14 @@ func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 		if w.infoRequested || len(w.loans) > 0 {
 			return true
 		}
-		w.scheduleProbe(next, w.deferral(now, next))
-		if err := w.waitIdle(conn); err != nil && ctx.Err() == nil {
+		until := w.capAtDownDeadline(w.queueProbe(now, next))
+		if err := w.waitIdle(conn, until); err != nil && ctx.Err() == nil {
 			w.recordBreak(time.Now(), err)
 			w.publish()
 			return false
 		}
 		now = time.Now()
-		w.updateDownState(now, w.wait.deadline)
+		w.updateDownState(now, until)
 		switch {
 		case now.Before(next): // The plan may have changed.
 			if earlier := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed); earlier.Before(next) {
@@ -209,9 +202,10 @@ func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 	return false
 }
 
-// waitIdle reads from the idle connection until its deadline, a wake-up or an abort. It returns
+// waitIdle reads from the idle connection until the given time, a wake-up or an abort. It returns
 // an error if the connection broke. The caller holds mu, which is released during the wait.
-func (w *watch) waitIdle(conn *redisconn.Conn) error {
+func (w *watch) waitIdle(conn *redisconn.Conn, until time.Time) error {
+	conn.SetIdleDeadline(until)
 	w.idling = true
 	w.mu.Unlock()
 	w.loop.Rest()
@@ -458,7 +452,7 @@ func (w *watch) capAtDownDeadline(at time.Time) time.Time {
 // wakeUp interrupts the current [watch.idle] or [watch.sleep]. The caller holds mu.
 func (w *watch) wakeUp() {
 	if w.idling {
-		w.interrupt()
+		w.conn.Interrupt()
 	}
 	select {
 	case w.woken <- struct{}{}:
