@@ -6,12 +6,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 )
 
-// maxProbeDeferral limits how much later a hang is detected if its probe is deferred.
-const maxProbeDeferral = 3 * time.Second
-
-// maxQueueDelay limits how long a probe waits in the routine queue, including a deferral. Routine readings
-// are at most about 12 s apart, and load balancer checks reject those that are older than 20 s.
-const maxQueueDelay = 7500 * time.Millisecond
+const (
+	// maxProbeDeferral limits how long a mass failure postpones a probe.
+	maxProbeDeferral = 3 * time.Second
+	// maxQueueDelay limits how long a probe waits in the routine queue, including a deferral.
+	maxQueueDelay = 7500 * time.Millisecond
+	// maxQueuedInfoAge ends that wait before load balancer checks reject the last reading, after 20 s.
+	maxQueuedInfoAge = 19 * time.Second
+)
 
 // isRoutine reports whether the next probe may wait for more urgent work, because the instance is
 // responsive and no decision depends on it. The caller holds mu.
@@ -33,7 +35,8 @@ func (w *watch) deferral(due time.Time) time.Duration {
 // probeDeferral returns the longest delay of one probe that leaves a healthy instance looking
 // responsive. The brake distrusts an instance after two periods without a reply.
 func probeDeferral(period, downAfter time.Duration) time.Duration {
-	return max(0, min(period*7/4-roundUpToGrid(period), queueDelayLimit(period, downAfter), maxProbeDeferral))
+	longestGap := (period * 7 / 4).Truncate(gridStep)
+	return max(0, min(longestGap-roundUpToGrid(period), queueDelayLimit(period, downAfter), maxProbeDeferral))
 }
 
 // queueDelayLimit returns how long a probe may wait in the routine queue. The leader prepares a failover

@@ -9,7 +9,7 @@ import (
 
 const (
 	// InfoEvery is how often an INFO replaces a PING. The probe nearest to the due time is used, so
-	// a reading is at most [detector.MaxInfoAge] old even if probes are rare. Load balancer checks and
+	// [detector.MaxInfoAge] applies even if probes are rare. Load balancer checks and
 	// the health check of a group reject readings older than 20 s.
 	InfoEvery = 10 * time.Second
 	// fastInfoInterval is the shorter INFO interval that applies after INFO was refused, or while a

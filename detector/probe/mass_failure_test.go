@@ -144,6 +144,7 @@ func TestProbeDeferralIsLimitedByPeriodAndDownAfter(t *testing.T) {
 		{6 * time.Second, 30 * time.Second, 3 * time.Second},
 		{400 * time.Millisecond, time.Second, 50 * time.Millisecond},
 		{333 * time.Millisecond, time.Second, 50 * time.Millisecond},
+		{200 * time.Millisecond, 2 * time.Second, 100 * time.Millisecond},
 		{110 * time.Millisecond, 1100 * time.Millisecond, 0},
 		{50 * time.Millisecond, 500 * time.Millisecond, 0},
 		{50 * time.Millisecond, 100 * time.Millisecond, 0},

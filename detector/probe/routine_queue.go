@@ -96,7 +96,8 @@ func (f *Fleet) runRoutineProbes(ctx context.Context) {
 func (w *watch) queueProbe(now, due time.Time) (latest time.Time) {
 	w.queued = queuedProbe{}
 	limit := queueDelayLimit(w.f.budgetedPeriod(w.plan), w.plan.limits.DownAfter)
-	if limit == 0 || !w.isRoutine(now) {
+	limit = min(limit, w.infoAt.Add(maxQueuedInfoAge).Sub(due))
+	if limit <= 0 || !w.isRoutine(now) {
 		return due
 	}
 	w.queued.due = due

@@ -23,6 +23,23 @@ func TestRoutineProbeIsSentAtItsDeadlineIfQueueIsNotServed(t *testing.T) {
 	}, "down-after-milliseconds", "30000")
 }
 
+func TestQueueDelayKeepsInfoFreshEnoughForLoadBalancerChecks(t *testing.T) {
+	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
+		r.start()
+		time.Sleep(15 * time.Second)
+		r.fleet.stretch.Store(3300) // Every other probe is an INFO, 13.2 s after the last.
+		time.Sleep(time.Minute)
+		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		due := w.infoAt.Add(2 * w.period())
+		if latest := w.queueProbe(time.Now(), due); !latest.After(due) || latest.Sub(w.infoAt) >= 20*time.Second {
+			r.t.Errorf("the probe may wait for %v, until the INFO is %v old; want a wait that ends before 20 s",
+				latest.Sub(due), latest.Sub(w.infoAt))
+		}
+	}, "down-after-milliseconds", "30000")
+}
+
 func TestQueueDelayKeepsProbesWithinHalfOfDownAfter(t *testing.T) {
 	for _, c := range []struct{ period, downAfter, want time.Duration }{
 		{2 * time.Second, 15 * time.Minute, 7500 * time.Millisecond},
