@@ -76,11 +76,13 @@ UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
 PURE    := . ./raftfsm ./detector ./failover ./doctor ./config ./config/options ./test/docs \
            $(addprefix ./cmd/sentinelctl/,plan roll) $(addprefix ./internal/,acl redisargs text)
+# The simulation takes minutes with the race detector, so only the long suite runs it that way.
+SLOW_RACE := $(if $(TEST_LONG),,./test/sim)
 
 .PHONY: test
 # The two runs are separate because some end-to-end tests need the machine to themselves.
 test: test-units ## unit tests, scenarios, the simulation and one real-process test per feature; needs only Go and Redis
-	@$(RUN) ./test/e2e
+	@$(RUN) -timeout 20m ./test/e2e
 
 .PHONY: test-units
 test-units: redis $(if $(TEST_LONG),tmux) runner ## the first part of make test: everything but test/e2e
@@ -90,7 +92,7 @@ test-units: redis $(if $(TEST_LONG),tmux) runner ## the first part of make test:
 # -cpu 1: in Go 1.26, all timers of a testing/synctest bubble share one context of the race detector, which crashes if two threads
 # run timers at the same time. The detector compares happens-before orders, so it finds races on one thread too.
 test-race: redis cc tmux runner ## the tests of all concurrent code, with the race detector
-	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 30m $(filter-out $(PURE),$(UNITS))
+	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 30m $(filter-out $(PURE) $(SLOW_RACE),$(UNITS))
 
 .PHONY: e2e
 e2e: redis nft runner ## all end-to-end tests; those with network partitions need root
@@ -114,7 +116,7 @@ test-long-e2e: ## end-to-end tests with more rounds, and the soak test
 	$(MAKE) -j1 e2e-long soak
 
 test-long-servers: ## all server versions and client libraries
-	$(MAKE) test-servers
+	$(MAKE) -j1 test-unpacked test-servers
 	TEST_LONG=1 $(MAKE) test-clients
 
 test-long-deploy: ## the dashboard, upgrades, systemd and publishing

@@ -48,9 +48,9 @@ func parseCommand(environ, args []string) command {
 }
 
 // arguments returns the arguments of the go command. Results are never cached: the cache does not
-// know the programs that tests start.
+// know the programs that tests start. go vet does not run, because make lint includes it.
 func (c command) arguments() []string {
-	return slices.Concat([]string{"test", "-json", "-count", "1"}, c.flags, c.packages, c.testArgs)
+	return slices.Concat([]string{"test", "-json", "-count", "1", "-vet", "off"}, c.flags, c.packages, c.testArgs)
 }
 
 // rerun returns a shell command that runs one test again, or a whole package if test is empty.

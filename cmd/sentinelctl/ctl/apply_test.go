@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func fileOf(t *testing.T, text string) string {
@@ -376,6 +378,9 @@ func TestFailedRenameRestoresTheOldMaster(t *testing.T) {
 			old.Options.DownAfterMs, old.Pause = new(int64(1234)), &sentinelv1.Pause{Reason: "kept", Until: end}
 			k := newStatefulNode(old)
 			c.alter(k)
+			if status.Code(k.dropped["fresh"]) == codes.DeadlineExceeded {
+				tier.Extended(t) // The command waits 30 s for a leader.
+			}
 			r := ctl(t.Context(), t, serveNode(t, k), nil, "apply",
 				fileOf(t, "sentinel monitor fresh "+c.file+" 6379 2\n"), "--prune", "--yes")
 			m, err := k.find(cmp.Or(c.instead, "old"))
