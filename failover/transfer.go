@@ -149,6 +149,16 @@ func wasJustReplacedAsDown(v observed.View, a raftfsm.Addr) bool {
 	return 2*votes > v.State.Voters()
 }
 
+// timeLeftToRevote returns how long [transferForReplica] still waits for the votes of the other nodes, or 0
+// if it is not waiting.
+func timeLeftToRevote(v observed.View) time.Duration {
+	f := v.Master.LatestFailover()
+	if f == nil || !wasJustReplacedAsDown(v, f.From) || !v.HasDownVote(v.Self, f.From) || !inMinority(v, f.From) {
+		return 0
+	}
+	return time.UnixMilli(f.SwitchedAtMs).Add(revoteTime).Sub(v.Now)
+}
+
 // mayTakeOver reports whether another node is a reachable voter that is not drained.
 func mayTakeOver(v observed.View, id string) bool {
 	return id != v.Self && v.State.IsVoter(id) && slices.Contains(v.Reachable, id) && !v.State.Drained(id)

@@ -34,3 +34,17 @@ func TestLeaderAsksImmediatelyAboutOldMasterThatOnlyItConsideredDown(t *testing.
 	s.down(addr(1), "a")
 	is[steps.CheckReach](t, s.next())
 }
+
+func TestLeaderRestsOnlyUntilTheWaitForVotesExpires(t *testing.T) {
+	s := newScene(t, 1)
+	s.down(addr(1), "a", "b", "c")
+	s.begin()
+	s.promoted(addr(2), 1001)
+	s.switched()
+	s.end()
+	s.down(addr(1), "a")
+	s.pass(300 * time.Millisecond)
+	if got, want := is[steps.Rest](t, s.next()).For, 700*time.Millisecond; got != want {
+		t.Errorf("the leader rests for %v; want %v", got, want)
+	}
+}
