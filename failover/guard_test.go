@@ -1,6 +1,7 @@
 package failover_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -221,6 +222,48 @@ func TestRestartGuardReplacesAMasterThatLostData(t *testing.T) {
 			})
 			if again, begins := s.next().(steps.Begin); !begins || again.To != b.To {
 				t.Errorf("once the new ids are committed: %#v, want a failover to %s", s.next(), b.To)
+			}
+		})
+	}
+}
+
+// A node that is short of CPU time delays routine probes. The last reading of a replica may then predate
+// the writes that the master has lost, although the replica would respond immediately.
+func TestRestartGuardReadsAReplicaWhoseProbeWasDelayed(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		replica func(o *detector.Observation, now time.Time)
+		isRead  bool
+	}{
+		{name: "no probe was sent", replica: func(*detector.Observation, time.Time) {}, isRead: true},
+		{name: "a reply is overdue", replica: func(o *detector.Observation, now time.Time) {
+			o.LastPingSent = now.Add(-time.Second)
+		}},
+		{name: "the last probe got an error", replica: func(o *detector.Observation, now time.Time) {
+			o.LastAnyReply = now
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newScene(t, 1, "down-after-milliseconds", "30000")
+			s.raise(raftfsm.Level)
+			for n := 1; n <= 2; n++ {
+				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys, o.Info.Uptime = 0, time.Hour })
+			}
+			s.next()
+			s.now = s.now.Add(9 * time.Second)
+			s.see(addr(1), func(o *detector.Observation) {
+				o.Info = &detector.Info{
+					RunID: "run-9", Role: raftfsm.RoleMaster, ReplID: "c" + replID[1:], SecondOffset: -1, Untouched: true,
+				}
+			})
+			replica := s.obs[addr(2)]
+			c.replica(&replica, s.now)
+			s.obs[addr(2)] = replica
+
+			step := s.next()
+			measure, _ := step.(steps.Measure)
+			if got := measure.Urgent && slices.Contains(measure.Instances, addr(2)); got != c.isRead {
+				t.Errorf("got %#v; want an urgent reading of the replica: %t", step, c.isRead)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -375,7 +376,7 @@ func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Bloc
 				"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
 				a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second)),
 		}, true
-	case o.Info != nil && o.Info.MasterLinkUp && v.RespondedRecently(v.Master.Address) && candidates.IsLagging(v, o):
+	case o.Info != nil && o.Info.MasterLinkUp && lineage.ExpectsReply(v, v.Master.Address) && candidates.IsLagging(v, o):
 		missingWrites, _ := candidates.MissingWrites(v, a)
 		return Blocker{
 			BlockReplication,
@@ -468,7 +469,7 @@ func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) ti
 		return 0
 	}
 	resyncing := i.SyncInProgress || i.Loading || candidates.AwaitsFullResync(v, a)
-	masterResponds := v.RespondedRecently(v.Master.Address) && !v.Unresponsive(v.Master.Address)
+	masterResponds := lineage.ExpectsReply(v, v.Master.Address) && !v.Unresponsive(v.Master.Address)
 	if resyncing || !masterResponds {
 		return 0
 	}

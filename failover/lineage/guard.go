@@ -185,8 +185,17 @@ func unreadSinceRestart(v observed.View) []raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return o.Info == nil || !v.RespondedRecently(a) || replyOverdue(v, o) || !o.InfoAt.Before(master.Start.At)
+		return o.Info == nil || !ExpectsReply(v, a) || replyOverdue(v, o) || !o.InfoAt.Before(master.Start.At)
 	})
+}
+
+// ExpectsReply reports whether an instance is likely to respond to a probe now. Unlike
+// [observed.View.RespondedRecently], it stays true if this node has delayed its routine probe, which it
+// does when it is short of CPU time. It is therefore no proof that the instance is alive.
+func ExpectsReply(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	lastProbeSucceeded := v.Responds(a) && !o.LastAnyReply.After(o.LastReply) && !replyOverdue(v, o)
+	return v.RespondedRecently(a) || lastProbeSucceeded && !v.Unresponsive(a)
 }
 
 // replyOverdue reports whether this node has no connection to an instance, or has waited

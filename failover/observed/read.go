@@ -29,7 +29,7 @@ func (v View) MaxInfoAge() time.Duration {
 }
 
 // IdleInfoAge is the maximum age of an INFO that may show a group to be healthy. In an idle group,
-// INFO is read every 10 s, and at least every 15 s.
+// INFO is read every 10 s, and at least every 19 s.
 const IdleInfoAge = 20 * time.Second
 
 // ProbePeriod returns the interval between two PINGs to an instance.

@@ -61,7 +61,7 @@ func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) b
 			return steps.Repoint{
 				Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}},
 			}
-		case v.RespondedRecently(in.Addr) && v.RespondedRecently(m.Address):
+		case lineage.ExpectsReply(v, in.Addr) && lineage.ExpectsReply(v, m.Address):
 			return steps.Measure{
 				Instances: []raftfsm.Addr{in.Addr, m.Address},
 				Reason:    "an instance may have data that the master never had",
