@@ -44,7 +44,7 @@ func (w *setup) apply(ctx context.Context, file string) error {
 	var out strings.Builder
 	sentinelctl := w.o.program(w.subject, "sentinelctl")
 	c := exec.CommandContext(ctx, sentinelctl, "--endpoints", w.grpcEndpoints(), "apply", file)
-	c.Stderr = &out
+	c.Stdout, c.Stderr = &out, &out // The reason for a failed change is on stdout.
 	if err := c.Run(); err != nil {
 		return fmt.Errorf("sentinelctl apply: %w: %s", err, out.String())
 	}
