@@ -253,7 +253,11 @@ func TestRestartGuardReadsAReplicaWhoseProbeWasDelayed(t *testing.T) {
 			s.now = s.now.Add(9 * time.Second)
 			s.see(addr(1), func(o *detector.Observation) {
 				o.Info = &detector.Info{
-					RunID: "run-9", Role: raftfsm.RoleMaster, ReplID: "c" + replID[1:], SecondOffset: -1, Untouched: true,
+					RunID:        "run-9",
+					Role:         raftfsm.RoleMaster,
+					ReplID:       "c" + replID[1:],
+					SecondOffset: -1,
+					Untouched:    true,
 				}
 			})
 			replica := s.obs[addr(2)]
