@@ -80,7 +80,7 @@ func rememberAbsence(v observed.View, a observed.Absence) observed.Absence {
 	primary := v.Master.Address
 	o, _ := v.Observe(primary)
 	switch {
-	case o.Down, v.Unresponsive(primary), len(lineage.OtherMasters(v)) > 0 && !lineage.ExpectsReply(v, primary):
+	case o.Down, v.Unresponsive(primary), len(lineage.OtherMasters(v)) > 0 && !v.RespondedRecently(primary):
 		a.Ongoing, a.LastReply = true, o.LastReply
 	case o.Info == nil || o.Info.Loading || a.Ongoing && !o.InfoAt.After(a.LastReply):
 	case a.Ongoing, a.RunID != "" && a.RunID != o.Info.RunID:
