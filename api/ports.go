@@ -99,7 +99,7 @@ type Contact struct {
 type Observation = detector.Observation
 
 // MaxLagAge is the maximum age of the INFO replies from which replication lag is computed. An idle
-// instance is sent INFO every 10 s, or at least every 15 s if thousands are monitored.
+// instance is sent INFO every 10 s, and at least every 19 s.
 const MaxLagAge = 20 * time.Second
 
 // Lag returns the replication lag of the replica a in bytes, according to the latest observations
