@@ -236,8 +236,8 @@ func rememberFollow(v observed.View) observed.Follow {
 
 // idleStep returns the step for a group on which no rule acts. It is a Measure while a failover is
 // open, while replicas are still connecting, or when a fenced master is due for a reading.
-// Otherwise it is a Rest, which ends no later than the next expiry of a pause, a maintenance or
-// [revoteTime].
+// Otherwise it is a Rest, which ends no later than the next expiry of a pause or a maintenance, and
+// no later than [timeToTransferCheck].
 func idleStep(v observed.View) steps.Step {
 	m, plan := v.Master, topology.Reconcile(v)
 	ask := plan.Stale
@@ -249,7 +249,7 @@ func idleStep(v observed.View) steps.Step {
 			steps.Measure{Instances: ask, Reason: "replicas are still connecting or syncing", For: v.ProbePeriod()})
 	}
 	rest := steps.Rest{Reason: plan.WaitReason, For: timeToNextExpiry(v)}
-	if left := timeLeftToRevote(v); left > 0 && (rest.For == 0 || left < rest.For) {
+	if left := timeToTransferCheck(v); left > 0 && (rest.For == 0 || left < rest.For) {
 		rest.For = left
 	}
 	return watchHomeZone(v, fence.WatchLinks(v, rest))

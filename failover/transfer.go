@@ -149,14 +149,23 @@ func wasJustReplacedAsDown(v observed.View, a raftfsm.Addr) bool {
 	return 2*votes > v.State.Voters()
 }
 
-// timeLeftToRevote returns how long [transferForReplica] still waits for the votes of the other nodes, or 0
-// if it is not waiting.
-func timeLeftToRevote(v observed.View) time.Duration {
-	f := v.Master.LatestFailover()
-	if f == nil || !wasJustReplacedAsDown(v, f.From) || !v.HasDownVote(v.Self, f.From) || !inMinority(v, f.From) {
-		return 0
+// timeToTransferCheck returns how soon [transferForReplica] must be evaluated again, or 0 if there is no
+// such time. No event ends its two waits: for the votes after a switch, and for [reconnectTime].
+func timeToTransferCheck(v observed.View) time.Duration {
+	for _, vote := range v.Master.Votes {
+		a := vote.Instance
+		if vote.Node != v.Self || a == v.Master.Address || !inMinority(v, a) {
+			continue
+		}
+		if wasJustReplacedAsDown(v, a) {
+			return time.UnixMilli(v.Master.LatestFailover().SwitchedAtMs).Add(revoteTime).Sub(v.Now)
+		}
+		reach, checked := v.RecentReach(a)
+		if checked && !reach.Since.IsZero() && reach.At.Sub(reach.Since) < reconnectTime {
+			return reach.At.Add(observed.ReachTTL).Sub(v.Now)
+		}
 	}
-	return time.UnixMilli(f.SwitchedAtMs).Add(revoteTime).Sub(v.Now)
+	return 0
 }
 
 // mayTakeOver reports whether another node is a reachable voter that is not drained.

@@ -416,6 +416,20 @@ func TestLeaderThatCannotReachMasterTransfersLeadership(t *testing.T) {
 	})
 }
 
+// Nothing but the wait itself wakes an idle group, and its scans are too far apart to count as consecutive
+// checks.
+func TestLeaderThatCannotReachReplicaOfIdleGroupTransfersLeadership(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.redis(2)
+		end := w.lead("a", nil)
+		defer end()
+		w.pass(20 * time.Second)
+		w.net.Drop("a", all[1].Addr())
+		w.until("a vote", 5*time.Second, func() bool { return len(w.master().Votes) == 1 })
+		w.until("a transfer", 5*time.Second, func() bool { return slices.Equal(w.offered(), []string{"b"}) })
+	})
+}
+
 // A replica is not repointed to a master that most nodes cannot reach, because that master may be about to
 // be replaced. The vote of a single node delays nothing.
 func TestRepointingNeedsAMajorityThatReachesTheMaster(t *testing.T) {
