@@ -364,6 +364,10 @@ func (c *conn) drainQueue() {
 	for {
 		c.mu.Lock()
 		if len(c.queue) == 0 || c.ended.Load() {
+			if !c.ended.Load() {
+				// TLS also writes while it reads, to respond to a KeyUpdate.
+				_ = c.nc.SetWriteDeadline(time.Time{})
+			}
 			c.queue, c.queuedBytes, c.queuedMessageBytes = nil, 0, 0
 			close(c.drained)
 			c.drained = nil
