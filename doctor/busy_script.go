@@ -1,8 +1,6 @@
 package doctor
 
 import (
-	"strings"
-
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -21,7 +19,7 @@ func adviseOnScript(f *Finding, rep *reporter, w MasterView) {
 	commands := []string{"{redis-cli} SCRIPT KILL"}
 	shutdown := "{redis-cli} SHUTDOWN NOSAVE"
 	info := w.Seen(a).Info
-	if info == nil || isRedis7OrLater(info) {
+	if info == nil || info.Release().HasRedis7Commands() {
 		advice += ". SCRIPT KILL stops EVAL, and FUNCTION KILL stops FCALL; the other command has no effect"
 		commands = append(commands, "{redis-cli} FUNCTION KILL")
 		// Without NOW, the server waits for lagging replicas, and never finishes that wait during a script.
@@ -47,9 +45,4 @@ func mayFailOver(w MasterView, a raftfsm.Addr) bool {
 	blockers := w.blockers()
 	return a == w.Master.Address && !w.Master.PausedOrHeld() && len(w.Master.Replicas()) > 0 &&
 		(len(blockers) == 0 || isTransient(blockers[0]))
-}
-
-// isRedis7OrLater reports whether the server has FUNCTION and SHUTDOWN NOW.
-func isRedis7OrLater(i *detector.Info) bool {
-	return !strings.HasPrefix(i.Version, "5.") && !strings.HasPrefix(i.Version, "6.")
 }

@@ -49,6 +49,10 @@ func (r Release) HasCommandsOf(master Release) bool {
 // Redis 6.0 omits syntax errors, such as an unknown option, and WRONGTYPE.
 func (r Release) CountsAllErrors() bool { return !r.IsOlderThan(Release{Redis: "6.2"}) }
 
+// HasRedis7Commands reports whether r has the commands and options that Redis 7.0 added, such as FUNCTION and
+// SHUTDOWN NOW. The result is true if the release is unknown.
+func (r Release) HasRedis7Commands() bool { return !r.IsOlderThan(Release{Redis: "7.0"}) }
+
 // majorMinor returns the first two numbers of a version. A missing number is 0.
 func majorMinor(version string) []int {
 	n := make([]int, 2)
