@@ -107,10 +107,8 @@ const reconnectTime = 3 * time.Second
 // successor must also reach every instance, of any group, that this node reaches, so that it has no reason
 // to hand leadership back. The result is nil if there is no such node.
 func transferForReplica(v observed.View) steps.Step {
-	for _, vote := range v.Master.Votes {
-		a := vote.Instance
-		if vote.Node != v.Self || a == v.Master.Address || v.Responds(a) || !inMinority(v, a) ||
-			wasJustReplacedAsDown(v, a) {
+	for _, a := range replicasInMinority(v) {
+		if wasJustReplacedAsDown(v, a) {
 			continue
 		}
 		// A node that has just lost the master has not voted yet.
@@ -127,6 +125,19 @@ func transferForReplica(v observed.View) steps.Step {
 		}
 	}
 	return nil
+}
+
+// replicasInMinority returns the replicas that do not respond to this node, and that only a minority of the
+// voters, including this node, considers down.
+func replicasInMinority(v observed.View) []raftfsm.Addr {
+	var replicas []raftfsm.Addr
+	for _, vote := range v.Master.Votes {
+		a := vote.Instance
+		if vote.Node == v.Self && a != v.Master.Address && !v.Responds(a) && inMinority(v, a) {
+			replicas = append(replicas, a)
+		}
+	}
+	return replicas
 }
 
 // revoteTime is how long the nodes may need after a switch to vote against the old master again.
@@ -152,11 +163,7 @@ func wasJustReplacedAsDown(v observed.View, a raftfsm.Addr) bool {
 // timeToTransferCheck returns how soon [transferForReplica] must be evaluated again, or 0 if there is no
 // such time. No event ends its two waits: for the votes after a switch, and for [reconnectTime].
 func timeToTransferCheck(v observed.View) time.Duration {
-	for _, vote := range v.Master.Votes {
-		a := vote.Instance
-		if vote.Node != v.Self || a == v.Master.Address || !inMinority(v, a) {
-			continue
-		}
+	for _, a := range replicasInMinority(v) {
 		if wasJustReplacedAsDown(v, a) {
 			return time.UnixMilli(v.Master.LatestFailover().SwitchedAtMs).Add(revoteTime).Sub(v.Now)
 		}
