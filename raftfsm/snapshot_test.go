@@ -187,4 +187,39 @@ func scenario(l *log) {
 	l.ok(l.redisUsers("z", "first", "app on #aa"))
 	l.ok(l.newUserSource("z", "second"))
 	l.ok(revertedUsers("z", 232, "app"))
+	l.ok(l.compatibility("sync", 242, &raftlogv1.Compatibility{
+		RedisVersion: "7.2.4", ValkeyVersion: "8.1.0", Modules: "json", ModulesKnown: true, ErrorReplies: 2,
+		Exposed: true, Skipped: raftfsm.SkippedByProcess,
+	}))
+	addDataEvidence(l)
+	addDataRestores(l)
+}
+
+// addDataEvidence adds a group with a safe start, and with the quarantine evidence of level 13.
+func addDataEvidence(l *log) {
+	l.ok(monitor("evidence", 250))
+	facts := l.facts("evidence", 250, 251, 252, 253)
+	facts.GetStateFacts().GetInstances()[1].SafeStart = true
+	l.ok(facts)
+	branch := l.branch("evidence", "h2")
+	branch.GetStateFacts().Branch.Size, branch.GetStateFacts().Branch.Libraries = 1<<20, 2
+	l.ok(branch)
+	l.ok(l.quarantine("evidence", 251, raftfsm.QuarantineRepaired))
+	l.ok(l.endQuarantine("evidence", 251, raftfsm.EndKeysExpired))
+	l.ok(l.quarantine("evidence", 252, raftfsm.QuarantineMoreData))
+	expiring := l.quarantine("evidence", 253, raftfsm.QuarantineMoreKeys)
+	expiring.GetQuarantine().Evidence.MayHaveExpired = true
+	l.ok(expiring)
+}
+
+// addDataRestores adds a group with an added replica, a finished data restore and an unfinished one.
+func addDataRestores(l *log) {
+	l.ok(monitor("restored", 260))
+	l.ok(l.facts("restored", 260, 261))
+	again := monitor("restored", 260)
+	again.GetMonitor().Replicas, again.GetMonitor().AddReplicas = []*raftlogv1.Address{addr(262)}, true
+	l.ok(again)
+	l.ok(pauseForRestore("restored", 261, "first"))
+	l.ok(finishRestore("restored", 261, "first"))
+	l.ok(pauseForRestore("restored", 260, "second"))
 }
