@@ -11,12 +11,14 @@ import (
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestCooldownDelaysFailoverOfFlappingMaster crashes a master five times. The first two failovers start
 // immediately, the third and fourth wait for the cooldown, and the fifth starts immediately because it
 // is manual.
 func TestCooldownDelaysFailoverOfFlappingMaster(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("flapping", groupOptions{})
 	defer s.remove()

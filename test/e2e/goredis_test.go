@@ -37,6 +37,7 @@ func TestGoRedisSurvivesMasterCrashWithoutErrors(t *testing.T) {
 // TestGoRedisLeavesOldMasterAfterForcedFailover checks that all connections leave a running master after a forced failover,
 // including connections with a blocked command.
 func TestGoRedisLeavesOldMasterAfterForcedFailover(t *testing.T) {
+	tier.Extended(t)
 	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("forced", groupOptions{})

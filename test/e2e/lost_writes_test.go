@@ -26,6 +26,7 @@ import (
 // file before it is demoted. The file must have exactly the writes that the new master is missing,
 // each in its database.
 func TestLostWritesAreSavedToAFile(t *testing.T) {
+	tier.Extended(t)
 	runAlone(t) // if saving the writes takes more than a second, the old master is quarantined instead of demoted
 	l := newLab(t)
 	turn := parallelLimiter(2)
