@@ -10,9 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -73,12 +76,12 @@ func (s *group) acl(v *server, arguments string) {
 
 // checkLogin returns an error unless the server accepts or rejects the password, as wanted.
 func (s *group) checkLogin(ctx context.Context, v *server, user, password string, want bool) error {
-	conn := v.Client.Conn()
-	defer func() { _ = conn.Close() }()
-	err := conn.AuthACL(ctx, user, password).Err()
-	if err == nil { // The connection returns to the test's pool.
-		s.must(conn.AuthACL(ctx, redisacl.DefaultUser, s.Password).Err())
-	}
+	// The connection is not reused, because Redis closes it if the user is deleted.
+	o := lab.Plain(v.At)
+	o.Password = s.Password
+	c := redis.NewClient(o)
+	defer func() { _ = c.Close() }()
+	err := c.Do(ctx, "AUTH", user, password).Err()
 	if (err == nil) != want || err != nil && !strings.HasPrefix(err.Error(), "WRONGPASS") {
 		return fmt.Errorf("%s: AUTH %s %s returned %w; want accepted = %v", v.Name(), user, password, err, want)
 	}
