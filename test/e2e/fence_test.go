@@ -121,7 +121,11 @@ func TestFenceLimitsSplitBrainInAPartition(t *testing.T) {
 		for _, replicas := range []int{1, 2} {
 			t.Run(fmt.Sprintf("fence %t, %d replicas", fence, replicas), func(t *testing.T) {
 				l := l.in(t)
-				for round := range rounds(t, 1) {
+				count := 1 // One round without a fence shows that the test can detect split-brain.
+				if fence {
+					count = rounds(t, 1)
+				}
+				for round := range count {
 					s := l.newGroup(fmt.Sprintf("cut-%t-%d-%d", fence, replicas, round), groupOptions{
 						replicas: 1, downAfter: 2 * time.Second, masterHost: hosts[0], replicaHost: hosts[1],
 					})
