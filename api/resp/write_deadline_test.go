@@ -34,7 +34,7 @@ func TestIdleConnectionHasNoWriteDeadline(t *testing.T) {
 		r.lis = pipes
 		c := r.client(t)
 		c.converse(step{"PING", "+PONG"})
-		time.Sleep(2 * writeTimeout)
+		time.Sleep(2 * writeTimeout) // In virtual time, until the deadline of that reply has passed.
 
 		// A pipe checks its deadline only if it is full, so write more than it holds.
 		go func() { _, _ = io.Copy(io.Discard, c.conn) }()
