@@ -30,6 +30,8 @@ func FuzzApply(f *testing.F) {
 	})
 	f.Add([]byte{15, 12, 0, 0, 1, 2, 29, 202, 29, 2, 29, 102, 23, 4, 7, 132, 8, 0, 24, 0, 24, 1, 31, 0, 29, 204})
 	f.Add([]byte{15, 12, 0, 0, 1, 6, 30, 0, 30, 6, 30, 2, 30, 4, 30, 3, 30, 5, 30, 7, 24, 0, 24, 1, 31, 0, 30, 9})
+	f.Add([]byte{15, 12, 25, 48, 31, 0}) // The survivor of a recovery is drained.
+	f.Add([]byte{15, 12, 25, 0, 25, 1, 25, 2, 25, 3})
 	f.Add(
 		bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8),
 	)
@@ -45,6 +47,10 @@ func FuzzApply(f *testing.F) {
 				c := l.verb(script[i], script[i+1])
 				l.apply(c)
 				twin.apply(c)
+				// A recovery is exempt, because its survivor may be a drained node.
+				if allVotersAreDrained(l.state) && !allVotersAreDrained(before) {
+					t.Fatalf("%v drained the last voter", c)
+				}
 			}
 			l.check(before)
 		}
@@ -251,6 +257,10 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 	}
 }
 
+func allVotersAreDrained(s *raftfsm.State) bool {
+	return !slices.ContainsFunc(s.Servers(), func(v raftfsm.Server) bool { return v.Voter && !s.Drained(v.ID) })
+}
+
 func (l *log) check(before *raftfsm.State) {
 	l.t.Helper()
 	if l.state.Epoch() < before.Epoch() {
@@ -263,14 +273,8 @@ func (l *log) check(before *raftfsm.State) {
 		(l.state.Settings() != raftfsm.Settings{BrakePercent: 50} || l.state.Delivered() != raftfsm.Cursor{}) {
 		l.t.Fatal("a command of level 2 took effect below it")
 	}
-	drained := 0
-	for n := range l.state.Nodes() {
-		if n.Drain != nil {
-			drained++
-		}
-	}
-	if drained >= l.state.Voters() || drained > 0 && l.state.FeatureLevel() < 4 {
-		l.t.Fatalf("%d of %d voters are drained at level %d", drained, l.state.Voters(), l.state.FeatureLevel())
+	if drained := l.state.DrainedNodes(); len(drained) > 0 && l.state.FeatureLevel() < 4 {
+		l.t.Fatalf("the nodes %v are drained at level %d", drained, l.state.FeatureLevel())
 	}
 	if e := l.state.Cluster().PublicID; e != before.Cluster().PublicID && l.state.Epoch() <= before.Epoch() {
 		l.t.Fatalf("era %s does not begin above epoch %d", e, before.Epoch())

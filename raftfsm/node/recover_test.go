@@ -8,12 +8,22 @@ import (
 	"strings"
 	"testing"
 
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
 // lostCluster returns three stopped nodes of a cluster with two masters, on real disks.
 func lostCluster(t *testing.T) []*process {
+	t.Helper()
+	procs := clusterWithTwoMasters(t)
+	for _, p := range procs {
+		p.end()
+	}
+	return procs
+}
+
+func clusterWithTwoMasters(t *testing.T) []*process {
 	t.Helper()
 	procs := startProcesses(t)
 	for _, p := range procs {
@@ -28,9 +38,6 @@ func lostCluster(t *testing.T) []*process {
 	index := procs[1].State().Index()
 	for _, p := range procs {
 		realTime.True(t, p.name+" has both masters", func() bool { return p.State().Index() >= index })
-	}
-	for _, p := range procs {
-		p.end()
 	}
 	return procs
 }
@@ -140,6 +147,39 @@ func TestClusterIsRecoveredFromOneSurvivor(t *testing.T) {
 		t.Errorf("the new cluster: %d voters, %+v; want 3 voters, %+v", s.Voters(), s.Cluster(), after.Cluster())
 	}
 	survivor.mustMonitor(5)
+}
+
+// A recovery keeps the drain that an operator has asked for. The survivor leads anyway, but only until
+// another voter can take over.
+func TestDrainedSurvivorLeadsUntilAnotherNodeJoins(t *testing.T) {
+	t.Parallel()
+	procs := clusterWithTwoMasters(t)
+	survivor := procs[0]
+	id := string(survivor.Node.server.self)
+	realTime.True(t, "the survivor knows that it is drained", func() bool {
+		_, err := survivor.Propose(t.Context(), &raftlogv1.Command{
+			Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: id}},
+		})
+		return err == nil && survivor.State().Drained(id)
+	})
+	for _, p := range procs {
+		p.end()
+	}
+	if drained := survivor.recovered().DrainedNodes(); !slices.Equal(drained, []string{survivor.name}) {
+		t.Fatalf("the drained nodes are %v; want only %s", drained, survivor.name)
+	}
+
+	survivor.start()
+	survivor.mustMonitor(3)
+
+	for _, p := range procs[1:] {
+		p.reset()
+		p.start()
+	}
+	realTime.True(t, "a new node is the leader", func() bool {
+		return slices.ContainsFunc(procs[1:], func(p *process) bool { return p.Status().Role == "leader" })
+	})
+	survivor.mustMonitor(4)
 }
 
 // A recovery that was interrupted can be repeated, also after the node was started in between.
