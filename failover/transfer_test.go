@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 )
 
@@ -46,5 +47,16 @@ func TestLeaderRestsOnlyUntilTheWaitForVotesExpires(t *testing.T) {
 	s.pass(300 * time.Millisecond)
 	if got, want := is[steps.Rest](t, s.next()).For, 700*time.Millisecond; got != want {
 		t.Errorf("the leader rests for %v; want %v", got, want)
+	}
+}
+
+// A vote is withdrawn a moment after the instance responds again.
+func TestLeaderDoesNotAskAboutReplicaThatRespondsAgain(t *testing.T) {
+	s := newScene(t, 1)
+	s.down(addr(2), "a")
+	is[steps.CheckReach](t, s.next())
+	s.see(addr(2), func(o *detector.Observation) { o.Down = false })
+	if step, asks := s.next().(steps.CheckReach); asks {
+		t.Errorf("got %+v; want no request to other nodes", step)
 	}
 }

@@ -20,7 +20,8 @@ type operatorWait struct {
 	action func(c *cluster) string
 }
 
-// operatorWaits is the complete list of such situations. docs/concepts/operator-waits.md describes them.
+// operatorWaits lists the situations that a schedule can reach. docs/concepts/operator-waits.md describes
+// them. It also lists one that needs the operator's own min-replicas-to-write, which no schedule sets.
 var operatorWaits = []operatorWait{
 	{"held", []string{"held"}, endHold},
 	{"unfinished restore", []string{"paused", "restore_unfinished"}, cancelUnfinishedRestore},
