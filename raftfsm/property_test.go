@@ -31,6 +31,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{15, 12, 0, 0, 1, 2, 29, 202, 29, 2, 29, 102, 23, 4, 7, 132, 8, 0, 24, 0, 24, 1, 31, 0, 29, 204})
 	f.Add([]byte{15, 12, 0, 0, 1, 6, 30, 0, 30, 6, 30, 2, 30, 4, 30, 3, 30, 5, 30, 7, 24, 0, 24, 1, 31, 0, 30, 9})
 	f.Add([]byte{15, 12, 25, 48, 31, 0}) // The survivor of a recovery is drained.
+	f.Add([]byte{15, 12, 0, 0, 30, 24, 25, 1, 25, 2, 30, 6})
 	f.Add([]byte{15, 12, 25, 0, 25, 1, 25, 2, 25, 3})
 	f.Add(
 		bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8),
@@ -47,8 +48,10 @@ func FuzzApply(f *testing.F) {
 				c := l.verb(script[i], script[i+1])
 				l.apply(c)
 				twin.apply(c)
-				// A recovery is exempt, because its survivor may be a drained node.
-				if allVotersAreDrained(l.state) && !allVotersAreDrained(before) {
+				// All voters can still end up drained: a drained node may be the only survivor of a
+				// recovery, and a node may register in a drained zone.
+				drains := c.GetDrainNode() != nil || c.GetDrainZone() != nil
+				if drains && allVotersAreDrained(l.state) && !allVotersAreDrained(before) {
 					t.Fatalf("%v drained the last voter", c)
 				}
 			}
