@@ -21,7 +21,7 @@ type operatorWait struct {
 }
 
 // operatorWaits lists the situations that a schedule can reach. docs/concepts/operator-waits.md describes
-// them. It also lists one that needs the operator's own min-replicas-to-write, which no schedule sets.
+// them, and also a situation that needs the operator's own min-replicas-to-write, which no schedule sets.
 var operatorWaits = []operatorWait{
 	{"held", []string{"held"}, endHold},
 	{"unfinished restore", []string{"paused", "restore_unfinished"}, cancelUnfinishedRestore},

@@ -195,7 +195,8 @@ func LastResortWait(
 // A replica with the master's history or with every acknowledged write never waits. A replica that loaded
 // its data from an AOF waits until every other replica responds, because the best copy may be the last to
 // start. A former master is missing the writes made since it was replaced, so it waits for its
-// successor. If the successor has come back empty, only another instance can still have those writes.
+// successor. If the successor has come back empty, the former master waits only for instances that may
+// return with those writes.
 func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why string) {
 	deadline := v.NoMasterSince().Add(observed.FailoverTimeout(v.Master.Options))
 	if !sel.OK || v.NoMasterSince().IsZero() || !v.Now.Before(deadline) {
