@@ -122,7 +122,7 @@ func rotate(r *release) {
 	r.startWriters()
 	r.runFaults(fault{name: "pods deleted", maxPause: masterDeleted.maxPause, do: func(r *release) {
 		r.helm("redis.replicas=3")
-		r.run("kubectl delete pod cache-nodes-1 " + r.master())
+		r.deletePods("cache-nodes-1 " + r.master())
 	}})
 	r.checkPassword(r.password, true)
 	r.waitNoFindings()
@@ -201,9 +201,11 @@ func overwriteSecret(r *release) {
 	r.checkPassword(old, false)
 
 	// This time, all pods stop before any of them has seen the new Secret.
-	defer r.run("kubectl uncordon node{1,2,3}")
-	r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && helm template cache " + *lab +
-		"/bin/chart -s templates/secret.yaml | kubectl apply -f - && kubectl uncordon node{1,2,3}")
+	uncordon := r.cordonHosts()
+	defer uncordon()
+	r.deletePods(r.selector())
+	r.run("helm template cache " + *lab + "/bin/chart -s templates/secret.yaml | kubectl apply -f -")
+	uncordon()
 	old, r.password, r.writers = r.password, r.secret("cache-sentineld", "password"), nil
 	r.waitHealthy()
 	r.checkPassword(old, false)

@@ -17,7 +17,7 @@ var (
 	installed = fault{name: "fresh install", maxPause: 15 * time.Second, fromLastPod: true, do: (*release).waitReady}
 
 	masterDeleted = fault{name: "master's pod deleted", maxPause: 2 * time.Second, do: func(r *release) {
-		r.run("kubectl delete pod " + r.master())
+		r.deletePods(r.master())
 	}}
 
 	upgraded = fault{name: "upgrade of every pod", maxPause: time.Second, do: func(r *release) {
@@ -78,7 +78,9 @@ var (
 	allDeleted = fault{name: "all pods deleted", maxPause: 15 * time.Second, fromLastPod: true, do: func(r *release) {
 		// No pod may start before the last one is gone. Otherwise the old nodes would appoint a
 		// master while they stop.
-		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.selector() + " && kubectl uncordon node{1,2,3}")
+		uncordon := r.cordonHosts()
+		defer uncordon()
+		r.deletePods(r.selector())
 	}}
 
 	allDeletedWithoutVolumes = fault{
@@ -92,7 +94,7 @@ var (
 		fromLastPod: true,
 		do: func(r *release) {
 			r.run("kubectl delete pvc data-a-nodes-1 --wait=false")
-			r.run("kubectl delete pods" + r.selector() + ",app.kubernetes.io/component=nodes")
+			r.deletePods(r.selector() + ",app.kubernetes.io/component=nodes")
 		},
 	}
 )
@@ -177,7 +179,9 @@ func TestNodesAndRedisAsSeparateReleases(t *testing.T) {
 	r.retry(monitor)
 	stop := func(why string) {
 		begun := time.Now()
-		r.run("kubectl delete pod d-redis-0 --timeout 15s") // its hook may take 30 s
+		limit := poll
+		limit.Limit = 15 * time.Second // The pod's hook may take 30 s.
+		r.deletePodsWithin(limit, "d-redis-0")
 		t.Logf("%s: the pod was gone after %d ms", why, time.Since(begun).Milliseconds())
 	}
 	r.waitReady()

@@ -68,7 +68,7 @@ func stopWithoutDNS(r *release) {
 	if n, first := r.writers[0].Failures(); n > 0 {
 		r.Errorf("%d writes failed without DNS, the first with: %v", n, first.Err)
 	}
-	r.run("kubectl delete pod " + master)
+	r.deletePods(master)
 	r.waitWriting()
 }
 
@@ -80,8 +80,9 @@ func TestScalingNodesAndRedisPods(t *testing.T) {
 	r.startWriters()
 	r.waitWriting()
 	r.runFaults(fault{name: "pods are down", maxPause: time.Second, do: func(r *release) {
-		defer r.run("kubectl uncordon node{1,2,3}")
-		r.run("kubectl cordon node{1,2,3} && kubectl delete pod g-redis-4 g-nodes-4")
+		uncordon := r.cordonHosts()
+		defer uncordon()
+		r.deletePods("g-redis-4 g-nodes-4")
 		r.retry("{ " + r.ctl("status -o json") + " || true; } | grep instance_silent")
 		status := r.run(r.ctl("status || true"))
 		if strings.Contains(status, "systemctl") || !strings.Contains(status, "kubectl ") {
