@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
@@ -157,9 +156,7 @@ func TestDrainedSurvivorLeadsUntilAnotherNodeJoins(t *testing.T) {
 	survivor := procs[0]
 	id := string(survivor.Node.server.self)
 	realTime.True(t, "the survivor knows that it is drained", func() bool {
-		_, err := survivor.Propose(t.Context(), &raftlogv1.Command{
-			Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: id}},
-		})
+		_, err := survivor.Propose(t.Context(), drain(&member{Node: survivor.Node}, false))
 		return err == nil && survivor.State().Drained(id)
 	})
 	for _, p := range procs {
