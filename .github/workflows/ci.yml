@@ -20,3 +20,9 @@ jobs:
     uses: ./.github/workflows/suite.yml
     with:
       timeout-minutes: 120
+  # This suite would take .ci/run past its limit of 40 minutes.
+  kube:
+    uses: ./.github/workflows/suite.yml
+    with:
+      arguments: test-kube
+      timeout-minutes: 60
