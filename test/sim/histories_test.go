@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"os"
 	"slices"
@@ -61,71 +60,6 @@ func runHistory(t *testing.T, seed int, brief bool, sum *stats) {
 	h.checkRaces(t, sum)
 }
 
-// call is an operator's request. The value of a master is its failover-timeout, which is unique for
-// each call. The value 0 means that the master does not exist.
-type call struct {
-	verb, name string
-	value      int64
-}
-
-// answer is the response to a call: the value or epoch that was read, and whether a change was
-// made. If unknown is true, the change may take effect at any later time, or never.
-type answer struct {
-	value            int64
-	changed, unknown bool
-}
-
-// model is the sequential specification of one master. Its state is the master's value or, for "m",
-// the highest epoch returned so far.
-var model = porcupine.Model{
-	Partition: func(all []porcupine.Operation) [][]porcupine.Operation {
-		of := map[string][]porcupine.Operation{}
-		for _, o := range all {
-			of[o.Input.(call).name] = append(of[o.Input.(call).name], o)
-		}
-		return slices.Collect(maps.Values(of))
-	},
-	Init: func() any { return int64(0) },
-	Step: func(state, input, output any) (bool, any) {
-		was, c, a := state.(int64), input.(call), output.(answer)
-		now := was
-		switch {
-		case c.verb == "epoch":
-			return a.value >= was, a.value
-		case c.verb == "get":
-			return a.value == was, was
-		case c.verb == "monitor" && was == 0, c.verb == "set" && was != 0:
-			now = c.value
-		case c.verb == "remove":
-			now = 0
-		}
-		return a.unknown || a.changed == (now != was), now
-	},
-}
-
-// The model must reject the anomalies that TestHistories is meant to detect.
-func TestLinearizabilityModelRejectsAnomalies(t *testing.T) {
-	monitor := porcupine.Operation{Input: call{"monitor", "a", 7}, Output: answer{changed: true}, Call: 1, Return: 2}
-	for name, tt := range map[string]struct {
-		call   call
-		answer answer
-		at     int64
-		want   bool
-	}{
-		"a fresh read":              {call{"get", "a", 0}, answer{value: 7}, 3, true},
-		"a concurrent stale read":   {call{"get", "a", 0}, answer{}, 1, true},
-		"a later stale read":        {call{"get", "a", 0}, answer{}, 3, false},
-		"a master is added twice":   {call{"monitor", "a", 8}, answer{changed: true}, 3, false},
-		"a change finds no master":  {call{"set", "a", 8}, answer{}, 3, false},
-		"a removal finds no master": {call{"remove", "a", 0}, answer{}, 3, false},
-	} {
-		next := porcupine.Operation{Input: tt.call, Output: tt.answer, Call: tt.at, Return: 4}
-		if got := porcupine.CheckOperations(model, []porcupine.Operation{monitor, next}); got != tt.want {
-			t.Errorf("%s: got linearizable %t; want %t", name, got, tt.want)
-		}
-	}
-}
-
 // history records all calls and their responses.
 type history struct {
 	began  time.Time
@@ -159,7 +93,7 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r rng) {
 			continue
 		}
 		// The name changes every 5 s, so that calls with an unknown outcome do not accumulate for
-		// one master. Each such call doubles the orderings that Porcupine must try.
+		// one master. Each such call adds to the orderings that Porcupine must try.
 		c := call{
 			verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(5*time.Second))),
 			1000 + h.values.Add(1),
@@ -219,21 +153,6 @@ func sendCall(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error
 	return answer{value: r.GetMaster().GetOptions().GetFailoverTimeoutMs()}, err
 }
 
-// dropUnobservedSets removes each "set" with an unknown outcome whose value was never read. Such a
-// call fits at the end of any ordering, and would only double the search.
-func dropUnobservedSets(all []porcupine.Operation) []porcupine.Operation {
-	read := map[int64]bool{}
-	for _, o := range all {
-		if o.Input.(call).verb == "get" {
-			read[o.Output.(answer).value] = true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(all), func(o porcupine.Operation) bool {
-		c := o.Input.(call)
-		return c.verb == "set" && o.Output.(answer).unknown && !read[c.value]
-	})
-}
-
 const notLinearizable = "not linearizable"
 
 // check verifies with Porcupine that the history is linearizable, and adds its statistics to sum.
@@ -252,8 +171,8 @@ func (h *history) check(t *testing.T, brief bool, sum *stats) {
 		t.Errorf("%d changes were acknowledged; want many", changes)
 	}
 	linearizable := true
-	for _, part := range model.Partition(dropUnobservedSets(h.all)) {
-		if result := porcupine.CheckOperationsTimeout(model, part, time.Minute); result != porcupine.Ok {
+	for _, part := range model.Partition(limitSearch(h.all)) {
+		if result := porcupine.CheckOperationsTimeout(model, part, checkTimeout); result != porcupine.Ok {
 			linearizable = false
 			t.Errorf("got %v; want a linearizable history", result)
 			for i := 0; i < len(part) && !brief; i++ {
