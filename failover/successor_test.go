@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // A candidate that this cluster promoted and abandoned is not a successor, because no client was
@@ -24,4 +25,34 @@ func TestAbandonedCandidateIsNotAdopted(t *testing.T) {
 	if step, adopts := s.next().(steps.Adopt); adopts {
 		t.Errorf("got %+v; want no adoption", step)
 	}
+}
+
+// A delayed REPLICAOF NO ONE can reach an abandoned candidate after it has received the new master's
+// history through the old master. The group is held only if the candidate has accepted writes since.
+func TestAbandonedCandidatePromotedFromNewMasterIsDemoted(t *testing.T) {
+	decide := func(writtenBytes int64) (candidate raftfsm.Addr, step steps.Step) {
+		s := newScene(t, 2)
+		s.down(addr(1), "a", "b")
+		candidate = s.begin().To
+		s.next()
+		s.fail()
+		master := s.begin().To
+		s.promoted(master, 1001)
+		s.switched()
+		s.see(master, func(o *detector.Observation) { o.Info.Offset, o.Info.Keys = 1100, 100 })
+		s.see(candidate, func(o *detector.Observation) {
+			o.Info = &detector.Info{
+				Role: raftfsm.RoleMaster, ReplID: "c" + replID[1:], ReplID2: s.obs[master].Info.ReplID,
+				SecondOffset: 1051, Offset: 1050 + writtenBytes, Keys: 100,
+			}
+		})
+		return candidate, s.next()
+	}
+
+	candidate, step := decide(0)
+	if r := is[steps.Repoint](t, step); r.Actions[0].Addr != candidate || !r.Actions[0].Demote {
+		t.Errorf("got %+v; want %s demoted", r, candidate)
+	}
+	_, step = decide(30)
+	is[steps.Hold](t, step)
 }

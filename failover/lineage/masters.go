@@ -151,13 +151,25 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 				// it has resynced from the master that lost its data, so it has nothing to lose
 				return true
 			}
-			promotedByFailover := i.History().PromotedFrom(f.OldReplID) && i.SecondOffset > candidateOffset(f)
 			unwritten := i.Offset < i.SecondOffset
+			if promotedFromLaterMaster(f, i, master) {
+				return unwritten
+			}
+			promotedByFailover := i.History().PromotedFrom(f.OldReplID) && i.SecondOffset > candidateOffset(f)
 			return promotedByFailover && unwritten &&
 				!hasWhatMasterLost(i, master, f.OldReplID) && (last || hasAllUpToBranch(master, i))
 		}
 	}
 	return false
+}
+
+// promotedFromLaterMaster reports whether the candidate of f was promoted from a history that the
+// master began after f, and still has. That happens if the promotion is delayed until the candidate
+// has received that history, for example through the old master. The master then has all the data
+// that the candidate had at its promotion.
+func promotedFromLaterMaster(f *raftfsm.Failover, candidate, master *detector.Info) bool {
+	return master != nil && master.Role == raftfsm.RoleMaster && master.ReplID != f.OldReplID &&
+		candidate.History().PromotedFrom(master.ReplID)
 }
 
 // hasAllUpToBranch reports whether the master has all the data that another instance had when a
