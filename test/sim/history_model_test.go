@@ -82,9 +82,9 @@ var model = porcupine.Model{
 // limitSearch returns an equivalent history with fewer orderings. Otherwise, each call with an
 // unknown outcome whose value was never read would double the search.
 //
-// Such a "set" fits at the end of any ordering, so it is dropped. The "monitor" calls of a master are
-// interchangeable, and so are its "remove" calls. If any ordering of them fits, the order in which
-// they were sent fits too, so they take turns in that order.
+// Only those calls are affected. A "set" fits at the end of any ordering, so it is dropped. The
+// "monitor" calls of a master are interchangeable, and so are its "remove" calls. Because they never
+// return, the order in which they were sent fits if any order does, so they take turns in that order.
 func limitSearch(all []porcupine.Operation) []porcupine.Operation {
 	read := map[int64]bool{}
 	for _, o := range all {
@@ -164,6 +164,32 @@ func TestLinearizabilityIsDecidedDespiteManyUnknownOutcomes(t *testing.T) {
 		}
 		if got := porcupine.CheckOperationsTimeout(model, limitSearch(all), checkTimeout); got != want {
 			t.Errorf("the master appeared %d times: got %v; want %v", changes, got, want)
+		}
+	}
+}
+
+func TestLimitedSearchAcceptsLinearizableHistories(t *testing.T) {
+	done := func(at int64, verb string, value int64, a answer) porcupine.Operation {
+		return porcupine.Operation{Input: call{verb, "a", value}, Output: a, Call: at, Return: at + 1}
+	}
+	unknown := func(at int64, verb string, value int64) porcupine.Operation {
+		o := done(at, verb, value, answer{unknown: true})
+		o.Return = math.MaxInt64
+		return o
+	}
+	for name, all := range map[string][]porcupine.Operation{
+		"calls are recorded out of order": {
+			unknown(4, "monitor", 9), done(2, "set", 8, answer{changed: true}), unknown(0, "monitor", 7),
+		},
+		"only the second monitor takes effect": {
+			unknown(0, "monitor", 7), unknown(2, "monitor", 8), done(4, "get", 9, answer{value: 8}),
+		},
+		"the value of a set is read": {
+			done(0, "monitor", 7, answer{changed: true}), unknown(2, "set", 8), done(4, "get", 9, answer{value: 8}),
+		},
+	} {
+		if !porcupine.CheckOperations(model, limitSearch(all)) {
+			t.Errorf("%s: the history was rejected; want it accepted", name)
 		}
 	}
 }
