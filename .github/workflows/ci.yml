@@ -20,7 +20,7 @@ jobs:
     uses: ./.github/workflows/suite.yml
     with:
       timeout-minutes: 120
-  # This suite would take .ci/run past its limit of 40 minutes.
+  # This suite runs in a separate job to keep .ci/run under 40 minutes.
   kube:
     uses: ./.github/workflows/suite.yml
     with:
