@@ -163,10 +163,10 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// promotedFromLaterMaster reports whether the candidate of f was promoted from a history that the
-// master began after f, and still has. That happens if the promotion is delayed until the candidate
-// has received that history, for example through the old master. The master then has all the data
-// that the candidate had at its promotion.
+// promotedFromLaterMaster reports whether the candidate of f was promoted from the master's current
+// history, and that history differs from the old master's in f. That happens if the promotion is delayed
+// until the candidate has received that history, for example through the old master. The master then has
+// all the data that the candidate had at its promotion.
 func promotedFromLaterMaster(f *raftfsm.Failover, candidate, master *detector.Info) bool {
 	return master != nil && master.Role == raftfsm.RoleMaster && master.ReplID != f.OldReplID &&
 		candidate.History().PromotedFrom(master.ReplID)

@@ -53,7 +53,15 @@ func promotedByOperator(v observed.View, a raftfsm.Addr) bool {
 		return false
 	}
 	return !slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
-		return f.To == a && o.Info.History().PromotedFrom(f.OldReplID)
+		return f.To == a && (o.Info.History().PromotedFrom(f.OldReplID) || mayHaveDelayedPromotion(f, o.Info))
+	})
+}
+
+// mayHaveDelayedPromotion reports whether f was abandoned, and its candidate is still the same process.
+// The command that promotes it may then arrive after it has joined a later master's history.
+func mayHaveDelayedPromotion(f *raftfsm.Failover, candidate *detector.Info) bool {
+	return !f.Switched && slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
+		return c.Addr == f.To && c.RunID == candidate.RunID
 	})
 }
 
