@@ -297,15 +297,8 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		}
 	}
 	if len(masters) > 0 && (!m.Enforce || lineage.EmptyWhileOthersHaveKeys(v, m.Address, master)) {
-		return topology.HoldIfFresh(
-			v,
-			masters,
-			fmt.Sprintf(
-				"%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
-				observed.JoinAddrs(masters),
-				m.Address,
-			),
-		)
+		return topology.HoldIfFresh(v, masters, fmt.Sprintf("%s, and the recorded master %s reports that it is a replica",
+			describeUnadopted(v, masters), m.Address))
 	}
 	if len(masters) > 0 && !master.SyncInProgress {
 		return steps.Reappoint{
@@ -338,6 +331,18 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
+}
+
+// describeUnadopted names the other instances that report the master role, and the reason why none is adopted.
+func describeUnadopted(v observed.View, masters []raftfsm.Addr) string {
+	names := observed.JoinAddrs(masters)
+	switch {
+	case len(masters) > 1:
+		return names + " report that they are masters"
+	case lineage.SyncRejectsSuccessor(v, masters[0]):
+		return names + " reports that it is a master but may be missing acknowledged writes"
+	}
+	return names + " reports that it is a master but is not a promoted replica of this group"
 }
 
 // awaitsDemotion reports whether the second master at address a is left over from a failover, and

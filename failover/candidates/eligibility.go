@@ -74,6 +74,8 @@ func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
+	case i.Role == raftfsm.RoleMaster && lineage.SyncRejectsSuccessor(v, in.Addr):
+		return RejectRole, "it reports that it is a master, and is not adopted because it may be missing acknowledged writes"
 	case i.Role != raftfsm.RoleReplica:
 		return RejectRole, "it reports that it is a " + raftfsm.RoleName(i.Role) + ", not a replica"
 	case i.Loading || i.AsyncLoading:

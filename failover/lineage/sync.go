@@ -44,6 +44,13 @@ func SyncAllowsAdoption(v observed.View, a raftfsm.Addr) bool {
 	return v.Master.Sync == nil || HasAcknowledgedWrites(v, a, o.Info) || promotedByOperator(v, a)
 }
 
+// SyncRejectsSuccessor reports whether the instance at a is the [PromotedSuccessor], and synchronous
+// mode does not allow its adoption.
+func SyncRejectsSuccessor(v observed.View, a raftfsm.Addr) bool {
+	successor, ok := PromotedSuccessor(v)
+	return ok && successor == a && !SyncAllowsAdoption(v, a)
+}
+
 // promotedByOperator reports whether this node saw the running process at a being promoted, and no
 // failover explains that promotion. Replication IDs are not enough, because a replica that restarted
 // as a master has the same ones.
