@@ -297,8 +297,9 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		}
 	}
 	if len(masters) > 0 && (!m.Enforce || lineage.EmptyWhileOthersHaveKeys(v, m.Address, master)) {
-		return topology.HoldIfFresh(v, masters, fmt.Sprintf("%s, and the recorded master %s reports that it is a replica",
-			describeUnadopted(v, masters), m.Address))
+		return topology.HoldIfFresh(v, masters,
+			fmt.Sprintf("%s, and the recorded master %s reports that it is a replica",
+				describeUnadopted(v, masters), m.Address))
 	}
 	if len(masters) > 0 && !master.SyncInProgress {
 		return steps.Reappoint{
