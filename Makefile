@@ -248,7 +248,7 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; needs root,
 # The tests in which server versions behave differently: crashes and recoveries, lost writes,
 # restarts of all servers, empty restarts, a forced failover, switchovers under writes, and zones.
 HEART = ^TestMasterFailureCausesExactlyOneFailover$$/^(sigkill|shutdown)$$|^TestOtherReplicaIsPromotedIfCandidateDies$$|^TestGoRedisLeavesOldMasterAfterForcedFailover$$|^TestSwitchoverLosesNoAcknowledgedWrite$$|^TestReplicaTakesOverFromAOFAfterPowerLoss$$|^TestRolesAreRestoredIfAllInstancesRestartAsMasters$$|^TestReplicaTakesOverIfMasterRestartsEmpty$$|^TestEmptyRestartIsDetectedDespiteEqualKeyCounts$$|^TestLostWritesAreSavedToAFile$$|^TestWritesJustBeforeDemotionAreSaved$$|^TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk$$|^TestDeadlineOfWaitForMasterSurvivesLeaderChanges$$|^TestEmptyInstanceBecomesMasterIfNoInstanceHasData$$|^TestGroupWithoutAMasterRecoversOrIsExplained$$|^TestStatusReportsClientErrors$$|^TestZoneLabels$$
-test-servers: redis runner ## the core of e2e with six Redis and Valkey versions, which are fetched into bin/servers; needs micromamba
+test-servers: redis nft runner ## the core of e2e with six Redis and Valkey versions, which are fetched into bin/servers; needs micromamba
 	@set -e; servers=$$(scripts/get-servers.sh --all); for dir in $$servers; do \
 		$$dir/redis-server --version; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(HEART)' ./test/e2e; \
