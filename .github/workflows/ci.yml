@@ -20,7 +20,12 @@ jobs:
     uses: ./.github/workflows/suite.yml
     with:
       timeout-minutes: 120
-  # This suite runs in a separate job to keep .ci/run under 40 minutes.
+  # These suites run in separate jobs to keep .ci/run under 40 minutes.
+  race:
+    uses: ./.github/workflows/suite.yml
+    with:
+      arguments: test-race
+      timeout-minutes: 60
   kube:
     uses: ./.github/workflows/suite.yml
     with:
