@@ -18,7 +18,8 @@ scripts/get-rootfs.sh "$release" "$packages"
 disk=$(mktemp -d) # receives the files that the commands write
 trap 'rm -rf "$disk"' EXIT
 mkdir "$disk"/{new,work,root}
-git clone -q . "$disk/new/sentineld"
+# --no-local copies objects that this clone borrows from another repository, which the chroot cannot see.
+git clone -q --no-local . "$disk/new/sentineld"
 
 # The mounts and any leftover processes are in a namespace that is removed when the commands exit.
 # Name resolution, CA certificates and mirrors come from this machine.
