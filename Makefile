@@ -311,8 +311,9 @@ mutants: redis ## deliberate faults, one at a time, each of which a test must ca
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME
-	@set -e; for pkg in $$($(GO) list ./...); do \
-		for target in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
+	@set -e; files=$$(git grep --untracked -l '^func Fuzz' -- '*_test.go'); for file in $$files; do \
+		pkg=./$$(dirname $$file); \
+		for target in $$(sed -n 's/^func \(Fuzz[^(]*\)(.*/\1/p' $$file); do \
 			echo "$$pkg $$target"; $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$pkg; \
 		done; \
 	done
