@@ -107,6 +107,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed, kept.hasNoWrites()
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loadedKeys == 0
+	i.LoadedKeys = max(0, kept.loadedKeys)
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
 	// must then have come from a file. Note that a diskless resync also sets kept.saved.
 	keysFromRDB := kept.changes == 0 && i.Keys > 0 && !kept.aof

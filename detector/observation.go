@@ -67,6 +67,8 @@ type Observation struct {
 	FirstReading FirstReading
 	// Start describes the data at the last restart or promotion. It is nil only if Info is nil.
 	Start *Start
+	// LastMasterInfo is the last reading in which the current process served as a master, or nil.
+	LastMasterInfo *Info
 	// FullResync records the full resyncs of the current process.
 	FullResync FullResync
 	// RoleSince is when the instance first reported its current role, or zero if it never has.
@@ -234,6 +236,9 @@ type Info struct {
 	// LoadedNothing is true if the process has no AOF and loaded no key from an RDB file, so all of
 	// its data was written since it started. Redis reports this since 7.0.
 	LoadedNothing bool
+	// LoadedKeys counts the keys in the RDB file that the process loaded last, including expired keys. It is 0
+	// before Redis 7.0.
+	LoadedKeys int64
 	// HasRDB is true if the process has saved an RDB file or loaded keys from one.
 	HasRDB bool
 	// LastSave is the Unix time of the last RDB save, or of the start of the process. It comes from

@@ -63,12 +63,23 @@ const (
 func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
 // WithInfo returns a copy of o with a new INFO reading that was taken at the given time. Only Info,
-// InfoAt and Start are updated.
+// InfoAt, Start, FullResync and LastMasterInfo are updated.
 func (o *Observation) WithInfo(i *Info, at time.Time) Observation {
 	next := *o
 	next.Start, next.FullResync = o.NextStart(i, at), o.FullResync.Next(o.Info, i, at)
-	next.Info, next.InfoAt = i, at
+	next.Info, next.InfoAt, next.LastMasterInfo = i, at, o.NextMasterInfo(i)
 	return next
+}
+
+// NextMasterInfo returns the [Observation.LastMasterInfo] that applies after the reading i.
+func (o *Observation) NextMasterInfo(i *Info) *Info {
+	switch last := o.LastMasterInfo; {
+	case i.Role == raftfsm.RoleMaster && !i.Loading:
+		return i
+	case last != nil && last.RunID == i.RunID:
+		return last
+	}
+	return nil
 }
 
 // NextStart returns the [Start] that applies after the reading i. It changes if the process has
@@ -129,10 +140,7 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 	if s.Source == SourceNothing && justStarted {
 		s.Keys = raftfsm.KeyCount{}
 	}
-	s.LeastKeys = max(s.Keys.Total-i.Written, 0)
-	if i.AOF { // Keys loaded from an AOF count as writes.
-		s.LeastKeys = min(s.Keys.Total, s.Before.Keys)
-	}
+	s.LeastKeys = s.leastKeys(i)
 	rdbWithoutOffsets := s.Source == SourceFile && !i.AOF
 	switch {
 	case i.Role == raftfsm.RoleMaster && rdbWithoutOffsets && IsRedis7OrLater(i.Version) && s.Before.Backlog:
@@ -148,6 +156,21 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 		s.Keys, s.LeastKeys = raftfsm.KeyCount{}, 0
 	}
 	return &s
+}
+
+// leastKeys returns [Start.LeastKeys] for the first reading i. Redis resets its count of writes whenever it saves
+// an RDB file, so the keys that this count does not explain may still come from clients.
+func (s *Start) leastKeys(i *Info) int64 {
+	unexplained := max(s.Keys.Total-i.Written, 0)
+	switch {
+	case i.AOF: // Keys loaded from an AOF count as writes.
+		return min(s.Keys.Total, s.Before.Keys)
+	case i.LoadedKeys > 0:
+		return min(unexplained, i.LoadedKeys)
+	case i.HasRDB && !i.Untouched: // It has saved, and does not report any loaded keys.
+		return min(unexplained, s.Before.Keys)
+	}
+	return unexplained
 }
 
 // sourceOf infers from a reading where the process got its initial data.

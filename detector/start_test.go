@@ -49,3 +49,27 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 		})
 	}
 }
+
+// The previous process had 500 keys, and the new one has 7000 at its first reading.
+func TestKeysWrittenBeforeASaveDoNotCountAsLoaded(t *testing.T) {
+	const (
+		redis7 = "redis_version:7.0.15 rdb_last_load_keys_loaded:5000 "
+		redis6 = "redis_version:6.0.16 "
+	)
+	before := Observation{Info: &Info{RunID: "before", Keys: 500}, InfoAt: time.Now()}
+	for text, want := range map[string]int64{
+		redis7 + "rdb_saves:0 rdb_changes_since_last_save:2000":                 5000,
+		redis7 + "rdb_saves:1 rdb_changes_since_last_save:0":                    5000,
+		redis6 + "rdb_last_bgsave_time_sec:-1 rdb_changes_since_last_save:0":    7000,
+		redis6 + "rdb_last_bgsave_time_sec:-1 rdb_changes_since_last_save:2000": 5000,
+		redis6 + "rdb_last_bgsave_time_sec:0 rdb_changes_since_last_save:0":     500,
+	} {
+		i, err := ParseInfo([]byte(strings.ReplaceAll("role:master db0:keys=7000,expires=0 "+text, " ", "\r\n")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := before.WithInfo(i, time.Now()).Start.LeastKeys; got != want {
+			t.Errorf("%s: got at least %d loaded keys, want %d", text, got, want)
+		}
+	}
+}

@@ -27,6 +27,7 @@ type redis struct {
 	written        int64     // since the start
 	expired        int64     // keys, since the start
 	empty          bool      // it has loaded nothing
+	loadedKeys     int64     // the keys of the RDB file that it loaded last
 	began          int64     // its key count when it was last started or promoted
 	beganSize      int64     // its size at that time
 	backlog        bool      // without one, an RDB file has no replication id
@@ -151,7 +152,7 @@ func (r *redis) start(now time.Time) {
 	if len(r.writes) == 0 {
 		r.emptyAt = now
 	}
-	r.backlogStart = r.offset
+	r.backlogStart, r.loadedKeys = r.offset, r.keys
 	r.began, r.beganSize, r.backlog = r.keys, r.size(), r.role == raftfsm.RoleMaster && r.former != ""
 }
 
@@ -319,7 +320,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 		if r.resyncTime >= 0 && !now.Before(r.resyncUntil) {
 			had := r.data
 			r.overwritten = &had
-			r.resyncUntil, r.link, r.empty = time.Time{}, true, m.keys == 0
+			r.resyncUntil, r.link, r.empty, r.loadedKeys = time.Time{}, true, m.keys == 0, m.keys
 			r.id, r.former, r.formerEnd = m.id, "", -1
 			r.skipped, r.backlogStart = m.skipped, m.offset
 			r.take(m, now)
@@ -383,6 +384,9 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
 	}
 	i.HasRDB = r.rdb != nil && !r.empty && detector.IsRedis7OrLater(r.version)
+	if i.HasRDB {
+		i.LoadedKeys = r.loadedKeys
+	}
 	i.Expiring, i.Expired, i.ErrorReplies = r.expiring(), r.expired, r.errorReplies
 	if r.backlog {
 		i.BacklogFrom, i.BacklogSize, i.BacklogLimit = r.backlogStart+1, max(0, r.offset-r.backlogStart), backlogLimit

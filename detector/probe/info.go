@@ -85,7 +85,8 @@ func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeRe
 		return
 	}
 	w.recordProcess(now, asked, i)
-	w.start = w.published.obs.NextStart(i, sent) // The snapshot still describes the previous reading.
+	previous := &w.published.obs // The snapshot still describes the previous reading.
+	w.start, w.lastMasterInfo = previous.NextStart(i, sent), previous.NextMasterInfo(i)
 	w.symptoms = w.symptoms.Next(w.info, i, now)
 	w.recordReplication(sent, i)
 	w.info, w.infoAt, w.infoPlan = i, sent, asked

@@ -90,7 +90,7 @@ func (w *watch) updateSnapshot() {
 	o.PingTime, o.RoundTrip = w.pingTime, w.roundTrips.Estimate()
 	o.ProbePeriod = w.f.budgetedPeriod(w.plan)
 	o.Info, o.InfoAt, o.RoleSince, o.Writes = w.info, w.infoAt, w.roleSince, w.writes
-	o.FirstReading, o.Start, o.FullResync = w.began, w.start, w.fullResync
+	o.FirstReading, o.Start, o.FullResync, o.LastMasterInfo = w.began, w.start, w.fullResync, w.lastMasterInfo
 	o.Symptoms, o.PortlessClients, o.Profile = w.symptoms, w.portless, w.profiler.last
 	o.TLSError, o.Fault = w.tlsError, w.fault
 	if o.Connected && o.LatestCause == raftfsm.CauseTimeout {

@@ -86,6 +86,7 @@ type watch struct {
 	inspection         *inspection // Nil if an inspection is needed.
 	profiler           profiler
 	fullResync         detector.FullResync
+	lastMasterInfo     *detector.Info
 }
 
 var hashSeed = maphash.MakeSeed()

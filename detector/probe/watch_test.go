@@ -268,6 +268,27 @@ func TestRoleSinceChangesOnlyWithTheRole(t *testing.T) {
 	})
 }
 
+func TestLastMasterInfoIsKeptUntilARestart(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		was := r.observe(master).Info
+		r.at(master).Replicate(addrOf(replica))
+		time.Sleep(time.Minute)
+		o := r.observe(master)
+		if got := o.LastMasterInfo; o.Info.Role != raftfsm.RoleReplica || got == nil ||
+			got.Role != raftfsm.RoleMaster || got.ReplID != was.ReplID {
+			t.Errorf("role %v, last reading as a master %+v; want a replica that was the master of %s", o.Info.Role,
+				got, was.ReplID)
+		}
+		r.at(master).Crash()
+		r.at(master).Restart(false)
+		r.at(master).Replicate(addrOf(replica))
+		time.Sleep(time.Minute)
+		if got := r.observe(master).LastMasterInfo; got != nil {
+			t.Errorf("after a restart as a replica, got %+v; want nil", got)
+		}
+	})
+}
+
 func TestLoadingLongerThanTheRebootLimitCausesSDown(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.setOption("m", "master-reboot-down-after-period", "3000")
