@@ -39,6 +39,8 @@ type Comparison struct {
 	announcedWrites, stray bool
 	// baseKeys is the key count of the instance at Base, or 0 if it is unknown.
 	baseKeys int64
+	// fromState is set if no reading places the instance, so that Base is only the state's last record of it.
+	fromState bool
 }
 
 // OnlyBehind reports whether the master has, or once had, every write that the instance has.
@@ -46,7 +48,7 @@ func (c Comparison) OnlyBehind() bool { return !c.Ahead && !c.OwnWrites && !c.La
 
 // Contains reports whether offsets prove that the instance of c has every write of the instance of d.
 func (c Comparison) Contains(d Comparison) bool {
-	return c.reached && d.Exact && !d.OwnWrites && c.Base.ReplID == d.Base.ReplID && c.Base.Offset >= d.Base.Offset
+	return c.Exact && d.Exact && !d.OwnWrites && c.Base.ReplID == d.Base.ReplID && c.Base.Offset >= d.Base.Offset
 }
 
 // Compare determines whether an instance may have writes that the committed master never had, and
@@ -54,7 +56,40 @@ func (c Comparison) Contains(d Comparison) bool {
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
 	l := masterBranches(v)
 	o, _ := v.Observe(in.Addr)
-	s := o.WithInfo(i, o.InfoAt).Start
+	c := compareProcess(v, l, in, i, o.WithInfo(i, o.InfoAt).Start)
+	if c.fromState {
+		if source, ok := compareResyncSource(v, l, in.Addr, i); ok {
+			return source
+		}
+	}
+	return c
+}
+
+// compareResyncSource compares the replica at a through the instance that it has resynced from, if that instance had
+// restarted as a master. This happens to a replica that still points to the old master after a failover. It then has
+// the replication ID of its source, but only the source reports where that history began.
+//
+// A source with an AOF does not count. An operator may have repaired that file, which offsets cannot show.
+func compareResyncSource(v observed.View, l branches, a raftfsm.Addr, i *detector.Info) (Comparison, bool) {
+	for _, in := range v.Master.Replicas() {
+		o, _ := v.Observe(in.Addr)
+		source := o.LastMasterInfo
+		if in.Addr == a || source == nil || !source.History().SameHistory(i.History()) {
+			continue
+		}
+		if source.AOF || o.Start.Promoted {
+			break
+		}
+		c := compareProcess(v, l, in, source, o.Start)
+		mayHaveMore := i.Offset > source.Offset || hidesOffset(v, i) || i.Writable
+		c.OwnWrites = c.OwnWrites || mayHaveMore
+		return c, !c.fromState
+	}
+	return Comparison{}, false
+}
+
+// compareProcess is [Compare] for a process with the start s, without evidence from other instances.
+func compareProcess(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
 	if mayHaveObsoleteFile(v, l, s, i) {
 		c := compareWithAncestry(v, l, s, lastReadPosition(v, in, i, s))
 		if !c.Ahead || c.successor.Failover && c.successor.Dropped.None() {
@@ -192,7 +227,7 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 	// A replica that was only restarted has no more than it had when it was last in sync.
 	neverMaster := in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
 	restarted := replica && i.MasterLinkDown < 0 && neverMaster
-	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted}
+	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted, fromState: true}
 }
 
 // hidesOffset reports whether the offset of a replica, if it is 0 or 1, may understate its data.
