@@ -85,8 +85,9 @@ test: test-units ## unit tests, scenarios, the simulation and one real-process t
 	@$(RUN) -timeout 20m ./test/e2e
 
 .PHONY: test-units
+# Several packages mostly wait for real servers, so one more package runs than there are cores.
 test-units: redis $(if $(TEST_LONG),tmux) runner ## the first part of make test: everything but test/e2e
-	@$(RUN) -timeout $(if $(TEST_LONG),60m,5m) $(UNITS)
+	@$(RUN) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout $(if $(TEST_LONG),60m,5m) $(UNITS)
 
 .PHONY: test-race
 # -cpu 1: in Go 1.26, all timers of a testing/synctest bubble share one context of the race detector, which crashes if two threads

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	schedules = flag.Int("schedules", tier.Pick(300, 2000), "how many random schedules are played")
+	schedules = flag.Int("schedules", tier.PickOfThree(50, 300, 2000), "how many random schedules are played")
 	restores  = flag.Int("restores", 25, "the percentage of schedules with a data restore; it must be below 100")
 	seed      = flag.Uint64("seed", 1, "the seed of the first schedule; it is incremented for each further one")
 )

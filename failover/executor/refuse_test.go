@@ -14,12 +14,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 var errNoRoute = errors.New("no route to host")
 
 // Every candidate refuses REPLICAOF for ten minutes. The log must not fill up with epochs.
 func TestFailoversBackOffIfEveryCandidateRefuses(t *testing.T) {
+	tier.Extended(t)
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
 		w.lead("a", nil)

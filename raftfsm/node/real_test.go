@@ -17,6 +17,7 @@ import (
 	fixture "github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -142,6 +143,7 @@ func startProcesses(t *testing.T) []*process {
 }
 
 func TestClusterOnRealDisksAndSocketsSurvivesRestarts(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	procs := startProcesses(t)
 	allRegistered := func() bool {

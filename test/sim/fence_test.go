@@ -15,6 +15,7 @@ import (
 // accepting writes soon after it loses its replicas. Without a fence, the split-brain lasts until
 // the partition ends.
 func TestFenceLimitsSplitBrainInAPartition(t *testing.T) {
+	tier.Extended(t)
 	for _, option := range []string{"on", "off"} {
 		for _, replicas := range []int{1, 2, 3, 4} {
 			if option == "off" && replicas != 2 && !tier.Long() {

@@ -123,6 +123,7 @@ func TestFailoverIsAbortedIfMasterRecoversWhileNodesAreDown(t *testing.T) {
 // A master that only one node cannot reach is not failed over. Leadership moves away from that
 // node, at a limited rate.
 func TestNoFailoverIfOnlyOneNodeCannotReachTheMaster(t *testing.T) {
+	tier.Extended(t)
 	for _, leads := range []bool{false, true} {
 		threeNodes(t, func(t *testing.T, w *harness) {
 			leader := w.leader()

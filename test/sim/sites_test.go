@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // siteLatency is the one-way latency between two sites.
@@ -78,6 +80,7 @@ func TestSurvivingSiteTakesOverAfterSiteLoss(t *testing.T) {
 
 // If only the link between the sites fails, there is no failover and no election.
 func TestBrokenLinkBetweenSitesCausesNoFailover(t *testing.T) {
+	tier.Extended(t)
 	for name, masterWithLeader := range map[string]bool{"master with the leader": true, "remote master": false} {
 		t.Run(name, func(t *testing.T) {
 			twoSites(t, masterWithLeader, func(t *testing.T, w *harness, s sites) {

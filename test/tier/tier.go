@@ -1,8 +1,8 @@
 // Package tier decides how much of the test suite runs. There are three tiers, and each includes the one before it:
 //
 //   - the default, which "make test" runs;
-//   - extended (TEST_EXTENDED=1), which .ci/run runs: further real-process tests, and tests that need root or more
-//     programs than Go and Redis;
+//   - extended (TEST_EXTENDED=1), which .ci/run runs: slow tests, further real-process tests, and tests that need
+//     root or more programs than Go and Redis;
 //   - long (TEST_LONG=1), which "make test-long" runs: more seeds and rounds.
 package tier
 
@@ -18,7 +18,7 @@ const SkipAttribute = "skipped-tier"
 // Extended skips the test unless the extended or the long tier is selected.
 func Extended(t testing.TB) {
 	t.Helper()
-	if os.Getenv("TEST_EXTENDED") == "" && !Long() {
+	if !isExtended() {
 		Elsewhere(t, "set TEST_EXTENDED=1 to run it")
 	}
 }
@@ -30,6 +30,8 @@ func Elsewhere(t testing.TB, how string) {
 	t.Skip(how)
 }
 
+func isExtended() bool { return os.Getenv("TEST_EXTENDED") != "" || Long() }
+
 // Long reports whether the long tier is selected.
 func Long() bool { return os.Getenv("TEST_LONG") != "" }
 
@@ -37,6 +39,14 @@ func Long() bool { return os.Getenv("TEST_LONG") != "" }
 func Pick[T any](short, long T) T {
 	if Long() {
 		return long
+	}
+	return short
+}
+
+// PickOfThree is [Pick] with a separate value for the extended tier.
+func PickOfThree[T any](short, extended, long T) T {
+	if isExtended() {
+		return Pick(extended, long)
 	}
 	return short
 }
