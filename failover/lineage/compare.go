@@ -58,23 +58,24 @@ func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison 
 	o, _ := v.Observe(in.Addr)
 	c := compareProcess(v, l, in, i, o.WithInfo(i, o.InfoAt).Start)
 	if c.fromState {
-		if source, ok := compareResyncSource(v, l, in.Addr, i); ok {
+		if source, ok := compareResyncSource(v, l, i); ok {
 			return source
 		}
 	}
 	return c
 }
 
-// compareResyncSource compares the replica at a through the instance that it has resynced from, if that instance had
-// restarted as a master. This happens to a replica that still points to the old master after a failover. It then has
-// the replication ID of its source, but only the source reports where that history began.
+// compareResyncSource compares the replica with the INFO i through the instance that it has resynced from, if that
+// instance had restarted as a master. This happens to a replica that still points to the old master after a failover.
+// It then has the replication ID of its source, but only the source reports where that history began. The same applies
+// to the source itself once it is demoted, if Redis changed its replication ID for that replica.
 //
 // A source with an AOF does not count. An operator may have repaired that file, which offsets cannot show.
-func compareResyncSource(v observed.View, l branches, a raftfsm.Addr, i *detector.Info) (Comparison, bool) {
+func compareResyncSource(v observed.View, l branches, i *detector.Info) (Comparison, bool) {
 	for _, in := range v.Master.Replicas() {
 		o, _ := v.Observe(in.Addr)
 		source := o.LastMasterInfo
-		if in.Addr == a || source == nil || !source.History().SameHistory(i.History()) {
+		if source == nil || !source.History().SameHistory(i.History()) {
 			continue
 		}
 		if source.AOF || o.Start.Promoted {
