@@ -106,12 +106,13 @@ func ParseInfo(text []byte) (*Info, error) {
 		i.Size -= i.StatisticsSize
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed, kept.hasNoWrites()
-	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loadedKeys == 0
-	i.LoadedKeys = max(0, kept.loadedKeys)
+	i.LastSave, i.LoadedKeys = kept.lastSave, max(0, kept.loadedKeys)
+	fileHadKeys := kept.loadedKeys > 0 || kept.expiredKeys > 0
+	i.LoadedNothing = !kept.aof && kept.loadedKeys == 0 && !fileHadKeys
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
 	// must then have come from a file. Note that a diskless resync also sets kept.saved.
 	keysFromRDB := kept.changes == 0 && i.Keys > 0 && !kept.aof
-	i.HasRDB = kept.saves > 0 || kept.loadedKeys > 0 || !IsRedis7OrLater(i.Version) && (kept.saved || keysFromRDB)
+	i.HasRDB = kept.saves > 0 || fileHadKeys || !IsRedis7OrLater(i.Version) && (kept.saved || keysFromRDB)
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.aofSize >= 0 && kept.aofSize < emptyAOFSize
 	i.AOFNew = kept.aof && kept.aofBaseSize == 0 && !i.Rewriting
 	if i.AOF && (IsRedis7OrLater(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
@@ -228,10 +229,10 @@ type persistence struct {
 	// last rewrite. changes counts the changes since the last RDB save. Each is -1 if it is
 	// unknown.
 	aofSize, aofBaseSize, changes int64
-	// loadedKeys counts the keys in the last loaded RDB file, including expired keys; -1 if
-	// unknown.
-	loadedKeys int64
-	saved      bool // saved is true if the process has run a background save.
+	// loadedKeys counts the keys that were loaded from the last RDB file; -1 if unknown. expiredKeys
+	// counts the keys in that file that were skipped because they had expired.
+	loadedKeys, expiredKeys int64
+	saved                   bool // saved is true if the process has run a background save.
 	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
 	saves int64
 	// lastSave is the Unix time of the last save, or of the start of the process.
@@ -251,10 +252,10 @@ func (p *persistence) setField(name, value []byte) bool {
 		p.aofBaseSize = parseNumber(value, -1)
 	case "rdb_changes_since_last_save":
 		p.changes = parseNumber(value, -1)
-	case "rdb_last_load_keys_loaded", "rdb_last_load_keys_expired":
-		if p.loadedKeys = max(p.loadedKeys, 0); string(value) != "0" {
-			p.loadedKeys += parseNumber(value, 1)
-		}
+	case "rdb_last_load_keys_loaded":
+		p.loadedKeys = parseNumber(value, -1)
+	case "rdb_last_load_keys_expired":
+		p.expiredKeys = parseNumber(value, 0)
 	case "rdb_saves":
 		p.saves = parseNumber(value, 0)
 	case "rdb_last_save_time":

@@ -236,8 +236,7 @@ type Info struct {
 	// LoadedNothing is true if the process has no AOF and loaded no key from an RDB file, so all of
 	// its data was written since it started. Redis reports this since 7.0.
 	LoadedNothing bool
-	// LoadedKeys counts the keys in the RDB file that the process loaded last, including expired keys. It is 0
-	// before Redis 7.0.
+	// LoadedKeys counts the keys that the process loaded from its last RDB file. It is 0 before Redis 7.0.
 	LoadedKeys int64
 	// HasRDB is true if the process has saved an RDB file or loaded keys from one.
 	HasRDB bool

@@ -53,7 +53,7 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 // The previous process had 500 keys, and the new one has 7000 at its first reading.
 func TestKeysWrittenBeforeASaveDoNotCountAsLoaded(t *testing.T) {
 	const (
-		redis7 = "redis_version:7.0.15 rdb_last_load_keys_loaded:5000 "
+		redis7 = "redis_version:7.0.15 rdb_last_load_keys_expired:4000 rdb_last_load_keys_loaded:5000 "
 		redis6 = "redis_version:6.0.16 "
 	)
 	before := Observation{Info: &Info{RunID: "before", Keys: 500}, InfoAt: time.Now()}
