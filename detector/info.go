@@ -81,7 +81,7 @@ const histogramSize = 25 << 10
 func ParseInfo(text []byte) (*Info, error) {
 	i := &Info{SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1}
 	var masterOffset, replicaOffset int64 = -1, -1
-	kept := persistence{aofSize: -1, aofBaseSize: -1, changes: -1, loadedKeys: -1}
+	kept := persistence{aofSize: -1, aofBaseSize: -1, changes: -1, loadedKeys: -1, clock: -1}
 	for line := range parsedLines(text) {
 		name, value, ok := bytes.Cut(bytes.TrimRight(line, "\r\n"), []byte(":"))
 		if string(name) == "# Keyspace" {
@@ -104,6 +104,9 @@ func ParseInfo(text []byte) (*Info, error) {
 	if i.Size > 0 && IsRedis7OrLater(i.Version) {
 		i.StatisticsSize = min(int64(bytes.Count(text, []byte("\ncmdstat_")))*histogramSize, i.Size-1)
 		i.Size -= i.StatisticsSize
+	}
+	if kept.saves > 0 || !IsRedis7OrLater(i.Version) && kept.lastSaveIsAfterStart(i.Uptime) {
+		kept.saved = true
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed, kept.hasNoWrites()
 	i.LastSave, i.LoadedKeys = kept.lastSave, max(0, kept.loadedKeys)
@@ -219,65 +222,6 @@ func (i *Info) setField(name, value []byte) {
 	default:
 		i.setReplicationOrKeyspaceField(name, value)
 	}
-}
-
-// persistence holds the fields of INFO persistence that show which data survives a restart.
-type persistence struct {
-	// aof is true if the AOF is enabled, and aofFailed if its last rewrite or write failed.
-	aof, aofFailed bool
-	// aofSize is the current size of the AOF, and aofBaseSize is its size at startup or after the
-	// last rewrite. changes counts the changes since the last RDB save. Each is -1 if it is
-	// unknown.
-	aofSize, aofBaseSize, changes int64
-	// loadedKeys counts the keys that were loaded from the last RDB file; -1 if unknown. expiredKeys
-	// counts the keys in that file that were skipped because they had expired.
-	loadedKeys, expiredKeys int64
-	saved                   bool // saved is true if the process has run a background save.
-	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
-	saves int64
-	// lastSave is the Unix time of the last save, or of the start of the process.
-	lastSave int64
-}
-
-// setField stores an INFO field in p, and reports whether p has such a field.
-func (p *persistence) setField(name, value []byte) bool {
-	switch string(name) {
-	case "aof_enabled":
-		p.aof = string(value) == "1"
-	case "aof_last_bgrewrite_status", "aof_last_write_status":
-		p.aofFailed = p.aofFailed || string(value) != "ok"
-	case "aof_current_size":
-		p.aofSize = parseNumber(value, -1)
-	case "aof_base_size":
-		p.aofBaseSize = parseNumber(value, -1)
-	case "rdb_changes_since_last_save":
-		p.changes = parseNumber(value, -1)
-	case "rdb_last_load_keys_loaded":
-		p.loadedKeys = parseNumber(value, -1)
-	case "rdb_last_load_keys_expired":
-		p.expiredKeys = parseNumber(value, 0)
-	case "rdb_saves":
-		p.saves = parseNumber(value, 0)
-	case "rdb_last_save_time":
-		p.lastSave = parseNumber(value, 0)
-	case "rdb_last_bgsave_time_sec":
-		p.saved = string(value) != "-1"
-	default:
-		return false
-	}
-	return true
-}
-
-// hasNoWrites reports whether the Redis process is known to have received no write since it
-// started. Without an AOF, it is false after any background save, which resets the count of
-// changes. Commands loaded from an AOF count as changes, so with an AOF the file's growth is used
-// instead. Since Redis 7.0, growth is measured from the last rewrite, and only a file that has not
-// grown is conclusive.
-func (p *persistence) hasNoWrites() bool {
-	if p.aof {
-		return p.aofSize >= 0 && p.aofSize == p.aofBaseSize
-	}
-	return p.changes == 0 && !p.saved
 }
 
 // neverUpThreshold is longer than any real link downtime. If the link was never up, Redis 6 reports

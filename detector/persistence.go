@@ -1,0 +1,81 @@
+package detector
+
+import "time"
+
+// persistence holds the fields of INFO that show which data survives a restart.
+type persistence struct {
+	// aof is true if the AOF is enabled, and aofFailed if its last rewrite or write failed.
+	aof, aofFailed bool
+	// aofSize is the current size of the AOF, and aofBaseSize is its size at startup or after the
+	// last rewrite. changes counts the changes since the last RDB save. Each is -1 if it is
+	// unknown.
+	aofSize, aofBaseSize, changes int64
+	// loadedKeys counts the keys that were loaded from the last RDB file; -1 if unknown. expiredKeys
+	// counts the keys in that file that were skipped because they had expired.
+	loadedKeys, expiredKeys int64
+	saved                   bool // saved is true if the process has saved an RDB file.
+	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
+	saves int64
+	// lastSave is the Unix time of the last save, or of the start of the process.
+	lastSave int64
+	// clock is the server's LRU clock, which is its Unix time modulo [lruClockRange]; -1 if unknown.
+	clock int64
+}
+
+// setField stores an INFO field in p, and reports whether p has such a field.
+func (p *persistence) setField(name, value []byte) bool {
+	switch string(name) {
+	case "aof_enabled":
+		p.aof = string(value) == "1"
+	case "aof_last_bgrewrite_status", "aof_last_write_status":
+		p.aofFailed = p.aofFailed || string(value) != "ok"
+	case "aof_current_size":
+		p.aofSize = parseNumber(value, -1)
+	case "aof_base_size":
+		p.aofBaseSize = parseNumber(value, -1)
+	case "rdb_changes_since_last_save":
+		p.changes = parseNumber(value, -1)
+	case "rdb_last_load_keys_loaded":
+		p.loadedKeys = parseNumber(value, -1)
+	case "rdb_last_load_keys_expired":
+		p.expiredKeys = parseNumber(value, 0)
+	case "rdb_saves":
+		p.saves = parseNumber(value, 0)
+	case "rdb_last_save_time":
+		p.lastSave = parseNumber(value, 0)
+	case "lru_clock":
+		p.clock = parseNumber(value, -1)
+	case "rdb_last_bgsave_time_sec":
+		p.saved = string(value) != "-1"
+	default:
+		return false
+	}
+	return true
+}
+
+// hasNoWrites reports whether the Redis process is known to have received no write since it
+// started. Without an AOF, it is false after any save, because a save resets the count of
+// changes. Commands loaded from an AOF count as changes, so with an AOF the file's growth is used
+// instead. Since Redis 7.0, growth is measured from the last rewrite, and only a file that has not
+// grown is conclusive.
+func (p *persistence) hasNoWrites() bool {
+	if p.aof {
+		return p.aofSize >= 0 && p.aofSize == p.aofBaseSize
+	}
+	return p.changes == 0 && !p.saved
+}
+
+// lruClockRange is the number of seconds after which the LRU clock of Redis wraps around.
+const lruClockRange = 1 << 24
+
+// lastSaveIsAfterStart reports whether the time of the last save differs from the start of a process with the given
+// uptime. Before Redis 7.0, that is the only trace of a foreground SAVE. The LRU clock is used because Redis 6.0
+// reports no other time. It can lag by a second, so a save in the first two seconds may go unnoticed.
+func (p *persistence) lastSaveIsAfterStart(uptime time.Duration) bool {
+	if p.clock < 0 || p.lastSave == 0 {
+		return false
+	}
+	start := p.clock - int64(uptime/time.Second)
+	difference := (p.lastSave - start) & (lruClockRange - 1)
+	return min(difference, lruClockRange-difference) > 1
+}
