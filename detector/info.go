@@ -105,17 +105,16 @@ func ParseInfo(text []byte) (*Info, error) {
 		i.StatisticsSize = min(int64(bytes.Count(text, []byte("\ncmdstat_")))*histogramSize, i.Size-1)
 		i.Size -= i.StatisticsSize
 	}
-	if kept.saves > 0 || !IsRedis7OrLater(i.Version) && kept.lastSaveIsAfterStart(i.Uptime) {
-		kept.saved = true
-	}
-	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed, kept.hasNoWrites()
+	i.AOF, i.AOFComplete = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed
+	i.Saved = kept.backgroundSave || kept.saves > 0 || kept.lastSaveIsAfterStart(i.Uptime)
+	i.Untouched = kept.hasNoWrites(i.Saved && i.Keys > 0)
 	i.LastSave, i.LoadedKeys = kept.lastSave, max(0, kept.loadedKeys)
 	fileHadKeys := kept.loadedKeys > 0 || kept.expiredKeys > 0
 	i.LoadedNothing = !kept.aof && kept.loadedKeys == 0 && !fileHadKeys
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write
-	// must then have come from a file. Note that a diskless resync also sets kept.saved.
+	// must then have come from a file. Note that a diskless resync also sets kept.backgroundSave.
 	keysFromRDB := kept.changes == 0 && i.Keys > 0 && !kept.aof
-	i.HasRDB = kept.saves > 0 || fileHadKeys || !IsRedis7OrLater(i.Version) && (kept.saved || keysFromRDB)
+	i.HasRDB = kept.saves > 0 || fileHadKeys || !IsRedis7OrLater(i.Version) && (kept.backgroundSave || keysFromRDB)
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.aofSize >= 0 && kept.aofSize < emptyAOFSize
 	i.AOFNew = kept.aof && kept.aofBaseSize == 0 && !i.Rewriting
 	if i.AOF && (IsRedis7OrLater(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.

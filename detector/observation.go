@@ -240,6 +240,9 @@ type Info struct {
 	LoadedKeys int64
 	// HasRDB is true if the process has saved an RDB file or loaded keys from one.
 	HasRDB bool
+	// Saved is true if the process may have saved an RDB file, which resets Written. Unlike HasRDB, it
+	// also relies on the time of the last save.
+	Saved bool
 	// LastSave is the Unix time of the last RDB save, or of the start of the process. It comes from
 	// the instance's clock, so only a change in its value is meaningful.
 	LastSave int64

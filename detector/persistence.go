@@ -13,12 +13,13 @@ type persistence struct {
 	// loadedKeys counts the keys that were loaded from the last RDB file; -1 if unknown. expiredKeys
 	// counts the keys in that file that were skipped because they had expired.
 	loadedKeys, expiredKeys int64
-	saved                   bool // saved is true if the process has saved an RDB file.
+	// backgroundSave is true if the process has run a background save, or served a diskless resync.
+	backgroundSave bool
 	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
 	saves int64
 	// lastSave is the Unix time of the last save, or of the start of the process.
 	lastSave int64
-	// clock is the server's LRU clock, which is its Unix time modulo [lruClockRange]; -1 if unknown.
+	// clock is the server's Unix time, or that time modulo [lruClockRange]; -1 if unknown.
 	clock int64
 }
 
@@ -43,10 +44,14 @@ func (p *persistence) setField(name, value []byte) bool {
 		p.saves = parseNumber(value, 0)
 	case "rdb_last_save_time":
 		p.lastSave = parseNumber(value, 0)
+	case "server_time_usec":
+		p.clock = time.UnixMicro(parseNumber(value, -1)).Unix()
 	case "lru_clock":
-		p.clock = parseNumber(value, -1)
+		if p.clock < 0 { // Redis 6.0 reports no other time.
+			p.clock = parseNumber(value, -1)
+		}
 	case "rdb_last_bgsave_time_sec":
-		p.saved = string(value) != "-1"
+		p.backgroundSave = string(value) != "-1"
 	default:
 		return false
 	}
@@ -54,23 +59,27 @@ func (p *persistence) setField(name, value []byte) bool {
 }
 
 // hasNoWrites reports whether the Redis process is known to have received no write since it
-// started. Without an AOF, it is false after any save, because a save resets the count of
-// changes. Commands loaded from an AOF count as changes, so with an AOF the file's growth is used
-// instead. Since Redis 7.0, growth is measured from the last rewrite, and only a file that has not
-// grown is conclusive.
-func (p *persistence) hasNoWrites() bool {
+// started. A save resets the count of changes. Without an AOF, the result is therefore false after
+// a background save, and if savedKeys is set because a process with keys has saved in any way.
+//
+// Commands loaded from an AOF count as changes, so with an AOF the file's growth is used instead.
+// Since Redis 7.0, growth is measured from the last rewrite, and only a file that has not grown is
+// conclusive.
+func (p *persistence) hasNoWrites(savedKeys bool) bool {
 	if p.aof {
 		return p.aofSize >= 0 && p.aofSize == p.aofBaseSize
 	}
-	return p.changes == 0 && !p.saved
+	return p.changes == 0 && !p.backgroundSave && !savedKeys
 }
 
 // lruClockRange is the number of seconds after which the LRU clock of Redis wraps around.
 const lruClockRange = 1 << 24
 
-// lastSaveIsAfterStart reports whether the time of the last save differs from the start of a process with the given
-// uptime. Before Redis 7.0, that is the only trace of a foreground SAVE. The LRU clock is used because Redis 6.0
-// reports no other time. It can lag by a second, so a save in the first two seconds may go unnoticed.
+// lastSaveIsAfterStart reports whether the time of the last save is more than a second from the start of a process
+// with the given uptime. That is the only trace of a foreground SAVE before Redis 7.0, and of the save in FLUSHALL.
+//
+// The LRU clock stops while Redis loads a file. With Redis 6.0, a reading at the very end of a long load can
+// therefore report a save that never ran. That error can only cause a needless quarantine.
 func (p *persistence) lastSaveIsAfterStart(uptime time.Duration) bool {
 	if p.clock < 0 || p.lastSave == 0 {
 		return false

@@ -167,7 +167,7 @@ func (s *Start) leastKeys(i *Info) int64 {
 		return min(s.Keys.Total, s.Before.Keys)
 	case i.LoadedKeys > 0:
 		return min(unexplained, i.LoadedKeys)
-	case i.HasRDB && !i.Untouched: // It has saved, and does not report any loaded keys.
+	case i.Saved:
 		return min(unexplained, s.Before.Keys)
 	}
 	return unexplained

@@ -55,6 +55,7 @@ func TestKeysWrittenBeforeASaveDoNotCountAsLoaded(t *testing.T) {
 	const (
 		redis7 = "redis_version:7.0.15 rdb_last_load_keys_expired:4000 rdb_last_load_keys_loaded:5000 "
 		redis6 = "redis_version:6.0.16 "
+		saved  = "uptime_in_seconds:10 lru_clock:110 rdb_last_save_time:105 "
 	)
 	before := Observation{Info: &Info{RunID: "before", Keys: 500}, InfoAt: time.Now()}
 	for text, want := range map[string]int64{
@@ -63,6 +64,7 @@ func TestKeysWrittenBeforeASaveDoNotCountAsLoaded(t *testing.T) {
 		redis6 + "rdb_last_bgsave_time_sec:-1 rdb_changes_since_last_save:0":    7000,
 		redis6 + "rdb_last_bgsave_time_sec:-1 rdb_changes_since_last_save:2000": 5000,
 		redis6 + "rdb_last_bgsave_time_sec:0 rdb_changes_since_last_save:0":     500,
+		redis6 + saved + "rdb_changes_since_last_save:2000":                     500,
 	} {
 		i, err := ParseInfo([]byte(strings.ReplaceAll("role:master db0:keys=7000,expires=0 "+text, " ", "\r\n")))
 		if err != nil {
