@@ -79,7 +79,7 @@ const lruClockRange = 1 << 24
 // with the given uptime. That is the only trace of a foreground SAVE before Redis 7.0, and of the save in FLUSHALL.
 //
 // The LRU clock stops while Redis loads a file. With Redis 6.0, a reading at the very end of a long load can
-// therefore report a save that never ran. That error can only cause a needless quarantine.
+// therefore report a save that never ran. That error can cause a needless quarantine or hold.
 func (p *persistence) lastSaveIsAfterStart(uptime time.Duration) bool {
 	if p.clock < 0 || p.lastSave == 0 {
 		return false
