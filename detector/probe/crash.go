@@ -30,6 +30,9 @@ func (w *watch) limits() detector.Limits {
 	case l.Crash > 0 && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)):
 		l.Crash = 0
 	}
+	if w.plan.limits.Crash == 0 { // This includes every replica, so that dead replicas do not all check each other.
+		return l
+	}
 	if since, crashed := w.track.CrashedAt(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) &&
 		w.f.replicasConfirmCrash(w.plan.group, since) {
 		l.Restart = w.plan.limits.Crash

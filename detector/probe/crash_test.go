@@ -57,6 +57,32 @@ func TestManyQuickRestartsCauseNoSDown(t *testing.T) {
 	})
 }
 
+// If every dead replica checked all other replicas, the cost of a node would grow with the square of their number. The
+// list of replicas is copied if the master is in the middle of the group, so an allocation reveals such a check.
+func TestCrashedReplicaDoesNotCheckTheOtherReplicas(t *testing.T) {
+	withHarness(t, nil, func(r *harness) {
+		const before, middle, after = "10.9.0.1:6379", "10.9.0.2:6379", "10.9.0.3:6379"
+		r.net.Add(middle)
+		r.net.Add(before).Replicate(addrOf(middle))
+		r.net.Add(after).Replicate(addrOf(middle))
+		r.fakeCluster.monitor("m", middle)
+		r.start()
+		time.Sleep(15 * time.Second)
+		r.at(after).Crash()
+		time.Sleep(time.Second)
+
+		w, _ := r.fleet.watches.lookup(addrOf(after))
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if _, crashed := w.track.CrashedAt(); !crashed {
+			t.Fatal("the crash of the replica was not noticed")
+		}
+		if n := testing.AllocsPerRun(100, func() { w.limits() }); n > 0 {
+			t.Errorf("got %v allocations, want none", n)
+		}
+	})
+}
+
 func TestRefusedConnectionsCauseSDownAfterCrashAfter(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.setOption("m", "down-after-milliseconds", "10000", "crash-after-milliseconds", "200")
