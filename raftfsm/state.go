@@ -560,7 +560,13 @@ func (m *Master) Replicas() []Instance {
 // VotesAgainst returns all votes against the instance at a, in node order. Unlike
 // [State.DownVotes], it includes votes of non-voters and votes about rejected credentials.
 func (m *Master) VotesAgainst(a Addr) []Vote {
-	return slices.DeleteFunc(slices.Clone(m.Votes), func(v Vote) bool { return v.Instance != a })
+	var votes []Vote
+	for _, v := range m.Votes {
+		if v.Instance == a {
+			votes = append(votes, v)
+		}
+	}
+	return votes
 }
 
 // DownVotes returns how many current voters consider the instance at a down. Votes about rejected
