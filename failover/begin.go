@@ -247,7 +247,7 @@ func describeMissingData(
 }
 
 // transferOrRemeasure returns the step for a due failover that has no candidate. It transfers
-// leadership if [failoverPendingLong] is true and another node may reach a replica that this node
+// leadership if [failoverPendingLong] is true and another node reaches a replica that this node
 // cannot. Otherwise it returns a Measure of the replicas. [detachRemoteReplica] comes before both.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	if step := detachRemoteReplica(v); step != nil {
@@ -258,8 +258,8 @@ func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 			c.Rejection != candidates.RejectStale || !failoverPendingLong(v) || transferredRecently(v) {
 			continue
 		}
-		if to, ok := betterLeader(v, c.Addr); ok {
-			return newTransfer(v, to, c.Addr)
+		if step := transferToBetterLeader(v, c.Addr); step != nil {
+			return step
 		}
 		if step := transferToWitness(v, c.Addr, v.NoMasterSince()); step != nil {
 			return step

@@ -34,8 +34,10 @@ func transferIfCutOff(v observed.View) steps.Step {
 	if step := transferBeforeVote(v); step != nil || transferredRecently(v) {
 		return step
 	}
-	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
-		return newTransfer(v, to, m.Address)
+	if v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
+		if step := transferToBetterLeader(v, m.Address); step != nil {
+			return step
+		}
 	}
 	if step := transferToWitness(v, m.Address, v.Memory.Master.MinoritySince); step != nil {
 		return step
@@ -203,21 +205,13 @@ func failoverPendingLong(v observed.View) bool {
 	return !began.IsZero() && v.Now.Sub(began) >= max(2*v.ProbePeriod(), time.Second)
 }
 
-// betterLeader returns the Raft server ID of the node that should lead if this node gets no reply
-// from the instance at address a. Among the other reachable voters that are not drained and have
-// not voted that instance down, it picks the one with the fewest down votes. The
-// result ok is false if there is none, or if the instance responds to this node.
-func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
+// transferToBetterLeader returns the next step toward a transfer if this node gets no reply from the instance at a,
+// while another node does. A missing down vote is no proof of that, because a node that has just started has no votes.
+func transferToBetterLeader(v observed.View, a raftfsm.Addr) steps.Step {
 	if v.Responds(a) {
-		return "", false
+		return nil
 	}
-	successors := slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool {
-		return !mayTakeOver(v, id) || v.HasDownVote(id, a)
-	})
-	if len(successors) == 0 {
-		return "", false
-	}
-	return bestConnected(v, successors), true
+	return transferIfReached(v, a, 0, func(id string) bool { return mayTakeOver(v, id) && !v.HasDownVote(id, a) })
 }
 
 // witnessVoteWait is how long the leader waits for a witness to confirm that an instance is down, before it
