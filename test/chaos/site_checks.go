@@ -26,15 +26,6 @@ type lostSite struct {
 // survivesLossOf reports whether the group must have a master without that site.
 func (p groupConfig) survivesLossOf(site string) bool { return !p.manual || p.home != site }
 
-// keptWritesOfLostSite reports whether a quarantine protects the last writes of a master whose site was lost. If the
-// group waits for that site, a replica there may boot first and take over. Neither server has an offset after the
-// restart, so the cluster cannot tell how old the master's extra keys are, and must keep them.
-func (p groupConfig) keptWritesOfLostSite(site *lostSite, q *sentinelv1.Quarantine) bool {
-	waited := site != nil && !p.survivesLossOf(site.name)
-	dropped := q.GetCause() == sentinelv1.QuarantineCause_QUARANTINE_CAUSE_DROPPED_WRITES
-	return waited && dropped && q.GetKeys() > q.GetMasterKeys()
-}
-
 // siteOutcome is what happened to one group in one step of a run with -sites.
 type siteOutcome struct {
 	groupConfig

@@ -231,7 +231,7 @@ func (s *step) discardQuarantined(ctx context.Context, at *node, g *group) {
 	}
 	for _, in := range d.discardQuarantined(ctx, at, g) {
 		s.tally.quarantined(s.fault.name, g.guards)
-		if s.fault.planned || s.fault.inSync && !g.keptWritesOfLostSite(s.lostSite, in.GetQuarantine()) {
+		if s.fault.inSync || s.fault.planned {
 			s.reportIfError(g, needlessQuarantine,
 				fmt.Errorf("%s: %v", client.HostPort(in.GetAddress()), in.GetQuarantine()))
 		}
