@@ -246,24 +246,14 @@ func describeMissingData(
 	return fmt.Sprintf("%d bytes of writes that the promoted instance never received", otherOffset-promotedOffset)
 }
 
-// transferOrRemeasure returns the step for a due failover that has no candidate. It transfers
-// leadership if [failoverPendingLong] is true and another node reaches a replica that this node
-// cannot. Otherwise it returns a Measure of the replicas. [detachRemoteReplica] comes before both.
+// transferOrRemeasure returns the step for a due failover that has no candidate. It returns a
+// Measure of the replicas, unless [detachRemoteReplica] or [transferForCandidate] has a step.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	if step := detachRemoteReplica(v); step != nil {
 		return step
 	}
-	for _, c := range sel.Candidates {
-		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen &&
-			c.Rejection != candidates.RejectStale || !failoverPendingLong(v) || transferredRecently(v) {
-			continue
-		}
-		if step := transferToBetterLeader(v, c.Addr); step != nil {
-			return step
-		}
-		if step := transferToWitness(v, c.Addr, v.NoMasterSince()); step != nil {
-			return step
-		}
+	if step := transferForCandidate(v, sel); step != nil {
+		return step
 	}
 	return steps.Measure{
 		Instances: v.ReplicaAddrs(), Reason: "a failover is due, but no replica can be promoted", For: v.ProbePeriod(),

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -205,6 +206,42 @@ func failoverPendingLong(v observed.View) bool {
 	return !began.IsZero() && v.Now.Sub(began) >= max(2*v.ProbePeriod(), time.Second)
 }
 
+// transferForCandidate returns the next step toward a transfer if [failoverPendingLong] is true, and another node
+// reaches a replica that this node cannot. It asks about one replica per [observed.ReachTTL], in turn, so that many
+// dead replicas do not keep the leader from its other steps.
+func transferForCandidate(v observed.View, sel candidates.Selection) steps.Step {
+	if !failoverPendingLong(v) || transferredRecently(v) {
+		return nil
+	}
+	unreached := []string{candidates.RejectDown, candidates.RejectUnseen, candidates.RejectStale}
+	var unchecked []raftfsm.Addr
+	checkedRecently := false
+	for _, c := range sel.Candidates {
+		if !slices.Contains(unreached, c.Rejection) {
+			continue
+		}
+		if _, checked := v.RecentReach(c.Addr); checked {
+			checkedRecently = true
+		}
+		step := transferToBetterLeader(v, c.Addr)
+		if step == nil {
+			step = transferToWitness(v, c.Addr, v.NoMasterSince())
+		}
+		switch step.(type) {
+		case steps.Transfer:
+			return step
+		case steps.CheckReach:
+			unchecked = append(unchecked, c.Addr)
+		}
+	}
+	if checkedRecently || len(unchecked) == 0 {
+		return nil
+	}
+	return steps.CheckReach{Instance: slices.MinFunc(unchecked, func(a, b raftfsm.Addr) int {
+		return v.Memory.Reach[a].At.Compare(v.Memory.Reach[b].At)
+	})}
+}
+
 // transferToBetterLeader returns the next step toward a transfer if this node gets no reply from the instance at a,
 // while another node does. A missing down vote is no proof of that, because a node that has just started has no votes.
 func transferToBetterLeader(v observed.View, a raftfsm.Addr) steps.Step {
@@ -218,19 +255,19 @@ func transferToBetterLeader(v observed.View, a raftfsm.Addr) steps.Step {
 // concludes that only the link between two zones has failed.
 const witnessVoteWait = 3 * time.Second
 
-// transferToWitness returns the step that hands leadership to a witness, even a drained one, if this
+// transferToWitness returns the next step toward a transfer to a witness, even a drained one, if this
 // node's zone is partitioned from the instance at a, which the witness reaches. Otherwise it returns nil.
 // The argument since is when this node began to need that instance.
 func transferToWitness(v observed.View, a raftfsm.Addr, since time.Time) steps.Step {
 	if since.IsZero() || v.Now.Sub(since) < witnessVoteWait || v.Responds(a) {
 		return nil
 	}
-	for _, id := range v.Reachable {
-		if isBridge(v, id, a) {
-			return steps.Transfer{To: id, Reason: "this zone cannot reach " + a.String()}
-		}
+	step := transferIfReached(v, a, 0, func(id string) bool { return isBridge(v, id, a) })
+	if transfer, ok := step.(steps.Transfer); ok {
+		transfer.Reason = "this zone cannot reach " + a.String()
+		return transfer
 	}
-	return nil
+	return step
 }
 
 // isBridge reports whether another node is a witness that may lead despite a drain, because a whole zone

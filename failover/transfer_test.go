@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // A switch discards all votes, and the leader is the first to vote again. If it asked the other nodes
@@ -58,5 +60,23 @@ func TestLeaderDoesNotAskAboutReplicaThatRespondsAgain(t *testing.T) {
 	s.see(addr(2), func(o *detector.Observation) { o.Down = false })
 	if step, asks := s.next().(steps.CheckReach); asks {
 		t.Errorf("got %+v; want no request to other nodes", step)
+	}
+}
+
+// Node c has just started, so it has no votes. The leader asks about one dead replica per second, in turn.
+func TestLeaderAsksAboutDeadCandidatesInTurn(t *testing.T) {
+	s := newScene(t, 2)
+	for n := 1; n <= 3; n++ {
+		s.down(addr(n), "a", "b")
+	}
+	s.next()
+	s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{}
+	for _, want := range []raftfsm.Addr{addr(2), addr(3), addr(2)} {
+		s.pass(2 * time.Second)
+		if got := is[steps.CheckReach](t, s.next()).Instance; got != want {
+			t.Fatalf("the other nodes are asked about %s; want %s", got, want)
+		}
+		s.v.Memory.Reach[want] = observed.Reach{At: s.now}
+		is[steps.Measure](t, s.next())
 	}
 }
