@@ -48,7 +48,7 @@ func TestForegroundSaveDoesNotHideAnEmptyRestart(t *testing.T) {
 	const saved = "redis_version:6.0.16 uptime_in_seconds:10 lru_clock:110 rdb_last_save_time:105 "
 	i := parseUnchangedMaster(t, saved+"db0:keys=0,expires=0")
 	if !i.Saved || !i.Untouched || sourceOf(i) != SourceNothing {
-		t.Errorf("without keys: got %+v and source %d, want a saved, untouched process that started empty", i, sourceOf(i))
+		t.Errorf("without keys: got %+v and source %d, want Saved, Untouched and SourceNothing", i, sourceOf(i))
 	}
 	i = parseUnchangedMaster(t, saved+"db0:keys=20,expires=0 rdb_changes_since_last_save:20")
 	if got := sourceOf(i); got != SourceUnproven {
