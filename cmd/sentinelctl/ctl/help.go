@@ -91,7 +91,7 @@ var exitCodes = []struct {
 	{exit.Failed, "The command failed."},
 	{exit.Usage, "Invalid arguments or flags."},
 	{exit.Unreachable, "No node is reachable, or the cluster has no leader."},
-	{exit.Refused, "The request was refused and nothing changed. Exception: \"host drain\" may be partly complete."},
+	{exit.Refused, "The request was refused and nothing changed. Exception: a drain may be partly complete."},
 	{exit.CheckFailed, "A check found a problem or a difference."},
 	{exit.Unknown, "The outcome is unknown. The change may or may not have been applied."},
 	{exit.Forbidden, "Authentication failed, or permission was denied."},

@@ -21,7 +21,7 @@ func pauseCmd(a *app) *cobra.Command {
 		Use:   "pause NAME | --all",
 		Short: "Pause failover and reconfiguration for a master",
 		Long: `Pause a master. The cluster continues to monitor the master, but does not fail it over or
-reconfigure its instances.
+reconfigure its instances. The fence and existing quarantines are still maintained.
 
 If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
 cannot replace an indefinite pause. The reason is that a timed pause expires without running the

@@ -28,7 +28,7 @@ type rollFlags struct {
 func rollCmd(a *app) *cobra.Command {
 	r := &rollFlags{}
 	cmd := &cobra.Command{
-		Use:   "roll NAME... | --host ADDR | --all",
+		Use:   "roll [NAME...] [--host ADDR] | --all",
 		Short: "Restart or upgrade instances one at a time, without losing writes",
 		Long: `Restart or upgrade Redis instances one at a time, without losing writes. For each replica, roll
 starts maintenance mode, runs the --exec command, and waits until the replica has restarted and
