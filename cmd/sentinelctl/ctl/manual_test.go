@@ -98,7 +98,7 @@ func TestDocsMentionOnlyExistingCommandsAndFlags(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("got %v, %v; want pages and no error", pages, err)
 	}
-	named := regexp.MustCompile("(?m)(?:^|`|\\$ |sudo |&& )sentinelctl ([^`\n#;|&]+)")
+	named := regexp.MustCompile("(?m)(?:^ *|`|\\$ |sudo |&& |-- |/tools/)sentinelctl ([^`\n#;|&]+)")
 	for _, page := range append(pages, "../../../README.md", "../../../docs/README.md", "../../../docs/troubleshooting.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
