@@ -134,7 +134,7 @@ func TestWebhookRequestHasEventIDAndSignature(t *testing.T) {
 	}
 }
 
-// checkSignature checks a signature as docs/guides/notifications.md describes it.
+// checkSignature checks a signature as docs/reference/notifications.md describes it.
 func checkSignature(t *testing.T, r request) {
 	t.Helper()
 	at, signature, ok := strings.Cut(r.header.Get("Sentineld-Signature"), ",v1=")
