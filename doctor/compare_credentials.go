@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -111,42 +110,6 @@ func (c *comparer) compareReplicationCredentials(all []Instance) {
 	}
 }
 
-// normalizeACLRules splits the ACL rules of a user into the passwords and the other rules, and
-// sorts both so that they can be compared. If all is false, it omits the rules that Redis versions
-// format differently: channels, commands and databases. Each selector remains a separate list of
-// rules.
-func normalizeACLRules(user redisacl.Rules, all bool) (passwords, rules string) {
-	var p, selectors []string
-	for i, selector := range strings.Split(string(user), " (") {
-		if i > 0 {
-			selector = strings.TrimSuffix(selector, ")")
-		}
-		// The order of rules does not matter, except that a command rule overrides the categories
-		// before it. Command rules are therefore sorted by the number of categories so far.
-		var r []string
-		categories := 0
-		for word := range strings.FieldsSeq(selector) {
-			command := word[0] == '+' || word[0] == '-'
-			enablesUser := word == "on" || word == "off"
-			keyPattern := word[0] == '~' || word[0] == '%'
-			switch {
-			case word == "nopass" || word[0] == '#':
-				p = append(p, word)
-			case command && all:
-				categories += strings.Count(word, "@")
-				r = append(r, fmt.Sprint(categories, word))
-			case enablesUser, keyPattern, all && !strings.HasSuffix(word, "sanitize-payload"):
-				r = append(r, word)
-			}
-		}
-		slices.Sort(r)
-		selectors = append(selectors, strings.Join(r, " "))
-	}
-	slices.Sort(p)
-	slices.Sort(selectors)
-	return strings.Join(p, " "), strings.Join(selectors, "; ")
-}
-
 var plainName = regexp.MustCompile(`^[\w.:@-]+$`)
 
 const riskLockout = "clients of this user then need the same password, and get the same ACL permissions, as on the master"
@@ -157,7 +120,7 @@ func (c *comparer) compareUsers(in Instance) {
 	own, masters := in.Setup.Users, c.master.Setup.Users
 	series := func(in Instance) string { p := productAndVersion(in); return p[:max(strings.LastIndex(p, "."), 0)] }
 	same, both := series(in) == series(c.master), own != nil && masters != nil
-	passwords := func(user redisacl.Rules) string { p, _ := normalizeACLRules(user, false); return p }
+	passwords := func(user redisacl.Rules) string { p, _ := user.Normalize(false); return p }
 	_, known := in.Settings["requirepass"]
 	_, knownToo := c.master.Settings["requirepass"]
 	// If the ACL users are known, a different requirepass matters only if the master's requirepass
@@ -188,8 +151,8 @@ func (c *comparer) compareUsers(in Instance) {
 	}
 	for user := range redisacl.Pairs(own, masters) {
 		name, shown := user.Name, raftfsm.QuoteUserName(user.Name)
-		hasPass, has := normalizeACLRules(user.Old, same)
-		wantsPass, wants := normalizeACLRules(user.New, same)
+		hasPass, has := user.Old.Normalize(same)
+		wantsPass, wants := user.New.Normalize(same)
 		risk := riskLockout
 		switch {
 		case has == "" || wants == "":

@@ -23,16 +23,18 @@ func Preview(replica, master redisacl.Users) (e Effects) {
 			e.Gained = append(e.Gained, name)
 		case p.New == "":
 			e.Lost = append(e.Lost, name)
-		case withoutPayloadFlag(p.Old) != withoutPayloadFlag(p.New):
+		case !haveSameMeaning(p.Old, p.New):
 			e.Changed = append(e.Changed, name)
 		}
 	}
 	return e
 }
 
-// withoutPayloadFlag removes a default that only some releases list.
-func withoutPayloadFlag(r redisacl.Rules) string {
-	return strings.Replace(string(r), " sanitize-payload", "", 1)
+// haveSameMeaning reports whether two users differ at most in how their servers list them.
+func haveSameMeaning(a, b redisacl.Rules) bool {
+	passwordsOfA, rulesOfA := a.Normalize(true)
+	passwordsOfB, rulesOfB := b.Normalize(true)
+	return passwordsOfA == passwordsOfB && rulesOfA == rulesOfB
 }
 
 // Overwrites reports whether anything that the replica has now would be lost.

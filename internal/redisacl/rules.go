@@ -39,6 +39,39 @@ func (r Rules) selectors() (all [][]string) {
 	return all
 }
 
+// Normalize splits the rules into the passwords and the other rules, and sorts both so that they can be
+// compared. If all is false, it omits the rules that Redis versions format differently: channels, commands
+// and databases. Each selector remains a separate list of rules. The passwords are hashes, and are not masked.
+func (r Rules) Normalize(all bool) (passwords, rules string) {
+	var hashes, selectors []string
+	for _, selector := range r.selectors() {
+		// The order of rules does not matter, except that a command rule overrides the categories
+		// before it. Command rules are therefore sorted by the number of categories so far. This
+		// assumes that Redis lists a command before its subcommands.
+		var kept []string
+		categories := 0
+		for _, word := range selector {
+			command := word[0] == '+' || word[0] == '-'
+			enablesUser := word == "on" || word == "off"
+			keyPattern := word[0] == '~' || word[0] == '%'
+			switch {
+			case word == "nopass" || word[0] == '#':
+				hashes = append(hashes, word)
+			case command && all:
+				categories += strings.Count(word, "@")
+				kept = append(kept, fmt.Sprint(categories, word))
+			case enablesUser, keyPattern, all && word != "sanitize-payload": // Only some releases list that default.
+				kept = append(kept, word)
+			}
+		}
+		slices.Sort(kept)
+		selectors = append(selectors, strings.Join(kept, " "))
+	}
+	slices.Sort(hashes)
+	slices.Sort(selectors)
+	return strings.Join(hashes, " "), strings.Join(selectors, "; ")
+}
+
 // Arguments returns the arguments of ACL SETUSER that replace all rules of a user with r.
 func (r Rules) Arguments() []string {
 	selectors := r.selectors()
