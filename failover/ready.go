@@ -180,7 +180,7 @@ func groupBlockers(v observed.View) []Blocker {
 	}
 	if v.MasterIsReplica() && !m.Unverified {
 		i, _ := v.Info(m.Address)
-		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so no instance accepts writes", m.Address,
+		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so it does not accept writes", m.Address,
 			i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
 			text += fmt.Sprintf(
