@@ -24,6 +24,8 @@ type Report struct {
 	Warnings       []string
 	// MasterUnresponsive is set if the master did not respond to the checks of a resume.
 	MasterUnresponsive bool
+	// MasterIsReplica is set if the master reported the replica role to the checks of a resume.
+	MasterIsReplica bool
 	// unverified is set if the new master could not be confirmed and must be located later.
 	unverified bool
 	// sentinels are the Redis Sentinels that monitor a new master.

@@ -58,6 +58,9 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 			authFailed = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected))
 			continue
 		}
+		if info := f.inspection.Info; a == m.Address && info != nil {
+			v.MasterIsReplica = info.Role == raftfsm.RoleReplica
+		}
 		sentinels.add(a, f.inspection.Sentinels)
 		v.warnUnchecked(a, f.inspection)
 		if f.inspection.SentinelsUnknown == "" {

@@ -37,3 +37,18 @@ func TestResumeOfDeadMasterReportsFailoverTarget(t *testing.T) {
 		}
 	}
 }
+
+// TestResumeDoesNotCallReplicaTheMaster swaps the roles during a pause, as a failover by Redis Sentinel does.
+func TestResumeDoesNotCallReplicaTheMaster(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.newGroup("swapped", groupOptions{replicas: 1})
+	n, old, promoted := l.follower(), s.Servers[0], s.Servers[1]
+	l.ctl(n, 0, "pause", s.Name)
+	l.must(promoted.Client.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
+	l.must(old.Client.Do(t.Context(), "REPLICAOF", "127.0.0.1", promoted.Port()).Err())
+	if got, want := l.ctl(n, 0, "resume", s.Name), old.At+" has become a replica"; !strings.Contains(got, want) {
+		t.Errorf("got %q; want %q", got, want)
+	}
+	s.waitNewMaster(old)
+}

@@ -172,6 +172,10 @@ func describeResume(
 	unresponsive := resp.GetMasterUnresponsive() ||
 		slices.ContainsFunc(resp.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
 	if !resp.GetChanged() || a.console.JSON || was.GetOdownAt() == nil && !unresponsive {
+		if resp.GetMasterIsReplica() {
+			return fmt.Sprintf("%s was resumed; %s has become a replica; see sentinelctl master %s",
+				name, at, text.Args(name))
+		}
 		return fmt.Sprintf("%s was resumed; its master is %s", name, at)
 	}
 	lead, see := name+" was resumed; its master is down, and ", "; see sentinelctl explain "+text.Args(name)

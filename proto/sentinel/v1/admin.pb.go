@@ -2357,8 +2357,10 @@ type ResumeMasterResponse struct {
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The master did not respond to the checks that precede a resume.
 	MasterUnresponsive bool `protobuf:"varint,6,opt,name=master_unresponsive,json=masterUnresponsive,proto3" json:"master_unresponsive,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The instance at the master's address reported the replica role to those checks, so the address may change soon.
+	MasterIsReplica bool `protobuf:"varint,7,opt,name=master_is_replica,json=masterIsReplica,proto3" json:"master_is_replica,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ResumeMasterResponse) Reset() {
@@ -2429,6 +2431,13 @@ func (x *ResumeMasterResponse) GetWarnings() []string {
 func (x *ResumeMasterResponse) GetMasterUnresponsive() bool {
 	if x != nil {
 		return x.MasterUnresponsive
+	}
+	return false
+}
+
+func (x *ResumeMasterResponse) GetMasterIsReplica() bool {
+	if x != nil {
+		return x.MasterIsReplica
 	}
 	return false
 }
@@ -4852,7 +4861,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\a \x01(\bR\n" +
 	"incomplete\x12%\n" +
-	"\x0efinish_restore\x18\b \x01(\tR\rfinishRestore\"\xe5\x01\n" +
+	"\x0efinish_restore\x18\b \x01(\tR\rfinishRestore\"\x91\x02\n" +
 	"\x14ResumeMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -4860,7 +4869,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12+\n" +
 	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12/\n" +
-	"\x13master_unresponsive\x18\x06 \x01(\bR\x12masterUnresponsive\"d\n" +
+	"\x13master_unresponsive\x18\x06 \x01(\bR\x12masterUnresponsive\x12*\n" +
+	"\x11master_is_replica\x18\a \x01(\bR\x0fmasterIsReplica\"d\n" +
 	"\x12CheckQuorumRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xe5\x02\n" +
