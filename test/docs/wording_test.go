@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // discouraged lists phrases that are unclear in every context, each with the term to use instead.
@@ -90,6 +92,7 @@ func TestMessagesAvoidDiscouragedPhrases(t *testing.T) {
 
 // TestTestsAndHelpersAvoidDiscouragedPhrases checks the names, comments and messages of the tests and their helpers.
 func TestTestsAndHelpersAvoidDiscouragedPhrases(t *testing.T) {
+	tier.Extended(t)
 	// These files quote discouraged phrases on purpose.
 	exempt := []string{"test/docs/wording_test.go", "internal/frozen/frozen_test.go"}
 	capital := regexp.MustCompile(`[A-Z]`)

@@ -36,6 +36,7 @@ var (
 // TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk kills a master whose replica is missing the latest writes. It checks
 // that the cluster weighs the data loss of a failover against waiting for the master.
 func TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	for i, r := range []struct {
 		name     string
@@ -129,9 +130,6 @@ func TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk(t *testing.T) {
 		}},
 	} {
 		t.Run(r.name, func(t *testing.T) {
-			if i > 0 {
-				tier.Extended(t)
-			}
 			t.Parallel()
 			s := l.in(t).newGroup(fmt.Sprint("lacks-", i), groupOptions{replicas: r.replicas, config: r.config})
 			r.play(s, s.Servers[0], s.Servers[1])

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestPodStopAndReadyHooks runs the hooks of the chart's Redis pods without Kubernetes. The stop hook of
 // a master without a replica gives up. A new pod finds the master and then takes over from it.
 func TestPodStopAndReadyHooks(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("pods")
 	first := s.add(harness.RedisOptions{Name: "pod-0", Host: "127.0.0.2"})
