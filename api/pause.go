@@ -148,6 +148,6 @@ func (s *adminService) ResumeMaster(
 		ClusterId: out.State.Cluster().PublicID, Revision: out.Index, Changed: out.Changed,
 		Master:   s.reader.MasterMessage(out.State, r.GetName()),
 		Warnings: report.Warnings, MasterUnresponsive: report.MasterUnresponsive,
-		MasterIsReplica: report.MasterIsReplica && r.GetAdopt() == nil, // An adopted instance replaces that master.
+		MasterIsReplica: report.MasterIsReplica,
 	}, nil
 }

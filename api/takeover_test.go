@@ -294,6 +294,34 @@ func TestDownMasterCanBeResumed(t *testing.T) {
 	}
 }
 
+func TestResumeWithAdoptDescribesTheAdoptedMaster(t *testing.T) {
+	for name, duringPause := range map[string]fakeInspector{
+		"the old master is down": {
+			"10.0.0.2:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster}},
+		},
+		"the old master is a replica": {
+			"10.0.0.1:6379": {Info: &detector.Info{Role: raftfsm.RoleReplica}},
+			"10.0.0.2:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster}},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inspector := fakeInspector{}
+			r := newHarness(t, func(o *Options) { o.Inspector = inspector })
+			r.monitor(t, "m", "10.0.0.1")
+			r.replica(t, "10.0.0.2")
+			if _, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m"}); err != nil {
+				t.Fatal(err)
+			}
+			maps.Copy(inspector, duringPause)
+			resp, err := r.admin.ResumeMaster(t.Context(),
+				&sentinelv1.ResumeMasterRequest{Name: "m", Adopt: addr("10.0.0.2", 6379)})
+			if err != nil || !resp.GetChanged() || resp.GetMasterUnresponsive() || resp.GetMasterIsReplica() {
+				t.Errorf("got %v, %v; want a resumed master that responds and is not a replica", resp, err)
+			}
+		})
+	}
+}
+
 // TestScriptPathChangesAreRestricted checks that a script path can be changed only if the node's
 // configuration file allows it, and only to a script that can run.
 func TestScriptPathChangesAreRestricted(t *testing.T) {

@@ -20,12 +20,14 @@ import (
 // must exist in st.
 func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report, r *raftlogv1.Resume) error {
 	m, _ := st.Master(r.GetName())
+	master := m.Address
 	if r.GetAdopt() != nil {
-		if err := c.checkAdopt(ctx, m, raftfsm.AddrOf(r.GetAdopt())); err != nil {
+		master = raftfsm.AddrOf(r.GetAdopt())
+		if err := c.checkAdopt(ctx, m, master); err != nil {
 			return err
 		}
 	}
-	err := c.checkReadyToResume(ctx, v, m)
+	err := c.checkReadyToResume(ctx, v, m, master)
 	if st.FeatureLevel() >= raftfsm.ResumeOverridesLevel {
 		r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
 	}
@@ -33,11 +35,12 @@ func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report,
 }
 
 // checkReadyToResume checks that no Redis Sentinels monitor a paused or held master, that its
-// instances accept the credentials, and that they have the commands that a failover needs.
+// instances accept the credentials, and that they have the commands that a failover needs. master is
+// the address of the master after the resume.
 //
 // An unresponsive instance causes only a warning, because it may be the reason for the resume.
 // However, it is an objection if no instance at all could be checked for Sentinels.
-func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.Master) error {
+func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.Master, master raftfsm.Addr) error {
 	if !m.PausedOrHeld() || c.Inspector == nil {
 		return nil
 	}
@@ -51,14 +54,14 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 		switch {
 		case f.err != nil:
 			unresponsive++
-			v.MasterUnresponsive = v.MasterUnresponsive || a == m.Address
+			v.MasterUnresponsive = v.MasterUnresponsive || a == master
 			v.warn("%s", frozen.UnresponsiveWarning(a.String(), f.err))
 			continue
 		case f.inspection.AuthRejected != "":
 			authFailed = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected))
 			continue
 		}
-		if info := f.inspection.Info; a == m.Address && info != nil {
+		if info := f.inspection.Info; a == master && info != nil {
 			v.MasterIsReplica = info.Role == raftfsm.RoleReplica
 		}
 		sentinels.add(a, f.inspection.Sentinels)

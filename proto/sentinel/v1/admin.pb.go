@@ -2355,7 +2355,7 @@ type ResumeMasterResponse struct {
 	Master    *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	// Issues that did not block the request but need attention.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// The master did not respond to the checks that precede a resume.
+	// The master did not respond to the checks that precede a resume. With adopt, this means the adopted instance.
 	MasterUnresponsive bool `protobuf:"varint,6,opt,name=master_unresponsive,json=masterUnresponsive,proto3" json:"master_unresponsive,omitempty"`
 	// The instance at the master's address reported the replica role to those checks, so the address may change soon.
 	MasterIsReplica bool `protobuf:"varint,7,opt,name=master_is_replica,json=masterIsReplica,proto3" json:"master_is_replica,omitempty"`
