@@ -296,7 +296,7 @@ var nodeEntries = map[string]Entry{
 	"fsync_slow": {
 		Severity:  Warning,
 		Effect:    effectNone,
-		Condition: "The median fsync time in a node's data directory is 20 ms or more.",
+		Condition: "The median fsync time in a node's data directory is 20 ms or more, and the node has written to its Raft log at least 32 times since it started.",
 		Why:       "slow disks delay failovers and configuration changes, because each one waits for a disk write on a majority of the nodes",
 		Advice:    "move the data directory (dir) to a dedicated or faster disk",
 	},

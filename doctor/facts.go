@@ -119,6 +119,8 @@ type Disk struct {
 	FreeInodes, Inodes int64
 	// FsyncP50 is the median fsync time, or 0 if nothing has been written yet.
 	FsyncP50 time.Duration
+	// FsyncSamples is the number of writes that FsyncP50 covers. It is 0 for a node before v0.15.0.
+	FsyncSamples int
 }
 
 // Port is the result of connecting to a port of another member.

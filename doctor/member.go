@@ -33,6 +33,8 @@ type NodeStatus struct {
 	Peers       int
 	Loading     bool
 	FsyncP50    time.Duration
+	// FsyncSamples is the number of log writes that FsyncP50 covers.
+	FsyncSamples int
 	// Heard lists, on the leader, the Raft IDs of the members with recent contact, including the
 	// leader. It is nil if that is unknown.
 	Heard []string

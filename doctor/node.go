@@ -208,9 +208,19 @@ func checkDisk(rep *reporter, d Disk) {
 	switch {
 	case d.FsyncP50 >= fsyncProblem:
 		rep.add("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
-	case d.FsyncP50 >= fsyncWarn:
+	case d.FsyncP50 >= fsyncWarn && !hasFewFsyncSamples(d):
 		rep.add("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
 	}
+}
+
+// minFsyncSamples is the number of log writes from which a median describes the disk. A node's first
+// writes often compete with other programs that are starting, and an idle node makes no further writes
+// that would correct the median.
+const minFsyncSamples = 32
+
+// hasFewFsyncSamples reports whether the median fsync time is known to cover too few writes for a warning.
+func hasFewFsyncSamples(d Disk) bool {
+	return d.FsyncSamples > 0 && d.FsyncSamples < minFsyncSamples
 }
 
 // checkDiskSpace reports a file system that is in memory, or that is short of space or inodes.

@@ -35,9 +35,8 @@ func everySecond(ctx context.Context, do func(now time.Time)) {
 func (s *Service) Run(ctx context.Context) error {
 	var blocked blockedSince
 	refresh := func(now time.Time) {
-		files, status := s.process.Files(), s.node.Status()
-		files.Disk.FsyncP50 = status.FsyncP50
-		own := doctor.CheckFiles(status.NodeID, files, now)
+		status := s.node.Status()
+		own := doctor.CheckFiles(status.NodeID, s.ownFiles(status), now)
 		if s.dnsFailures != nil {
 			own = append(own, doctor.CheckDNS(status.NodeID, s.dnsFailures())...)
 		}

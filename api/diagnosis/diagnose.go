@@ -193,7 +193,8 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			Dir: d.GetDir(), Unknown: d.GetError(), Memory: d.GetMemory(), Free: d.GetFreeBytes(),
 			Size:       d.GetSizeBytes(),
 			FreeInodes: d.GetFreeInodes(), Inodes: d.GetInodes(),
-			FsyncP50: time.Duration(d.GetFsyncP50Ms() * float64(time.Millisecond)),
+			FsyncP50:     time.Duration(d.GetFsyncP50Ms() * float64(time.Millisecond)),
+			FsyncSamples: int(d.GetFsyncSamples()),
 		},
 		Probes: r.GetProbes(), MoreUnreached: r.GetMoreUnreached(),
 	}

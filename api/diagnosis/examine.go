@@ -59,7 +59,7 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	// The error is ignored: this node may not know a new master yet.
 	masters, _ := api.MastersNamed(st, names)
 	var wg sync.WaitGroup
-	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.process.Files().Disk, self.FsyncP50)
+	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.ownFiles(self).Disk)
 	wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID) })
 	wg.Go(func() { out.Unresolved = s.unresolvedHosts(ctx, out.GetConfig().GetClusterPeers(), masters) })
 	if s.fleet != nil {
@@ -225,11 +225,19 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 	return out
 }
 
+// ownFiles returns the facts about this node's files, including the fsync time of its Raft log.
+func (s *Service) ownFiles(status api.NodeStatus) doctor.Files {
+	files := s.process.Files()
+	files.Disk.FsyncP50, files.Disk.FsyncSamples = status.FsyncP50, status.FsyncSamples
+	return files
+}
+
 // diskMessage converts the facts about the disk of a sentineld node's data directory to their API
-// message. The median fsync time is taken from fsync, not from d.
-func diskMessage(d doctor.Disk, fsync time.Duration) *sentinelv1.DiskExamination {
+// message.
+func diskMessage(d doctor.Disk) *sentinelv1.DiskExamination {
 	return &sentinelv1.DiskExamination{
 		Dir: d.Dir, Error: d.Unknown, Memory: d.Memory, FreeBytes: d.Free, SizeBytes: d.Size, FreeInodes: d.FreeInodes,
-		Inodes: d.Inodes, FsyncP50Ms: float64(fsync) / float64(time.Millisecond),
+		Inodes: d.Inodes, FsyncP50Ms: float64(d.FsyncP50) / float64(time.Millisecond),
+		FsyncSamples: int64(d.FsyncSamples),
 	}
 }

@@ -74,16 +74,17 @@ func (d *diskMonitor) idleTime() time.Duration {
 	return time.Since(d.lastCallEnd)
 }
 
-// medianLatency returns the median duration of the recent log writes, or 0 before the first.
-func (d *diskMonitor) medianLatency() time.Duration {
+// medianLatency returns the median duration of the recent log writes, and how many they are. Both
+// are 0 before the first write.
+func (d *diskMonitor) medianLatency() (median time.Duration, samples int) {
 	d.mu.Lock()
 	sorted := slices.Clone(d.latencies)
 	d.mu.Unlock()
 	if len(sorted) == 0 {
-		return 0
+		return 0, 0
 	}
 	slices.Sort(sorted)
-	return sorted[len(sorted)/2]
+	return sorted[len(sorted)/2], len(sorted)
 }
 
 // stalled reports whether a log write has been in progress for longer than stallLimit. Raft does

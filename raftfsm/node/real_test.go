@@ -225,7 +225,7 @@ func TestClusterOnRealDisksAndSocketsSurvivesRestarts(t *testing.T) {
 	}
 	realTime.True(t, "all registered again", allRegistered)
 	procs[0].mustMonitor(next)
-	if st := procs[0].Status(); st.FsyncP50 <= 0 || st.ClusterID == "" {
+	if st := procs[0].Status(); st.FsyncP50 <= 0 || st.FsyncSamples == 0 || st.ClusterID == "" {
 		t.Errorf("status %+v; want a cluster ID and an fsync latency", st)
 	}
 }

@@ -225,8 +225,8 @@ func TestMedianWriteLatencyUsesTheLatestSamples(t *testing.T) {
 		inner := newGatedStore()
 		d := &diskMonitor{}
 		s := monitoredLogStore{inner, d}
-		if got := d.medianLatency(); got != 0 {
-			t.Errorf("the median before the first write is %v; want 0", got)
+		if got, samples := d.medianLatency(); got != 0 || samples != 0 {
+			t.Errorf("before the first write, the median is %v of %d samples; want 0 of 0", got, samples)
 		}
 		for i := range 3 * latencySamples {
 			inner.shut()
@@ -240,8 +240,8 @@ func TestMedianWriteLatencyUsesTheLatestSamples(t *testing.T) {
 			}
 		}
 		// The latest 128 writes took 256 to 383 ms.
-		if got, want := d.medianLatency(), 320*time.Millisecond; got != want {
-			t.Errorf("the median is %v, want %v", got, want)
+		if got, samples := d.medianLatency(); got != 320*time.Millisecond || samples != 128 {
+			t.Errorf("the median is %v of %d samples, want 320ms of 128", got, samples)
 		}
 	})
 }

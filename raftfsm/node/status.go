@@ -35,6 +35,8 @@ type Status struct {
 	Loading bool
 	// FsyncP50 is the median duration of the recent log writes, or 0 before the first.
 	FsyncP50 time.Duration
+	// FsyncSamples is the number of writes that FsyncP50 covers.
+	FsyncSamples int
 }
 
 // Status returns this node's Raft status from local data, without contacting another node. It also
@@ -45,9 +47,9 @@ func (n *Node) Status() Status {
 		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(),
 		LastContact: n.LastContact(),
 		ClusterID:   cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()),
-		Loading:  !n.reader.canServe(s),
-		FsyncP50: n.storage.disk.medianLatency(),
+		Loading: !n.reader.canServe(s),
 	}
+	st.FsyncP50, st.FsyncSamples = n.storage.disk.medianLatency()
 	st.Waiting = n.formation.Waiting()
 	if why := n.storage.diskFullReason.Load(); why != nil {
 		st.Waiting = *why

@@ -36,8 +36,8 @@ func (m nodeAdapter) Status() api.NodeStatus {
 		Role: st.Role, RaftID: st.RaftID, NodeID: st.NodeID, LeaderID: st.LeaderID, Term: st.Term,
 		CommitIndex:  st.CommitIndex,
 		AppliedIndex: st.AppliedIndex, LastContact: st.LastContact, ClusterID: st.ClusterID, Peers: st.Peers,
-		Loading:  st.Loading,
-		FsyncP50: st.FsyncP50, Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
+		Loading: st.Loading, FsyncP50: st.FsyncP50, FsyncSamples: st.FsyncSamples,
+		Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
 		SkewedClocks: m.SkewedClocks(),
 		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting,
 	}

@@ -875,7 +875,9 @@ type DiskExamination struct {
 	FreeInodes int64 `protobuf:"varint,6,opt,name=free_inodes,json=freeInodes,proto3" json:"free_inodes,omitempty"`
 	Inodes     int64 `protobuf:"varint,7,opt,name=inodes,proto3" json:"inodes,omitempty"`
 	// The median duration of recent log writes to disk, in milliseconds; 0 before the first write.
-	FsyncP50Ms    float64 `protobuf:"fixed64,8,opt,name=fsync_p50_ms,json=fsyncP50Ms,proto3" json:"fsync_p50_ms,omitempty"`
+	FsyncP50Ms float64 `protobuf:"fixed64,8,opt,name=fsync_p50_ms,json=fsyncP50Ms,proto3" json:"fsync_p50_ms,omitempty"`
+	// The number of writes that fsync_p50_ms covers. Nodes before v0.15.0 do not set it.
+	FsyncSamples  int64 `protobuf:"varint,9,opt,name=fsync_samples,json=fsyncSamples,proto3" json:"fsync_samples,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +964,13 @@ func (x *DiskExamination) GetInodes() int64 {
 func (x *DiskExamination) GetFsyncP50Ms() float64 {
 	if x != nil {
 		return x.FsyncP50Ms
+	}
+	return 0
+}
+
+func (x *DiskExamination) GetFsyncSamples() int64 {
+	if x != nil {
+		return x.FsyncSamples
 	}
 	return 0
 }
@@ -1666,7 +1675,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\tR\x04port\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xea\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x8f\x02\n" +
 	"\x0fDiskExamination\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
@@ -1679,7 +1688,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"freeInodes\x12\x16\n" +
 	"\x06inodes\x18\a \x01(\x03R\x06inodes\x12 \n" +
 	"\ffsync_p50_ms\x18\b \x01(\x01R\n" +
-	"fsyncP50Ms\"\x9b\x01\n" +
+	"fsyncP50Ms\x12#\n" +
+	"\rfsync_samples\x18\t \x01(\x03R\ffsyncSamples\"\x9b\x01\n" +
 	"\x0fPortExamination\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.sentinel.v1.PortKindR\x04kind\x12.\n" +
