@@ -74,7 +74,7 @@ func (d *diskMonitor) idleTime() time.Duration {
 	return time.Since(d.lastCallEnd)
 }
 
-// medianLatency returns the median duration of the recent log writes, and how many they are. Both
+// medianLatency returns the median duration of the recent log writes, and their number. Both
 // are 0 before the first write.
 func (d *diskMonitor) medianLatency() (median time.Duration, samples int) {
 	d.mu.Lock()
