@@ -17,8 +17,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rdbfile"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -246,6 +250,32 @@ func TestDataBackupToFullDisk(t *testing.T) {
 	c.checkNeverChanged()
 }
 
+// waitReplicasInSync waits until every node sees the given number of in-sync replicas. A node notices
+// the end of a full resync up to a second late, and a restore to that replica is refused until then.
+func (f *secureLab) waitReplicasInSync(want int) {
+	f.t.Helper()
+	for _, endpoint := range f.endpoints {
+		oneNode := *f
+		oneNode.endpoints = []string{endpoint}
+		f.eventually(endpoint+" sees the replicas in sync", waitLimit, func(context.Context) error {
+			var resp sentinelv1.GetMasterResponse
+			out := oneNode.adminCtl("master", "m", "-o", "json")
+			f.must(protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal([]byte(out), &resp))
+			m, got := resp.GetMaster(), 0
+			replID := render.InstanceAt(m, m.GetAddress()).GetReplId()
+			for _, in := range m.GetInstances() {
+				if in.GetObservation().GetLinkUp() && replID != "" && in.GetReplId() == replID {
+					got++
+				}
+			}
+			if got != want {
+				return fmt.Errorf("%d replicas are in sync, want %d", got, want)
+			}
+			return nil
+		})
+	}
+}
+
 // TestDataBackupAndRestoreOverTLS uses servers that accept only TLS, also for replication.
 func TestDataBackupAndRestoreOverTLS(t *testing.T) {
 	tier.Extended(t)
@@ -256,6 +286,7 @@ func TestDataBackupAndRestoreOverTLS(t *testing.T) {
 	f.must(master.Set(t.Context(), "key", "restored", 0).Err())
 	f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2", "--set", "auth-pass=redis-secret")
 	f.waitFailoverReady()
+	f.waitReplicasInSync(len(servers) - 1)
 	waitForKey := func() {
 		for _, r := range servers {
 			c := f.connect(r, "redis-secret")
