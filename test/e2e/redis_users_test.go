@@ -206,7 +206,7 @@ func TestRedisUsersInEachSituation(t *testing.T) {
 		"confirm": enablingAsksFirst, "permissions": enablingNeedsPermissions, "outdated": outdatedFilesAreReplaced,
 		"switchover": switchoverCarriesTheLatestUsers, "dangerous": dangerousChangesAreWithheld,
 		"unsaved": failedSaveIsReported, "reverted": replicaChangesAreReverted, "paused": pauseDelaysChanges,
-		"idle": idleGroupIsNotWritten, "limit": tooManyUsersAreReported, "frozen": frozenReplicaDelaysNoOther,
+		"idle": idleGroupIsNotWritten, "frozen": frozenReplicaDelaysNoOther,
 	} {
 		t.Run(name, func(t *testing.T) {
 			parallel(t)
@@ -399,8 +399,12 @@ func idleGroupIsNotWritten(s *usersGroup) {
 	}
 }
 
-func tooManyUsersAreReported(s *usersGroup) {
-	s.replicateUsers()
+// TestRedisUsersInExcessOfTheLimitAreReported runs alone, because listing the new users takes so much CPU time
+// that Redis 7.0 can be unresponsive for over a second on a busy machine.
+func TestRedisUsersInExcessOfTheLimitAreReported(t *testing.T) {
+	tier.Extended(t)
+	runAlone(t)
+	s := newLab(t).newUsersGroup("m", "", os.Getenv("E2E_NEWER")).replicateUsers()
 	const batch = 500 // Redis 7.0 stops responding while it lists thousands of new users.
 	for i := range raftfsm.MaxRedisUsers {
 		name := fmt.Sprintf("user%04d", i)
