@@ -311,11 +311,13 @@ mutants: redis ## deliberate faults, one at a time, each of which a test must ca
 	$(GO) run ./test/mutants -only '$(ONLY)'
 
 .PHONY: fuzz
+# By default, Go minimizes each input that adds coverage for up to a minute, which can use up all of FUZZTIME.
 fuzz: ## each fuzz target for FUZZTIME
 	@set -e; files=$$(git grep --untracked -l '^func Fuzz' -- '*_test.go'); for file in $$files; do \
 		pkg=./$$(dirname $$file); \
 		for target in $$(sed -n 's/^func \(Fuzz[^(]*\)(.*/\1/p' $$file); do \
-			echo "$$pkg $$target"; $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$pkg; \
+			echo "$$pkg $$target"; \
+			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$pkg; \
 		done; \
 	done
 
