@@ -49,6 +49,8 @@ stage() {
 	gzip -9n "$tree"/man/*
 	cp -R deploy/systemd/. "$tree/systemd"
 	cp -R docs/*.md docs/concepts docs/guides docs/reference "$tree/docs"
+	mkdir "$tree/docs/images"
+	cp docs/images/*.png "$tree/docs/images"
 	cp README.md CHANGELOG.md LICENSE "$tree"
 	find "$tree" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 }

@@ -196,7 +196,7 @@ func testFiles(t *testing.T, got map[string]file, others ...string) {
 	for _, name := range others {
 		want[name] = ""
 	}
-	for _, pattern := range []string{"*.md", "*/*.md"} {
+	for _, pattern := range []string{"*.md", "*/*.md", "images/*.png"} {
 		pages, err := fs.Glob(os.DirFS("../../docs"), pattern)
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("docs/%s: %v, %v", pattern, pages, err)
