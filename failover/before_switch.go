@@ -150,6 +150,9 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)
 	}
+	if step := transferForBetterCandidate(v, sel.Best); step != nil && f.Kind == raftfsm.KindAutomatic {
+		return step
+	}
 	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() && f.Kind == raftfsm.KindAutomatic {
 		return steps.Measure{
 			Instances: v.ReplicaAddrs(), Reason: why, For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,

@@ -98,6 +98,9 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		}
 		return transferOrRemeasure(v, sel)
 	}
+	if step := transferForBetterCandidate(v, sel.Best); step != nil {
+		return step
+	}
 	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {
 		return steps.Measure{
 			Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),

@@ -25,8 +25,8 @@ const (
 func transferredRecently(v observed.View) bool { return v.Now.Sub(v.TransferredAt) < transferInterval }
 
 // transferIfCutOff is the rule that hands leadership to another node if this node cannot reach an instance
-// that the leader needs, but the other node can. [transferOrRemeasure] does the same for the candidates of
-// a master that is down.
+// that the leader needs, but the other node can. [transferOrRemeasure] and [transferForBetterCandidate] do the
+// same for the candidates of a master that is down.
 func transferIfCutOff(v observed.View) steps.Step {
 	m := v.Master
 	if m.IsODown() {
@@ -70,8 +70,13 @@ func transferBeforeVote(v observed.View) steps.Step {
 		return nil
 	}
 	return transferIfReached(v, m.Address, 0, func(id string) bool {
-		return mayTakeOver(v, id) && (!transferredRecently(v) || v.State.ReachesAsMuchAs(id, v.Self))
+		return mayTakeOver(v, id) && allowsUrgentTransfer(v, id)
 	})
+}
+
+// allowsUrgentTransfer reports whether [transferInterval] permits a transfer to a node while clients are waiting.
+func allowsUrgentTransfer(v observed.View, id string) bool {
+	return !transferredRecently(v) || v.State.ReachesAsMuchAs(id, v.Self)
 }
 
 // transferIfReached returns the step that hands leadership to a suitable node that gets replies from the
@@ -117,8 +122,8 @@ func transferForReplica(v observed.View) steps.Step {
 		// A node that has just lost the master has not voted yet.
 		master, checked := v.RecentReach(v.Master.Address)
 		step := transferIfReached(v, a, reconnectTime, func(id string) bool {
-			return (mayTakeOver(v, id) || isBridge(v, id, a)) && !v.HasDownVote(id, a) &&
-				(!checked || slices.Contains(master.Voters, id)) && v.State.ReachesAsMuchAs(id, v.Self)
+			return mayTakeOverFor(v, id, a) && (!checked || slices.Contains(master.Voters, id)) &&
+				v.State.ReachesAsMuchAs(id, v.Self)
 		})
 		if _, transfers := step.(steps.Transfer); transfers && !checked {
 			return steps.CheckReach{Instance: v.Master.Address}
@@ -183,6 +188,11 @@ func mayTakeOver(v observed.View, id string) bool {
 	return id != v.Self && v.State.IsVoter(id) && slices.Contains(v.Reachable, id) && !v.State.Drained(id)
 }
 
+// mayTakeOverFor reports whether another node may lead in order to reach the replica at a.
+func mayTakeOverFor(v observed.View, id string, a raftfsm.Addr) bool {
+	return (mayTakeOver(v, id) || isBridge(v, id, a)) && !v.HasDownVote(id, a)
+}
+
 // inMinority reports whether this node has voted an instance down, while fewer than half of the voters have.
 func inMinority(v observed.View, a raftfsm.Addr) bool {
 	return v.HasDownVote(v.Self, a) && 2*v.State.DownVotes(v.Master, a) < v.State.Voters()
@@ -240,6 +250,31 @@ func transferForCandidate(v observed.View, sel candidates.Selection) steps.Step 
 	return steps.CheckReach{Instance: slices.MinFunc(unchecked, func(a, b raftfsm.Addr) int {
 		return v.Memory.Reach[a].At.Compare(v.Memory.Reach[b].At)
 	})}
+}
+
+// betterCandidateWait is the longest time for which [transferForBetterCandidate] delays a failover. It
+// exceeds [MinTransferInterval], so that an earlier transfer cannot prevent this one.
+const betterCandidateWait = 5 * time.Second
+
+// transferForBetterCandidate returns the next step toward a transfer if the best replica may be missing more than
+// [candidates.ToleratedLag] of writes, and another node reaches both that replica and one that this node cannot
+// reach. Only such a node can compare the two. Otherwise the result is nil.
+func transferForBetterCandidate(v observed.View, best raftfsm.Addr) steps.Step {
+	if v.Predicted || v.Now.Sub(v.NoMasterSince()) >= betterCandidateWait {
+		return nil
+	}
+	if dropped := candidates.DroppedWrites(v, best); dropped.Known && dropped.Period <= candidates.ToleratedLag {
+		return nil
+	}
+	for _, a := range replicasInMinority(v) {
+		step := transferIfReached(v, a, 0, func(id string) bool {
+			return mayTakeOverFor(v, id, a) && !v.HasDownVote(id, best) && allowsUrgentTransfer(v, id)
+		})
+		if step != nil {
+			return step
+		}
+	}
+	return nil
 }
 
 // transferToBetterLeader returns the next step toward a transfer if this node gets no reply from the instance at a,

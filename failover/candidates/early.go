@@ -22,7 +22,7 @@ func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why
 	m := v.Master
 	master, _ := v.Observe(m.Address)
 	volatile := master.IsVolatile()
-	if !m.IsODown() || !downByCrash(m) || volatile || isUpToDate(v, best) {
+	if !m.IsODown() || !lineage.DownByCrash(m) || volatile || isUpToDate(v, best) {
 		return time.Time{}, ""
 	}
 	until = downSince(v, master).Add(m.Options.DownAfter)
@@ -53,15 +53,6 @@ func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	})
 }
 
-// downByCrash reports whether the master may be considered down because of
-// crash-after-milliseconds: the option is set, and a vote has a refused connection or a restart as
-// its cause.
-func downByCrash(m *raftfsm.Master) bool {
-	return m.Options.CrashAfter > 0 && slices.ContainsFunc(m.VotesAgainst(m.Address), func(vote raftfsm.Vote) bool {
-		return vote.Cause == raftfsm.CauseRefused || vote.Cause == raftfsm.CauseReboot
-	})
-}
-
 // downSince returns when the master stopped serving, as far as this node knows. It uses the start
 // of the ongoing outage, or else the probe's down time, or else the down time in the leader's
 // memory.
@@ -84,10 +75,15 @@ func earlier(a, b time.Time) time.Time {
 // 0 only for an up-to-date replica within [ToleratedLag], and at least a millisecond for any other.
 // Known is false if this node has not observed enough.
 func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
-	if o, _ := v.Observe(replica); o.Info == nil {
+	o, _ := v.Observe(replica)
+	if o.Info == nil {
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)
+	if missing <= ToleratedLag && lineage.MayHaveUnobservedWrites(v) &&
+		!lineage.HasAcknowledgedWrites(v, replica, o.Info) {
+		return raftfsm.Dropped{}
+	}
 	if missing <= ToleratedLag && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}

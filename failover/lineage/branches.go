@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -151,6 +152,9 @@ func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
 	b.Dropped = raftfsm.Dropped{Known: true, Period: time.Millisecond}
 	if !first.IsZero() {
 		b.Dropped.Period = max(failedAt.Sub(first), time.Millisecond)
+	}
+	if b.Dropped.Period <= discard.LongestTail && MayHaveUnobservedWrites(v) {
+		return raftfsm.Branch{}, false
 	}
 	return b, true
 }

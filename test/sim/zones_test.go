@@ -5,6 +5,7 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // inZones runs a test with a node in each of nodeZones, and an instance in each of instanceZones. The
@@ -92,6 +93,44 @@ func TestWitnessLeadsWhileTheLinkIsBroken(t *testing.T) {
 		w.until("the witness hands over", 5*time.Second, func() bool { return w.leader() != witness })
 		if got := w.master(witness).Epoch; got != epoch {
 			w.t.Errorf("the epoch is %d; want %d", got, epoch)
+		}
+	})
+}
+
+// crashMasterBehindBrokenLink lets the master in east accept writes for 20 s that do not reach west, and
+// then crashes it while a node in west leads. That node has handed over to the witness less than 30 s
+// ago. The function returns the resulting failover.
+func (w *harness) crashMasterBehindBrokenLink(hosts map[string][]string) *raftfsm.Failover {
+	w.t.Helper()
+	west, witness := w.nodes[2], w.nodes[4]
+	w.makeLeader(west)
+	w.submit(drain(witness.Status().RaftID), west)
+	w.cut(directionsBetween(hosts["east"], hosts["west"]))
+	w.instances[0].SetWriteRate(1000)
+	w.advanceCoarsely(20 * time.Second)
+	w.makeLeader(west)
+	w.instances[0].Crash()
+	w.until("the master is replaced", downAfter+3*time.Second, func() bool {
+		return w.master(witness).Address != address(1)
+	})
+	return w.master(witness).LatestFailover()
+}
+
+func TestLeaderBehindBrokenLinkHandsOverInsteadOfPromotingStaleReplica(t *testing.T) {
+	zones := []string{"east", "east", "west", "west", "witness"}
+	inZones(t, zones, zones[:4], func(w *harness, hosts map[string][]string) {
+		if f := w.crashMasterBehindBrokenLink(hosts); f.To != address(2) || !f.Dropped.None() {
+			w.t.Errorf("promoted %s and dropped %+v; want %s, which is in sync", f.To, f.Dropped, address(2))
+		}
+	})
+}
+
+// If the failover were recorded as dropping nothing, a resync could overwrite the only copy of the writes.
+func TestLeaderBehindBrokenLinkRecordsDroppedWritesAsUnknown(t *testing.T) {
+	zones := []string{"east", "east", "west", "west", "witness"}
+	inZones(t, zones, []string{"east", "west"}, func(w *harness, hosts map[string][]string) {
+		if f := w.crashMasterBehindBrokenLink(hosts); f.Dropped.Known {
+			w.t.Errorf("the failover dropped %v of writes; want an unknown period", f.Dropped.Period)
 		}
 	})
 }

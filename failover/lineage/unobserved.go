@@ -1,0 +1,37 @@
+package lineage
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover/discard"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// MayHaveUnobservedWrites reports whether the master may have accepted writes for more than
+// [discard.LongestTail] after its last reply to this node, because the quorum lost the master much later. A
+// replica that was partitioned together with this node then appears to be in sync, however far it lags.
+func MayHaveUnobservedWrites(v observed.View) bool {
+	m := v.Master
+	master, _ := v.Observe(m.Address)
+	detectedAt := v.Now
+	if m.IsODown() {
+		detectedAt = time.UnixMilli(m.ODownAtMs)
+	}
+	detectionTime := m.Options.DownAfter
+	// If this node sees the crash too, the earlier silence was probably a reboot of the master's host.
+	if DownByCrash(m) && master.CurrentCause() != raftfsm.CauseRefused {
+		detectionTime = min(detectionTime, m.Options.CrashAfter)
+	}
+	return detectedAt.Sub(master.LastReply) > detectionTime+discard.LongestTail
+}
+
+// DownByCrash reports whether the master may be considered down because of
+// crash-after-milliseconds: the option is set, and a vote has a refused connection or a restart as
+// its cause.
+func DownByCrash(m *raftfsm.Master) bool {
+	return m.Options.CrashAfter > 0 && slices.ContainsFunc(m.VotesAgainst(m.Address), func(vote raftfsm.Vote) bool {
+		return vote.Cause == raftfsm.CauseRefused || vote.Cause == raftfsm.CauseReboot
+	})
+}
