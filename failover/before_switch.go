@@ -132,10 +132,10 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 const namedAttempts = 3
 
 // tryNextCandidate returns the step that replaces the open failover with one to the best other
-// replica. It first waits if [candidates.EarlyFailoverWait] delays an automatic failover, or for a
-// growing delay if promoting that replica has failed before. If the operator named the candidate,
-// it aborts the failover instead. If there is no other replica, or the master of an automatic
-// failover responds again, it returns [transferOrRemeasure].
+// replica. [transferForBetterCandidate] and [candidates.EarlyFailoverWait] can delay an automatic failover
+// first, and a growing delay applies if promoting that replica has failed before. If the operator named the
+// candidate, the step aborts the failover instead. If there is no other replica, or the master of an
+// automatic failover responds again, it returns [transferOrRemeasure].
 func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.HasNamedCandidate(f) {
 		return steps.End{

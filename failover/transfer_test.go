@@ -80,3 +80,35 @@ func TestLeaderAsksAboutDeadCandidatesInTurn(t *testing.T) {
 		is[steps.Measure](t, s.next())
 	}
 }
+
+// The leader reaches only replica 3, and lost the master a minute before the quorum did.
+func TestLeaderThatLostTheMasterEarlyTransfersOnlyIfThatHelps(t *testing.T) {
+	prepare := func(t *testing.T, reaching ...string) *scene {
+		s := newScene(t, 2)
+		s.down(addr(2), "a")
+		s.down(addr(1), "a")
+		s.pass(time.Minute)
+		s.down(addr(1), "b", "c")
+		is[steps.CheckReach](t, s.next())
+		s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{addr(2): observed.Reach{}.Renew(s.now, reaching)}
+		return s
+	}
+	t.Run("another node reaches both replicas", func(t *testing.T) {
+		if got := is[steps.Transfer](t, prepare(t, "c").next()).To; got != "c" {
+			t.Errorf("leadership goes to %s; want c", got)
+		}
+	})
+	t.Run("no node reaches the other replica", func(t *testing.T) {
+		is[steps.Begin](t, prepare(t).next())
+	})
+	t.Run("no node reaches both replicas", func(t *testing.T) {
+		s := prepare(t, "c")
+		s.down(addr(3), "c")
+		is[steps.Begin](t, s.next())
+	})
+	t.Run("the transfer has not succeeded in time", func(t *testing.T) {
+		s := prepare(t, "c")
+		s.pass(5 * time.Second)
+		is[steps.Begin](t, s.next())
+	})
+}
