@@ -150,7 +150,7 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)
 	}
-	if step := transferForBetterCandidate(v, sel.Best); step != nil && f.Kind == raftfsm.KindAutomatic {
+	if step := transferForBetterCandidate(v, sel); step != nil && f.Kind == raftfsm.KindAutomatic {
 		return step
 	}
 	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() && f.Kind == raftfsm.KindAutomatic {

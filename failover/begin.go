@@ -98,7 +98,7 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		}
 		return transferOrRemeasure(v, sel)
 	}
-	if step := transferForBetterCandidate(v, sel.Best); step != nil {
+	if step := transferForBetterCandidate(v, sel); step != nil {
 		return step
 	}
 	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {

@@ -223,11 +223,10 @@ func transferForCandidate(v observed.View, sel candidates.Selection) steps.Step 
 	if !failoverPendingLong(v) || transferredRecently(v) {
 		return nil
 	}
-	unreached := []string{candidates.RejectDown, candidates.RejectUnseen, candidates.RejectStale}
 	var unchecked []raftfsm.Addr
 	checkedRecently := false
 	for _, c := range sel.Candidates {
-		if !slices.Contains(unreached, c.Rejection) {
+		if !isUnreached(c) {
 			continue
 		}
 		if _, checked := v.RecentReach(c.Addr); checked {
@@ -252,23 +251,34 @@ func transferForCandidate(v observed.View, sel candidates.Selection) steps.Step 
 	})}
 }
 
-// betterCandidateWait is the longest time for which [transferForBetterCandidate] delays a failover. It
-// exceeds [MinTransferInterval], so that an earlier transfer cannot prevent this one.
+// isUnreached reports whether a replica was rejected because this node could not read it.
+func isUnreached(c raftfsm.Candidate) bool {
+	unreached := []string{candidates.RejectDown, candidates.RejectUnseen, candidates.RejectStale}
+	return slices.Contains(unreached, c.Rejection)
+}
+
+// betterCandidateWait is the longest time for which one leader delays a failover in [transferForBetterCandidate].
+// It exceeds [MinTransferInterval], so that an earlier transfer cannot prevent this one.
 const betterCandidateWait = 5 * time.Second
 
 // transferForBetterCandidate returns the next step toward a transfer if the best replica may be missing more than
 // [candidates.ToleratedLag] of writes, and another node reaches both that replica and one that this node cannot
 // reach. Only such a node can compare the two. Otherwise the result is nil.
-func transferForBetterCandidate(v observed.View, best raftfsm.Addr) steps.Step {
+func transferForBetterCandidate(v observed.View, sel candidates.Selection) steps.Step {
 	if v.Predicted || v.Now.Sub(v.NoMasterSince()) >= betterCandidateWait {
 		return nil
 	}
-	if dropped := candidates.DroppedWrites(v, best); dropped.Known && dropped.Period <= candidates.ToleratedLag {
+	if dropped := candidates.DroppedWrites(v, sel.Best); dropped.Known && dropped.Period <= candidates.ToleratedLag {
 		return nil
 	}
-	for _, a := range replicasInMinority(v) {
-		step := transferIfReached(v, a, 0, func(id string) bool {
-			return mayTakeOverFor(v, id, a) && !v.HasDownVote(id, best) && allowsUrgentTransfer(v, id)
+	for _, c := range sel.Candidates {
+		// After a crash of the master, down-after may not have passed for the replica yet.
+		o, _ := v.Observe(c.Addr)
+		if !isUnreached(c) || !o.Down && o.UnresponsiveFor(v.Now) < cutOffAfter {
+			continue
+		}
+		step := transferIfReached(v, c.Addr, 0, func(id string) bool {
+			return mayTakeOverFor(v, id, c.Addr) && !v.HasDownVote(id, sel.Best) && allowsUrgentTransfer(v, id)
 		})
 		if step != nil {
 			return step

@@ -112,3 +112,18 @@ func TestLeaderThatLostTheMasterEarlyTransfersOnlyIfThatHelps(t *testing.T) {
 		is[steps.Begin](t, s.next())
 	})
 }
+
+// Crash detection can make a failover due before the leader has voted against the replica that it has lost.
+func TestLeaderAsksAboutUnresponsiveReplicaBeforeItsOwnVote(t *testing.T) {
+	s := newScene(t, 2)
+	lostAt := s.now
+	s.down(addr(1), "a")
+	s.pass(time.Minute)
+	s.down(addr(1), "b", "c")
+	s.next()
+	s.pass(time.Second)
+	s.see(addr(2), func(o *detector.Observation) { o.InfoAt, o.LastReply, o.LastPingSent = lostAt, lostAt, lostAt })
+	if got := is[steps.CheckReach](t, s.next()).Instance; got != addr(2) {
+		t.Errorf("the other nodes are asked about %s; want %s", got, addr(2))
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -113,5 +114,24 @@ func TestReadyNamesTheRejectionOfAFailback(t *testing.T) {
 	c.measure()
 	if got := failover.Ready(distant).FailbackRejection; !strings.Contains(got, "writes would pause") {
 		t.Errorf("B is too far away, but got %q", got)
+	}
+}
+
+// ODOWN is committed late if the nodes have no quorum when the master fails.
+func TestLateODownDoesNotBlockFailoverWithinTheZone(t *testing.T) {
+	c := group(t, nil, "A master, 1000 keys, zone east\nB replica, zone west\nC replica, zone east")
+	c.set("cross-zone-failover", "manual")
+	c.play("C cannot connect to its master")
+	c.play("A receives 5 updates to existing keys")
+	c.play("A crashes")
+	c.pass(300 * time.Millisecond)
+	c.measure()
+
+	v := c.view()
+	late := *v.Master
+	late.ODown, late.ODownAtMs = v.State.Index(), v.Now.Add(time.Minute).UnixMilli()
+	v.Master = &late
+	if sel := candidates.Select(v, raftfsm.Addr{}); !sel.OK {
+		t.Errorf("no replica is eligible: %+v", sel.Candidates)
 	}
 }

@@ -76,14 +76,20 @@ func earlier(a, b time.Time) time.Time {
 // Known is false if this node has not observed enough.
 func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	o, _ := v.Observe(replica)
-	if o.Info == nil {
+	dropped := observedDroppedWrites(v, replica)
+	short := dropped.Known && dropped.Period <= ToleratedLag
+	if short && lineage.MayHaveUnobservedWrites(v) && !lineage.HasAcknowledgedWrites(v, replica, o.Info) {
+		return raftfsm.Dropped{}
+	}
+	return dropped
+}
+
+// observedDroppedWrites is [DroppedWrites] on the assumption that the master failed when this node lost it.
+func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
+	if o, _ := v.Observe(replica); o.Info == nil {
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)
-	if missing <= ToleratedLag && lineage.MayHaveUnobservedWrites(v) &&
-		!lineage.HasAcknowledgedWrites(v, replica, o.Info) {
-		return raftfsm.Dropped{}
-	}
 	if missing <= ToleratedLag && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}

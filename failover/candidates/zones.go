@@ -116,7 +116,8 @@ func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o detector.Obser
 		lineage.Classify(v, other, seen.Info).Relation > lineage.Classify(v, in, o.Info).Relation {
 		return false
 	}
-	dropped := DroppedWrites(v, in.Addr)
+	// The mere possibility of unobserved writes is worth a quarantine, but not an outage.
+	dropped := observedDroppedWrites(v, in.Addr)
 	missingOnBoth, _ := MissingWrites(v, other.Addr)
 	dropped.Period = max(dropped.Period-missingOnBoth, 0)
 	e := lineage.EvidenceOf(lineage.AfterPromotion(v, in.Addr, dropped), other, seen.Info)
