@@ -144,6 +144,7 @@ func TestLiveMigrationFromSentinelLosesNoWrite(t *testing.T) {
 	}
 
 	// The Sentinels are in charge. They fail over, and the cluster only observes.
+	m.preventSplitVote(guarded)
 	m.must(guarded.Servers[0].Kill())
 	chosen := m.waitSentinelFailover(guarded)
 	if n, f := countEvents(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n > 0 || len(f) > 0 {
@@ -211,6 +212,15 @@ func (s *group) waitMonitoredPaused() {
 		}
 		return nil
 	})
+}
+
+// preventSplitVote gives all Sentinels but the first an unreachable quorum, so that they vote but never start
+// a failover. On a busy machine, each could otherwise vote for itself, and wait twice failover-timeout to retry.
+func (m *migration) preventSplitVote(s *group) {
+	m.t.Helper()
+	for _, v := range m.sentinels[1:] {
+		m.must(m.client(v.Addr(), "").Do(m.t.Context(), "SENTINEL", "SET", s.Name, "quorum", len(m.sentinels)+1).Err())
+	}
 }
 
 // waitSentinelFailover waits until the Sentinels report a new master and all running servers
