@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -125,5 +126,33 @@ func TestLeaderAsksAboutUnresponsiveReplicaBeforeItsOwnVote(t *testing.T) {
 	s.see(addr(2), func(o *detector.Observation) { o.InfoAt, o.LastReply, o.LastPingSent = lostAt, lostAt, lostAt })
 	if got := is[steps.CheckReach](t, s.next()).Instance; got != addr(2) {
 		t.Errorf("the other nodes are asked about %s; want %s", got, addr(2))
+	}
+}
+
+func TestLeaderThatLostTheMasterEarlyTransfersBeforeReplacingTheCandidate(t *testing.T) {
+	s := newScene(t, 2)
+	s.down(addr(1), "a")
+	s.pass(time.Minute)
+	s.down(addr(1), "b", "c")
+	candidate := s.begin().To
+	s.down(candidate, "a")
+	s.next()
+	s.pass(2 * time.Second)
+	s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{candidate: observed.Reach{}.Renew(s.now, []string{"c"})}
+	is[steps.Transfer](t, s.next())
+}
+
+func TestAdoptionDropsAnUnknownPeriodIfTheLeaderLostTheMasterEarly(t *testing.T) {
+	c := group(t, nil, "A master, 1000 keys\nB replica")
+	c.play("an operator pauses the group")
+	c.play("B is manually promoted")
+	c.measure()
+	v := c.view()
+	if _, known := lineage.AdoptedBranch(v, addr(2)); !known {
+		t.Fatal("the period is unknown, although the master has just replied")
+	}
+	v.Now = v.Now.Add(time.Minute)
+	if b, known := lineage.AdoptedBranch(v, addr(2)); known {
+		t.Errorf("dropped %v of writes a minute after the master's last reply; want an unknown period", b.Dropped.Period)
 	}
 }
