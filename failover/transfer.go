@@ -262,13 +262,13 @@ func isUnreached(c raftfsm.Candidate) bool {
 const betterCandidateWait = 5 * time.Second
 
 // transferForBetterCandidate returns the next step toward a transfer if the best replica may be missing more than
-// [candidates.ToleratedLag] of writes, and another node reaches both that replica and one that this node cannot
+// a short tail of writes, and another node reaches both that replica and one that this node cannot
 // reach. Only such a node can compare the two. Otherwise the result is nil.
 func transferForBetterCandidate(v observed.View, sel candidates.Selection) steps.Step {
 	if v.Predicted || v.Now.Sub(v.NoMasterSince()) >= betterCandidateWait {
 		return nil
 	}
-	if dropped := candidates.DroppedWrites(v, sel.Best); dropped.Known && dropped.Period <= candidates.ToleratedLag {
+	if candidates.DropsOnlyShortTail(v, sel.Best) {
 		return nil
 	}
 	for _, c := range sel.Candidates {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -77,11 +78,16 @@ func earlier(a, b time.Time) time.Time {
 func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	o, _ := v.Observe(replica)
 	dropped := observedDroppedWrites(v, replica)
-	short := dropped.Known && dropped.Period <= ToleratedLag
-	if short && lineage.MayHaveUnobservedWrites(v) && !lineage.HasAcknowledgedWrites(v, replica, o.Info) {
+	if discard.IsShortTail(dropped) && lineage.MayHaveUnobservedWrites(v) &&
+		!lineage.HasAcknowledgedWrites(v, replica, o.Info) {
 		return raftfsm.Dropped{}
 	}
 	return dropped
+}
+
+// DropsOnlyShortTail reports whether a failover to a replica is known to drop at most [discard.LongestTail] of writes.
+func DropsOnlyShortTail(v observed.View, replica raftfsm.Addr) bool {
+	return discard.IsShortTail(DroppedWrites(v, replica))
 }
 
 // observedDroppedWrites is [DroppedWrites] on the assumption that the master failed when this node lost it.

@@ -103,7 +103,7 @@ func (e Evidence) wasRepaired() bool {
 
 // isAcceptedTail reports whether the extra writes are those that asynchronous replication is expected to lose.
 func (e Evidence) isAcceptedTail() bool {
-	shortTail := e.Replaced && e.Dropped.Known && !e.droppedLongPeriod()
+	shortTail := e.Replaced && IsShortTail(e.Dropped)
 	return (e.Position == Stray || shortTail) && !e.Data.HasSignificantlyMore(e.Baseline.Keys)
 }
 
@@ -112,6 +112,9 @@ func (e Evidence) isAcceptedTail() bool {
 func (e Evidence) showsNoDifference() bool {
 	return e.Position == Unknown && !e.InSyncSet && !e.hasDroppedWrites() && !e.Data.Exceeds(e.Baseline)
 }
+
+// IsShortTail reports whether a period of dropped writes is known to be at most [LongestTail].
+func IsShortTail(d raftfsm.Dropped) bool { return d.Known && d.Period <= LongestTail }
 
 func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped.Period > LongestTail }
 
