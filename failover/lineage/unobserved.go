@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,16 +16,26 @@ import (
 func MayHaveUnobservedWrites(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Observe(m.Address)
-	detectedAt := v.Now
-	if m.IsODown() {
-		detectedAt = time.UnixMilli(m.ODownAtMs)
-	}
 	detectionTime := m.Options.DownAfter
 	// If this node sees the crash too, the earlier silence was probably a reboot of the master's host.
 	if DownByCrash(m) && master.CurrentCause() != raftfsm.CauseRefused {
 		detectionTime = min(detectionTime, m.Options.CrashAfter)
 	}
-	return detectedAt.Sub(master.LastReply) > detectionTime+discard.LongestTail
+	return detectedAt(v).Sub(master.LastReply) > detectionTime+discard.LongestTail
+}
+
+// detectedAt returns when the master became objectively down, or the current time if it is not down. The leader's own
+// time is too late if it was elected afterwards, and the logged time is too late if a voter's clock is ahead, so the
+// earlier one counts.
+func detectedAt(v observed.View) time.Time {
+	if !v.Master.IsODown() {
+		return v.Now
+	}
+	seen := cmp.Or(v.Memory.Master.DownSince, v.Now)
+	if logged := time.UnixMilli(v.Master.ODownAtMs); logged.Before(seen) {
+		return logged
+	}
+	return seen
 }
 
 // DownByCrash reports whether the master may be considered down because of
