@@ -9,6 +9,33 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// awaitBetterData returns the step that delays the automatic promotion of the selected replica, because another
+// instance may have more data. The result is nil if the replica can be promoted now. The argument lostRunID is the
+// run ID of a master that restarted without its data, or "".
+func awaitBetterData(v observed.View, sel candidates.Selection, lostRunID string) steps.Step {
+	if step := transferForBetterCandidate(v, sel); step != nil {
+		return step
+	}
+	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {
+		return measureUntil(v, until, why)
+	}
+	if step := awaitMaster(v, sel.Best); step != nil && lostRunID == "" {
+		return step
+	}
+	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() {
+		return measureUntil(v, until, why)
+	}
+	return nil
+}
+
+// measureUntil returns the step that reads the replicas again while a failover waits for more data.
+func measureUntil(v observed.View, until time.Time, why string) steps.Step {
+	return steps.Measure{
+		Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),
+		For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
+	}
+}
+
 // awaitMaster returns the step that waits for the master to return, if promoting the best replica
 // would lose too many writes. The step is an Await that commits a new or changed wait, if the
 // feature level allows it, and otherwise a Measure of the replicas. It returns nil if there is no

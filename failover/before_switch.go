@@ -122,6 +122,10 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 		(v.Memory.Attempts.Failed[f.To] == 0 ||
 			candidates.HasNamedCandidate(f) && v.Memory.Attempts.Failed[f.To] < namedAttempts):
 		return steps.Promote{Failover: f}
+	case c.Rejection == candidates.RejectOutranked && f.Kind == raftfsm.KindAutomatic &&
+		candidates.ExceedsLossLimit(v, sel.Best):
+		// Only an operator may promote the other replica.
+		return steps.Promote{Failover: f}
 	case c.Rejection == candidates.RejectOutranked:
 		return tryNextCandidate(v, f, sel, fmt.Sprintf("promoting %s failed", f.To))
 	}
@@ -132,10 +136,10 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 const namedAttempts = 3
 
 // tryNextCandidate returns the step that replaces the open failover with one to the best other
-// replica. [transferForBetterCandidate] and [candidates.EarlyFailoverWait] can delay an automatic failover
-// first, and a growing delay applies if promoting that replica has failed before. If the operator named the
-// candidate, the step aborts the failover instead. If there is no other replica, or the master of an
-// automatic failover responds again, it returns [transferOrRemeasure].
+// replica. [delayReplacement] can delay an automatic failover first, and a growing delay applies if
+// promoting that replica has failed before. If the operator named the candidate, the step aborts the
+// failover instead. If there is no other replica, or the master of an automatic failover responds
+// again, it returns [transferOrRemeasure].
 func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.HasNamedCandidate(f) {
 		return steps.End{
@@ -150,13 +154,8 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)
 	}
-	if step := transferForBetterCandidate(v, sel); step != nil && f.Kind == raftfsm.KindAutomatic {
+	if step := delayReplacement(v, f, sel, why); step != nil {
 		return step
-	}
-	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() && f.Kind == raftfsm.KindAutomatic {
-		return steps.Measure{
-			Instances: v.ReplicaAddrs(), Reason: why, For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
-		}
 	}
 	if failed := v.Memory.Attempts.Failed[sel.Best]; failed > 0 {
 		if wait := v.Memory.Attempts.LastFailedAt.Add(retryDelay(failed)).Sub(v.Now); wait > 0 {
@@ -164,6 +163,21 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 		}
 	}
 	return newReplacement(v, sel, why)
+}
+
+// delayReplacement applies [awaitBetterData] to the next candidate of an automatic failover. Before a wait for the
+// master, it aborts the failover, because an operator cannot force a failover while another one is open.
+func delayReplacement(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
+	if f.Kind != raftfsm.KindAutomatic {
+		return nil
+	}
+	if f.LostRunID == "" && awaitMaster(v, sel.Best) != nil {
+		return steps.End{
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted,
+			Reason: fmt.Sprintf("%s; the next candidate, %s, is missing too many writes", why, sel.Best),
+		}
+	}
+	return awaitBetterData(v, sel, f.LostRunID)
 }
 
 // retryDelay returns the delay before a candidate is chosen again after the given number of failed

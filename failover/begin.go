@@ -98,23 +98,8 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		}
 		return transferOrRemeasure(v, sel)
 	}
-	if step := transferForBetterCandidate(v, sel); step != nil {
+	if step := awaitBetterData(v, sel, lostRunID); step != nil {
 		return step
-	}
-	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {
-		return steps.Measure{
-			Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),
-			For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
-		}
-	}
-	if step := awaitMaster(v, sel.Best); step != nil && lostRunID == "" {
-		return step
-	}
-	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() {
-		return steps.Measure{
-			Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat),
-			For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true,
-		}
 	}
 	if wait := cooldownLeft(v); wait > 0 && lostRunID == "" {
 		return steps.Rest{Reason: "after repeated failovers, failover-cooldown delays the next one until " +

@@ -113,7 +113,7 @@ func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 // replica lags by more than max-failover-loss-milliseconds and only an operator can promote it.
 func waitBlocker(v observed.View) Blocker {
 	best := candidates.Select(v, raftfsm.Addr{}).Best
-	if a := candidates.PlanAwait(viewWithMasterDown(v), best); a != nil && a.UntilMs == 0 {
+	if candidates.ExceedsLossLimit(viewWithMasterDown(v), best) {
 		return Blocker{
 			BlockReplication,
 			fmt.Sprintf(

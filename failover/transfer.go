@@ -95,6 +95,24 @@ func transferIfReached(v observed.View, a raftfsm.Addr, wait time.Duration, suit
 	return newTransfer(v, bestConnected(v, successors), a)
 }
 
+// transferIfBothReached is [transferIfReached] for a successor that must also get replies from a second instance.
+// Votes cannot show that, because a node that has just lost an instance has not voted yet.
+func transferIfBothReached(
+	v observed.View,
+	a, second raftfsm.Addr,
+	wait time.Duration,
+	suitable func(id string) bool,
+) steps.Step {
+	reach, checked := v.RecentReach(second)
+	step := transferIfReached(v, a, wait, func(id string) bool {
+		return suitable(id) && (!checked || slices.Contains(reach.Voters, id))
+	})
+	if _, transfers := step.(steps.Transfer); transfers && !checked {
+		return steps.CheckReach{Instance: second}
+	}
+	return step
+}
+
 // bestConnected returns the first of the nodes that have the fewest down votes in all groups.
 func bestConnected(v observed.View, nodes []string) string {
 	votes := map[string]int{}
@@ -119,15 +137,9 @@ func transferForReplica(v observed.View) steps.Step {
 		if wasJustReplacedAsDown(v, a) {
 			continue
 		}
-		// A node that has just lost the master has not voted yet.
-		master, checked := v.RecentReach(v.Master.Address)
-		step := transferIfReached(v, a, reconnectTime, func(id string) bool {
-			return mayTakeOverFor(v, id, a) && (!checked || slices.Contains(master.Voters, id)) &&
-				v.State.ReachesAsMuchAs(id, v.Self)
+		step := transferIfBothReached(v, a, v.Master.Address, reconnectTime, func(id string) bool {
+			return mayTakeOverFor(v, id, a) && v.State.ReachesAsMuchAs(id, v.Self)
 		})
-		if _, transfers := step.(steps.Transfer); transfers && !checked {
-			return steps.CheckReach{Instance: v.Master.Address}
-		}
 		if step != nil {
 			return step
 		}
@@ -271,13 +283,17 @@ func transferForBetterCandidate(v observed.View, sel candidates.Selection) steps
 	if candidates.DropsOnlyShortTail(v, sel.Best) {
 		return nil
 	}
+	// A successor that has not observed the lag would promote the replica despite the limit.
+	if candidates.ExceedsLossLimit(v, sel.Best) {
+		return nil
+	}
 	for _, c := range sel.Candidates {
 		// After a crash of the master, down-after may not have passed for the replica yet.
 		o, _ := v.Observe(c.Addr)
 		if !isUnreached(c) || !o.Down && o.UnresponsiveFor(v.Now) < cutOffAfter {
 			continue
 		}
-		step := transferIfReached(v, c.Addr, 0, func(id string) bool {
+		step := transferIfBothReached(v, c.Addr, sel.Best, 0, func(id string) bool {
 			return mayTakeOverFor(v, id, c.Addr) && !v.HasDownVote(id, sel.Best) && allowsUrgentTransfer(v, id)
 		})
 		if step != nil {

@@ -82,6 +82,16 @@ func TestLeaderAsksAboutDeadCandidatesInTurn(t *testing.T) {
 	}
 }
 
+// answerReachCheck expects the leader to ask the other nodes about an instance, and records the nodes that reach it.
+func (s *scene) answerReachCheck(t *testing.T, reaching ...string) {
+	t.Helper()
+	instance := is[steps.CheckReach](t, s.next()).Instance
+	if s.v.Memory.Reach == nil {
+		s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{}
+	}
+	s.v.Memory.Reach[instance] = observed.Reach{}.Renew(s.now, reaching)
+}
+
 // The leader reaches only replica 3, and lost the master a minute before the quorum did.
 func TestLeaderThatLostTheMasterEarlyTransfersOnlyIfThatHelps(t *testing.T) {
 	prepare := func(t *testing.T, reaching ...string) *scene {
@@ -90,14 +100,20 @@ func TestLeaderThatLostTheMasterEarlyTransfersOnlyIfThatHelps(t *testing.T) {
 		s.down(addr(1), "a")
 		s.pass(time.Minute)
 		s.down(addr(1), "b", "c")
-		is[steps.CheckReach](t, s.next())
-		s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{addr(2): observed.Reach{}.Renew(s.now, reaching)}
+		s.answerReachCheck(t, reaching...)
 		return s
 	}
 	t.Run("another node reaches both replicas", func(t *testing.T) {
-		if got := is[steps.Transfer](t, prepare(t, "c").next()).To; got != "c" {
+		s := prepare(t, "c")
+		s.answerReachCheck(t, "c")
+		if got := is[steps.Transfer](t, s.next()).To; got != "c" {
 			t.Errorf("leadership goes to %s; want c", got)
 		}
+	})
+	t.Run("the other node has lost the leader's replica but has not voted yet", func(t *testing.T) {
+		s := prepare(t, "c")
+		s.answerReachCheck(t)
+		is[steps.Begin](t, s.next())
 	})
 	t.Run("no node reaches the other replica", func(t *testing.T) {
 		is[steps.Begin](t, prepare(t).next())
@@ -138,7 +154,8 @@ func TestLeaderThatLostTheMasterEarlyTransfersBeforeReplacingTheCandidate(t *tes
 	s.down(candidate, "a")
 	s.next()
 	s.pass(2 * time.Second)
-	s.v.Memory.Reach = map[raftfsm.Addr]observed.Reach{candidate: observed.Reach{}.Renew(s.now, []string{"c"})}
+	s.answerReachCheck(t, "c") // the candidate
+	s.answerReachCheck(t, "c") // the other replica
 	is[steps.Transfer](t, s.next())
 }
 
@@ -153,6 +170,18 @@ func TestAdoptionDropsAnUnknownPeriodIfTheLeaderLostTheMasterEarly(t *testing.T)
 	}
 	v.Now = v.Now.Add(time.Minute)
 	if b, known := lineage.AdoptedBranch(v, addr(2)); known {
-		t.Errorf("dropped %v of writes a minute after the master's last reply; want an unknown period", b.Dropped.Period)
+		t.Errorf("dropped %v a minute after the master's last reply; want an unknown period", b.Dropped.Period)
+	}
+}
+
+func TestVoterWithFastClockDoesNotSuggestUnobservedWrites(t *testing.T) {
+	s := newScene(t, 1)
+	s.down(addr(1), "a")
+	leaderTime := s.now
+	s.now = leaderTime.Add(45 * time.Second)
+	s.down(addr(1), "b")
+	s.now = leaderTime
+	if lineage.MayHaveUnobservedWrites(s.view()) {
+		t.Error("the leader suspects unobserved writes, although the master has just replied")
 	}
 }

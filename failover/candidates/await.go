@@ -142,6 +142,13 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	return &out
 }
 
+// ExceedsLossLimit reports whether max-failover-loss-milliseconds prevents an automatic failover from an
+// objectively down master to a replica.
+func ExceedsLossLimit(v observed.View, replica raftfsm.Addr) bool {
+	a := PlanAwait(v, replica)
+	return a != nil && a.UntilMs == 0
+}
+
 // AwaitReason returns the message that explains why the failover waits, until when, and how to end
 // the wait.
 func AwaitReason(v observed.View, a *raftfsm.Await) string {
