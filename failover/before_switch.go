@@ -122,10 +122,6 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 		(v.Memory.Attempts.Failed[f.To] == 0 ||
 			candidates.HasNamedCandidate(f) && v.Memory.Attempts.Failed[f.To] < namedAttempts):
 		return steps.Promote{Failover: f}
-	case c.Rejection == candidates.RejectOutranked && f.Kind == raftfsm.KindAutomatic &&
-		candidates.ExceedsLossLimit(v, sel.Best):
-		// Only an operator may promote the other replica.
-		return steps.Promote{Failover: f}
 	case c.Rejection == candidates.RejectOutranked:
 		return tryNextCandidate(v, f, sel, fmt.Sprintf("promoting %s failed", f.To))
 	}

@@ -283,8 +283,8 @@ func transferForBetterCandidate(v observed.View, sel candidates.Selection) steps
 	if candidates.DropsOnlyShortTail(v, sel.Best) {
 		return nil
 	}
-	// A successor that has not observed the lag would promote the replica despite the limit.
-	if candidates.ExceedsLossLimit(v, sel.Best) {
+	// The successor may not have observed the lag. It then needs the committed wait to apply the limit.
+	if candidates.ExceedsLossLimit(v, sel.Best) && !candidates.HasCommittedWait(v, sel.Best) {
 		return nil
 	}
 	for _, c := range sel.Candidates {

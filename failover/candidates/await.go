@@ -123,7 +123,7 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 		out.SinceMs = m.Await.SinceMs
 	}
 	missing, ok := MissingWrites(v, best)
-	known := m.Await != nil && m.Await.Replica == best
+	known := HasCommittedWait(v, best)
 	// prefer the figure from the leader that saw the master last
 	if known && (!ok || missing > ToleratedLag) {
 		missing, ok = time.Duration(m.Await.LacksMs)*time.Millisecond, true
@@ -132,14 +132,23 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 		return nil
 	}
 	out.LacksMs = missing.Milliseconds()
-	switch most := m.Options.MaxFailoverLoss; {
-	case most > 0 && missing > most:
+	switch {
+	case isAboveLossLimit(m.Options, missing):
 		return &out
 	case missing <= ToleratedLag || !known && persistedCopyHolder(v, i).IsZero():
 		return nil
 	}
 	out.UntilMs = out.SinceMs + min(missing, observed.FailoverTimeout(m.Options)).Milliseconds()
 	return &out
+}
+
+// HasCommittedWait reports whether the cluster has recorded a replica's lag as the reason to wait for the master.
+func HasCommittedWait(v observed.View, replica raftfsm.Addr) bool {
+	return v.Master.Await != nil && v.Master.Await.Replica == replica
+}
+
+func isAboveLossLimit(o raftfsm.Options, missing time.Duration) bool {
+	return o.MaxFailoverLoss > 0 && missing > o.MaxFailoverLoss
 }
 
 // ExceedsLossLimit reports whether max-failover-loss-milliseconds prevents an automatic failover from an

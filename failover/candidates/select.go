@@ -47,6 +47,9 @@ type contender struct {
 	longDisconnected bool
 	keys             int64 // only set if nothing else shows how recent its data is
 
+	// aboveLossLimit is set if the master is down, and only an operator may promote the replica because of its lag.
+	aboveLossLimit bool
+
 	missingModules []string
 	// harms is only set in a switchover, in which it is the first key.
 	harms []Harm
@@ -200,6 +203,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	if planned && usesZones(v.Master) {
 		cut = 0 // The link is up, and writes in transit must not outrank the zone.
 	}
+	aboveLossLimit := v.Master.IsODown() && isAboveLossLimit(v.Master.Options, missing)
 	if missing <= ToleratedLag {
 		missing = 0
 	}
@@ -208,7 +212,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 		Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
 		votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
 		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
-		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr),
+		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr), aboveLossLimit: aboveLossLimit,
 	}
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
@@ -272,6 +276,7 @@ func compareContenders(a, b contender) int {
 		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.longDisconnected, b.longDisconnected),
+		compareBool(a.aboveLossLimit, b.aboveLossLimit),
 		cmp.Compare(a.failures, b.failures),
 		compareBool(b.upToDate, a.upToDate),
 		cmp.Compare(len(a.missingModules), len(b.missingModules)),
@@ -325,6 +330,8 @@ func outrankedReason(best, c contender) string {
 		return fmt.Sprintf("its data is %s; the data of %s is %s", c.Relation, best.Addr, best.Relation)
 	case c.longDisconnected != best.longDisconnected:
 		return fmt.Sprintf("it was disconnected from the master long before %s", best.Addr)
+	case c.aboveLossLimit != best.aboveLossLimit:
+		return "it lags by more than max-failover-loss-milliseconds"
 	case c.failures != best.failures:
 		return fmt.Sprintf("promoting it has failed %s", text.Count(c.failures, "time"))
 	case c.upToDate != best.upToDate:

@@ -103,7 +103,7 @@ var mutants = []mutant{
 	},
 	{
 		"a max-failover-loss below 10 s is ignored", "failover/candidates/await.go",
-		"case most > 0 && missing > most:", "case most > 0 && missing > max(most, ToleratedLag):",
+		"missing > o.MaxFailoverLoss", "missing > max(o.MaxFailoverLoss, ToleratedLag)",
 	},
 	{
 		"a new leader trusts votes that were cast before its leadership", "failover/votes.go",
