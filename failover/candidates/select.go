@@ -74,6 +74,7 @@ type contender struct {
 //   - the period of missing writes, if it exceeds [ToleratedLag]
 //   - the relation of the replica's data to the master's
 //   - whether its link broke long before the links of the others
+//   - whether it exceeds max-failover-loss-milliseconds, if the master is down
 //   - failed promotions
 //   - whether it is in sync
 //   - missing modules
