@@ -26,6 +26,10 @@ const ConnectTimeout = 500 * time.Millisecond
 // at least every five seconds.
 const poolIdleTimeout = 15 * time.Second
 
+// idleRecheckInterval is the shortest time between two checks of a connection. gRPC counts the idle time from the end
+// of a call, so a connection is usually not idle yet at the first check.
+const idleRecheckInterval = time.Second
+
 var errClosed = errors.New("the node is stopping")
 
 // Pool holds one gRPC connection to each recently called node.
@@ -112,7 +116,7 @@ func (p *Pool) closeIdle(address string, c *pooledConn) {
 	switch {
 	case p.closed:
 	case c.GetState() != connectivity.Idle || time.Since(c.lastUsed) < poolIdleTimeout:
-		c.idleTimer.Reset(poolIdleTimeout)
+		c.idleTimer.Reset(max(poolIdleTimeout-time.Since(c.lastUsed), idleRecheckInterval))
 	default:
 		delete(p.open, address)
 		_ = c.Close() // fails only if it is already closed

@@ -65,10 +65,11 @@ func TestPoolClosesIdleConnections(t *testing.T) {
 		if dials != 1 {
 			t.Errorf("dialled %d times; want one connection", dials)
 		}
-		time.Sleep(2 * poolIdleTimeout)
+		const limit = poolIdleTimeout + time.Second
+		time.Sleep(limit)
 		synctest.Wait()
 		if len(p.open) != 0 {
-			t.Errorf("%d connections are left %v after the last call; want none", len(p.open), 2*poolIdleTimeout)
+			t.Errorf("%d connections are left %v after the last call; want none", len(p.open), limit)
 		}
 		peer.takes.Store(0)
 		call()
