@@ -274,17 +274,18 @@ func isUnreached(c raftfsm.Candidate) bool {
 const betterCandidateWait = 5 * time.Second
 
 // transferForBetterCandidate returns the next step toward a transfer if the best replica may be missing more than
-// a short tail of writes, and another node reaches both that replica and one that this node cannot
-// reach. Only such a node can compare the two. Otherwise the result is nil.
+// a short tail of writes or exceeds the loss limit, and another node reaches both that replica and one that this
+// node cannot reach. Only such a node can compare the two. Otherwise the result is nil.
 func transferForBetterCandidate(v observed.View, sel candidates.Selection) steps.Step {
 	if v.Predicted || v.Now.Sub(v.NoMasterSince()) >= betterCandidateWait {
 		return nil
 	}
-	if candidates.DropsOnlyShortTail(v, sel.Best) {
+	exceedsLimit := candidates.ExceedsLossLimit(v, sel.Best)
+	if !exceedsLimit && candidates.DropsOnlyShortTail(v, sel.Best) {
 		return nil
 	}
 	// The successor may not have observed the lag. It then needs the committed wait to apply the limit.
-	if candidates.ExceedsLossLimit(v, sel.Best) && !candidates.HasCommittedWait(v, sel.Best) {
+	if exceedsLimit && !candidates.HasCommittedWait(v, sel.Best) {
 		return nil
 	}
 	for _, c := range sel.Candidates {
