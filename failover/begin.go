@@ -82,7 +82,7 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		return step
 	}
 	if !sel.OK {
-		if successor, ok := adoptableSuccessor(v); ok {
+		if successor, ok := adoptableSuccessor(v); ok && !v.Master.InMaintenance(successor) {
 			return steps.Adopt{
 				Address: successor,
 				Reason:  "it was already promoted from a replica to master, and no other replica can be promoted",

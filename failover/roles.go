@@ -275,8 +275,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if v.MasterRecord().Role != raftfsm.RoleReplica {
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
-	if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) &&
-		lineage.SyncAllowsAdoption(v, successor) && !isRemoteRestartedAsMaster(v, successor) {
+	if successor, ok := adoptableSuccessor(v); ok {
 		return steps.Adopt{
 			Address: successor,
 			Reason:  fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address),

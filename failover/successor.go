@@ -2,7 +2,6 @@ package failover
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
@@ -13,9 +12,10 @@ import (
 )
 
 // adoptableSuccessor returns the instance that is already promoted, if it may become the master without an operator.
+// It does not check maintenance mode, which does not prevent the adoption of a manual promotion.
 func adoptableSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	successor, ok := lineage.PromotedSuccessor(v)
-	return successor, ok && !v.DownByQuorum(successor) && !v.Master.InMaintenance(successor) &&
+	return successor, ok && !v.DownByQuorum(successor) &&
 		lineage.SyncAllowsAdoption(v, successor) && !isRemoteRestartedAsMaster(v, successor)
 }
 
@@ -29,16 +29,14 @@ func adoptAbortedCandidate(v observed.View, sel candidates.Selection) steps.Step
 	if !abortedInThisOutage || m.Hold != nil || candidates.PlanAwait(v, sel.Best) == nil {
 		return nil
 	}
-	if successor, ok := adoptableSuccessor(v); !ok || successor != f.To {
+	if successor, ok := adoptableSuccessor(v); !ok || successor != f.To || m.InMaintenance(successor) {
 		return nil
 	}
 	promoted, _ := m.Instance(f.To)
 	promotedInfo, _ := v.Info(f.To)
 	best, _ := m.Instance(sel.Best)
 	bestInfo, _ := v.Info(sel.Best)
-	sameProcess := slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
-		return c.Addr == f.To && c.RunID == promotedInfo.RunID
-	})
+	sameProcess := lineage.IsChosenProcess(f, promotedInfo)
 	if !sameProcess || describeMissingData(v, promoted, promotedInfo, best, bestInfo) != "" {
 		return nil
 	}
@@ -54,9 +52,8 @@ func adoptAbortedCandidate(v observed.View, sel candidates.Selection) steps.Step
 // another member has data that the promoted instance never had, the step holds the group instead.
 // The result is nil if there was no such promotion.
 func adoptExternalPromotion(v observed.View) steps.Step {
-	successor, ok := lineage.PromotedSuccessor(v)
-	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) ||
-		!lineage.SyncAllowsAdoption(v, successor) || isRemoteRestartedAsMaster(v, successor) {
+	successor, ok := adoptableSuccessor(v)
+	if !ok || lineage.LeftByFailover(v, successor) || !isUsedAsMaster(v, successor) {
 		return nil
 	}
 	i, _ := v.Info(successor)

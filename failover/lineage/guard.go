@@ -131,9 +131,7 @@ func EmptyMasterRejectsWrites(v observed.View) bool {
 func wasRestarted(v observed.View) bool {
 	master, _ := v.Observe(v.Master.Address)
 	return !master.Start.Promoted && !slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
-		return f.Switched && slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
-			return c.Addr == f.To && c.RunID == master.Info.RunID
-		})
+		return f.Switched && IsChosenProcess(f, master.Info)
 	})
 }
 

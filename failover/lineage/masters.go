@@ -67,11 +67,11 @@ func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) b
 // and at the same offset, at which it was chosen. A replica without a history reports offset 1
 // instead of 0.
 func promotedAsChosen(f *raftfsm.Failover, i *detector.Info) bool {
-	return isChosenProcess(f, i) && max(candidateOffset(f), 1) == max(i.SecondOffset-1, 1)
+	return IsChosenProcess(f, i) && max(candidateOffset(f), 1) == max(i.SecondOffset-1, 1)
 }
 
-// isChosenProcess reports whether an INFO comes from the process that a failover chose as its candidate.
-func isChosenProcess(f *raftfsm.Failover, i *detector.Info) bool {
+// IsChosenProcess reports whether an INFO comes from the process that a failover chose as its candidate.
+func IsChosenProcess(f *raftfsm.Failover, i *detector.Info) bool {
 	return slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
 		return c.Addr == f.To && c.RunID == i.RunID
 	})

@@ -67,7 +67,7 @@ func promotedByOperator(v observed.View, a raftfsm.Addr) bool {
 // mayHaveDelayedPromotion reports whether f was abandoned, and its candidate is still the same process.
 // The command that promotes it may then arrive after it has joined a later master's history.
 func mayHaveDelayedPromotion(f *raftfsm.Failover, candidate *detector.Info) bool {
-	return !f.Switched && isChosenProcess(f, candidate)
+	return !f.Switched && IsChosenProcess(f, candidate)
 }
 
 // SyncMasterRestarted reports whether the master is in synchronous mode, and is no longer the
