@@ -27,8 +27,10 @@ func TestQueueDelayKeepsInfoFreshEnoughForLoadBalancerChecks(t *testing.T) {
 	withGroups(t, 1, func(r *harness, masterOf func(int) string) {
 		r.start()
 		time.Sleep(15 * time.Second)
+		synctest.Wait()
 		r.fleet.stretch.Store(3300) // Every other probe is an INFO, 13.2 s after the last.
 		time.Sleep(time.Minute)
+		synctest.Wait() // While a probe is in flight, the next one is not queued.
 		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
 		w.mu.Lock()
 		defer w.mu.Unlock()
