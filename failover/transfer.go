@@ -274,18 +274,19 @@ func isUnreached(c raftfsm.Candidate) bool {
 const betterCandidateWait = 5 * time.Second
 
 // transferForBetterCandidate returns the next step toward a transfer if the best replica may be missing more than
-// a short tail of writes or exceeds the loss limit, and another node reaches both that replica and one that this
-// node cannot reach. Only such a node can compare the two. Otherwise the result is nil.
+// a short tail of writes, and another node reaches both that replica and one that this node cannot
+// reach. Only such a node can compare the two. Otherwise the result is nil.
 func transferForBetterCandidate(v observed.View, sel candidates.Selection) steps.Step {
 	if v.Predicted || v.Now.Sub(v.NoMasterSince()) >= betterCandidateWait {
 		return nil
 	}
-	exceedsLimit := candidates.ExceedsLossLimit(v, sel.Best)
-	if !exceedsLimit && candidates.DropsOnlyShortTail(v, sel.Best) {
+	// This applies even if the tail exceeds the loss limit. A successor that did not observe so short a lag would
+	// conclude that the replica has caught up, and promote it.
+	if candidates.DropsOnlyShortTail(v, sel.Best) {
 		return nil
 	}
 	// The successor may not have observed the lag. It then needs the committed wait to apply the limit.
-	if exceedsLimit && !candidates.HasCommittedWait(v, sel.Best) {
+	if candidates.ExceedsLossLimit(v, sel.Best) && !candidates.HasCommittedWait(v, sel.Best) {
 		return nil
 	}
 	for _, c := range sel.Candidates {

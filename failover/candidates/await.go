@@ -124,8 +124,9 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	}
 	missing, ok := MissingWrites(v, best)
 	known := HasCommittedWait(v, best)
-	// prefer the figure from the leader that saw the master last
-	if known && (!ok || missing > ToleratedLag) {
+	// The committed lag applies until the replica is known to have caught up. A new leader that lost the master
+	// early measures too little lag, or none.
+	if known && (!ok || !DropsOnlyShortTail(v, best)) {
 		missing, ok = time.Duration(m.Await.LacksMs)*time.Millisecond, true
 	}
 	if !ok {
