@@ -86,8 +86,9 @@ test: test-units ## unit tests, scenarios, the simulation and one real-process t
 
 .PHONY: test-units
 # Several packages mostly wait for real servers, so one more package runs than there are cores.
+# GOGC saves CPU time in the compiler, the linker and the simulations, whose small heaps are otherwise collected constantly.
 test-units: redis $(if $(TEST_LONG),tmux) runner ## the first part of make test: everything but test/e2e
-	@$(RUN) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout $(if $(TEST_LONG),60m,5m) $(UNITS)
+	@$(RUN) GOGC=300 -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout $(if $(TEST_LONG),60m,5m) $(UNITS)
 
 .PHONY: test-race
 # -cpu 1: in Go 1.26, all timers of a testing/synctest bubble share one context of the race detector, which crashes if two threads

@@ -24,9 +24,15 @@ func prose(t *testing.T, page string) string {
 	return codeBlock.ReplaceAllString(read(t, page), "")
 }
 
+// anchorsByPage caches the results of [anchors], because hundreds of links point to the longest pages.
+var anchorsByPage = map[string][]string{}
+
 // anchors returns the anchors of a page, as GitHub generates them.
 func anchors(t *testing.T, page string) []string {
 	t.Helper()
+	if all, ok := anchorsByPage[page]; ok {
+		return all
+	}
 	text := prose(t, page)
 	var all []string
 	for _, match := range heading.FindAllStringSubmatch(text, -1) {
@@ -35,6 +41,7 @@ func anchors(t *testing.T, page string) []string {
 	for _, match := range htmlAnchor.FindAllStringSubmatch(text, -1) {
 		all = append(all, match[1])
 	}
+	anchorsByPage[page] = all
 	return all
 }
 

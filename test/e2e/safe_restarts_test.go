@@ -63,6 +63,7 @@ func (s *group) editRedisConf(v *server, edit func(text string) string) {
 // TestSafeRestartPreservesDataWithoutMajority restarts a master without its data while no node can
 // promote a replica. Its replicas request a resync immediately, which would erase all data.
 func TestSafeRestartPreservesDataWithoutMajority(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"off", "on"} {
 		t.Run("sync-replication "+mode, func(t *testing.T) {
 			if mode == "off" {
