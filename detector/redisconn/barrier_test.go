@@ -124,9 +124,11 @@ func TestBarrierListsReplicasWithoutAllocating(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return slices.ContainsFunc(acks, func(a Ack) bool { return a.Addr == "[fd00::1]:7" && a.Offset >= offset })
+		return slices.ContainsFunc(acks, func(a Ack) bool { return a.Addr == "[fd00::1]:7" && a.Offset > offset })
 	}
-	poll.True(t, "the replica to acknowledge", listed)
+	// After a diskless sync, the master may not stream to an online replica for a second. Every WAIT then
+	// times out, and the timeout errors allocate.
+	poll.True(t, "the replica to acknowledge a new offset", listed)
 	if n := testing.AllocsPerRun(200, func() { listed() }); n > 0 {
 		t.Errorf("got %v allocations per barrier; want none", n)
 	}
