@@ -109,3 +109,33 @@ func TestReplicaRestartedFromItsAOFIsPromotable(t *testing.T) {
 		})
 	}
 }
+
+// A failover can promote a restarted replica before its new replication ID is committed.
+func TestPromotionJustAfterAOFRestartIsRecognized(t *testing.T) {
+	for name, c := range map[string]struct {
+		offset, backlogFrom int64
+		want                bool
+	}{
+		"Redis 7 starts at offset 0":                 {0, 0, true},
+		"Redis 8 continues at the offset of its AOF": {219733, 0, true},
+		"it has resynced from an unknown master":     {219733, 219734, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSceneWithAOF(t, 1)
+			s.restarted(2, raftfsm.RoleReplica, nil)
+			const uncommittedID = foreignID
+			s.see(addr(2), func(o *detector.Observation) { o.Info.ReplID = uncommittedID })
+			s.down(addr(1), "a", "b")
+			s.commit(is[steps.Begin](t, s.next()))
+			s.see(addr(2), func(o *detector.Observation) {
+				i := o.Info
+				i.Role, i.MasterHost, i.ReplID, i.ReplID2 = raftfsm.RoleMaster, "", "e"+replID[1:], uncommittedID
+				i.Offset, i.SecondOffset, i.BacklogFrom = c.offset, c.offset+1, c.backlogFrom
+			})
+			step := s.next()
+			if p, _ := step.(steps.Promote); p.AlreadyPromoted != c.want {
+				t.Errorf("got %#v; want the promotion to be recognized: %v", step, c.want)
+			}
+		})
+	}
+}

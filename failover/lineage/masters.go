@@ -64,10 +64,13 @@ func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) b
 }
 
 // promotedAsChosen reports whether the candidate of a failover was promoted in the same process,
-// and at the same offset, at which it was chosen. A replica without a history reports offset 1
-// instead of 0.
+// and with the same data, as when it was chosen. Usually, its offset proves that. A replica without a
+// history reports offset 1, but continues from 0 or, since Redis 8, from the offset of its AOF. Its data is
+// unchanged if it has no backlog, because every sync creates one.
 func promotedAsChosen(f *raftfsm.Failover, i *detector.Info) bool {
-	return IsChosenProcess(f, i) && max(candidateOffset(f), 1) == max(i.SecondOffset-1, 1)
+	sameOffset := max(candidateOffset(f), 1) == max(i.SecondOffset-1, 1)
+	neverSynced := candidateOffset(f) <= 1 && i.BacklogFrom == 0
+	return IsChosenProcess(f, i) && (sameOffset || neverSynced)
 }
 
 // IsChosenProcess reports whether an INFO comes from the process that a failover chose as its candidate.
