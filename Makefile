@@ -121,9 +121,9 @@ test-long-servers: ## all server versions and client libraries
 	$(MAKE) -j1 test-unpacked test-servers
 	TEST_LONG=1 $(MAKE) test-clients
 
-test-long-deploy: ## the dashboard, upgrades, systemd and publishing
+test-long-deploy: ## the dashboard, upgrades, systemd, the packages and publishing
 	TEST_LONG=1 $(MAKE) -j1 test-browser test-upgrade test-systemd
-	$(MAKE) test-publish
+	$(MAKE) -j1 test-packages test-publish
 
 test-long-kube: ## the Helm chart, with all faults and operations
 	TEST_LONG=1 $(MAKE) -j1 test-chart test-kube

@@ -26,6 +26,11 @@ jobs:
     with:
       arguments: test-race
       timeout-minutes: 60
+  packages:
+    uses: ./.github/workflows/suite.yml
+    with:
+      arguments: test-packages
+      timeout-minutes: 30
   kube:
     uses: ./.github/workflows/suite.yml
     with:
