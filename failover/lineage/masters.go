@@ -63,10 +63,10 @@ func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	return second == master.ReplID || masterJoinedIt || second == in.SyncedReplID || fromOldMaster
 }
 
-// promotedAsChosen reports whether the candidate of a failover was promoted in the same process,
-// and with the same data, as when it was chosen. Usually, its offset proves that. A replica without a
-// history reports offset 1, but continues from 0 or, since Redis 8, from the offset of its AOF. Its data is
-// unchanged if it has no backlog, because every sync creates one.
+// promotedAsChosen reports whether the candidate of a failover was promoted in the process that was chosen,
+// and has received no data since. Usually, its offset proves that. A replica without a history reports offset 1,
+// but continues from 0 or, since Redis 8, from the offset of its AOF. If such a replica has no backlog, it has
+// completed no sync. That does not rule out a failed full resync, which can leave it empty.
 func promotedAsChosen(f *raftfsm.Failover, i *detector.Info) bool {
 	sameOffset := max(candidateOffset(f), 1) == max(i.SecondOffset-1, 1)
 	neverSynced := candidateOffset(f) <= 1 && i.BacklogFrom == 0
