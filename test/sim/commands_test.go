@@ -198,20 +198,30 @@ func (w *harness) pendingCommands() (open []*command) {
 	return open
 }
 
-// discardOldMaster waits until an old master with significant writes of its own is quarantined, and
-// discards its data.
-func (w *harness) discardOldMaster(old *fakeredis.Instance) {
+// discardOldMaster checks that a quarantine keeps the data of an old master with significant writes
+// of its own, and then discards that data. If replicas have stayed with the old master, the order
+// in which the nodes reach these instances decides which of them are quarantined.
+func (w *harness) discardOldMaster(old *fakeredis.Instance, replicas ...*fakeredis.Instance) {
 	w.t.Helper()
-	keys := old.State().Keys
-	w.until("the old master is quarantined", time.Minute, func() bool {
-		return old.State().Follows == raftfsm.QuarantineAddr
-	})
+	had := old.State()
+	w.until("the old master is demoted", time.Minute, func() bool { return !old.State().Master })
 	w.advance(10 * time.Second)
 	m := w.master(w.leader())
-	if !m.Quarantined(old.Addr()) || old.State().Keys < keys {
-		w.t.Fatalf("%s does not keep its %d keys:\n%s", old.Addr(), keys, w.describe())
+	kept := false
+	for _, in := range append([]*fakeredis.Instance{old}, replicas...) {
+		if !m.Quarantined(in.Addr()) {
+			continue
+		}
+		has := in.State()
+		if has.Follows == raftfsm.QuarantineAddr && has.Keys >= had.Keys && has.Offset >= had.Offset {
+			kept = true
+		}
+		w.submit(discardQuarantine(m.Name, *m.InstanceRef(in.Addr())), w.leader())
 	}
-	w.submit(discardQuarantine(m.Name, *m.InstanceRef(old.Addr())), w.leader())
+	if !kept {
+		w.t.Fatalf("no quarantine keeps the data of %s (%d keys, offset %d):\n%s",
+			old.Addr(), had.Keys, had.Offset, w.describe())
+	}
 }
 
 // mayBeHeld reports whether the candidate of an aborted failover is a master and has been written

@@ -60,7 +60,7 @@ func TestFenceLimitsSplitBrainInAPartition(t *testing.T) {
 						}
 						w.partition(with, beside, false)
 						if option == "off" {
-							w.discardOldMaster(w.instances[0])
+							w.discardOldMaster(beside[0], beside[1:]...)
 						}
 						w.converge(time.Minute)
 					})
@@ -68,6 +68,37 @@ func TestFenceLimitsSplitBrainInAPartition(t *testing.T) {
 			}
 		}
 	}
+}
+
+// When a partition ends, the nodes may reach a replica of the old master first. They quarantine
+// that replica, and later the old master too, because it has accepted more writes since.
+func TestReplicaOfOldMasterIsQuarantinedIfItReturnsFirst(t *testing.T) {
+	tier.Extended(t)
+	simulate(t, 3, func(t *testing.T, w *harness) {
+		w.start()
+		w.addRedis(3)
+		w.monitorDefaultGroup(2)
+		with, beside := w.leader(), w.instances[:2]
+		old, replica := beside[0], beside[1]
+		w.partition(with, beside, true)
+		w.advance(20 * time.Second)
+
+		w.partition(with, beside, false)
+		for _, n := range w.nodes {
+			w.redis.Drop(n.host, old.Addr())
+		}
+		w.until("the replica is quarantined", time.Minute, func() bool {
+			return replica.State().Follows == raftfsm.QuarantineAddr
+		})
+		w.until("the old master is ahead of the replica", time.Minute, func() bool {
+			return old.State().Offset > replica.State().Offset
+		})
+		for _, n := range w.nodes {
+			w.redis.Heal(n.host, old.Addr())
+		}
+		w.discardOldMaster(old, replica)
+		w.converge(time.Minute)
+	})
 }
 
 // countWritable returns the number of instances that accept writes.
