@@ -27,6 +27,7 @@ func TestSystemd(t *testing.T) {
 		{"examine", doctor},
 		{"back up", backUp},
 		{"back up data", backUpData},
+		{"standalone proxy", standaloneProxy},
 		{"kill", kill},
 		{"freeze", freeze},
 		{"stall", stall},
