@@ -204,7 +204,13 @@ func (w *harness) pendingCommands() (open []*command) {
 func (w *harness) discardOldMaster(old *fakeredis.Instance, replicas ...*fakeredis.Instance) {
 	w.t.Helper()
 	had := old.State()
-	w.until("the old master is demoted", time.Minute, func() bool { return !old.State().Master })
+	w.until("the old master is demoted", time.Minute, func() bool {
+		now := old.State()
+		if now.Master {
+			had = now
+		}
+		return !now.Master
+	})
 	w.advance(10 * time.Second)
 	m := w.master(w.leader())
 	kept := false
