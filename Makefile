@@ -105,13 +105,15 @@ test-clients: redis clients runner ## real client libraries, HAProxy and redis_e
 	@$(RUN) TEST_EXTENDED=1 ./test/clients
 
 # Each part must take less than an hour. .github/workflows/long.yml runs each in a job of its own.
-LONG_PARTS := $(addprefix test-long-,units e2e servers deploy kube chaos sites)
+LONG_PARTS := $(addprefix test-long-,units simulation e2e servers deploy kube chaos sites)
 .PHONY: test-long $(LONG_PARTS)
 test-long: ## before a release: all of the following parts, one at a time; needs root
 	$(MAKE) -j1 $(LONG_PARTS)
 
-test-long-units: ## unit tests and the simulation with more seeds, and the mutants
+test-long-units: ## unit tests with more seeds, without and with the race detector
 	TEST_LONG=1 $(MAKE) -j1 test-units test-race
+
+test-long-simulation: ## the simulation with more seeds, and the mutants
 	$(MAKE) -j1 simulate mutants
 
 test-long-e2e: ## end-to-end tests with more rounds, and the soak test
