@@ -50,7 +50,7 @@ func longLog(ctx context.Context, o Options, _ subject) (out sample, err error) 
 			return nil, err
 		}
 		took := f.sinceKill()
-		_, most := medianAndMax(took, downAfter)
+		_, most := medianAndMax(took, 0)
 		if err := w.restartOldMasters(ctx); err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func longLog(ctx context.Context, o Options, _ subject) (out sample, err error) 
 			return nil, err
 		}
 		out["log-disk"] = max(out["log-disk"], used)
-		o.logf("round %d: the last of %d switches took %.0f ms, the round %v; %.1f MiB on disk",
+		o.logf("round %d: the last of %d switches came %.0f ms after the kill; the round took %v; %.1f MiB on disk",
 			round+1, len(took), most, time.Since(begun).Round(time.Second), used)
 	}
 	nodes := w.Watcher.(*lab.Sentineld).Nodes
