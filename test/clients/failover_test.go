@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -80,6 +81,14 @@ func TestClientsRecoverDuringSlowFullResync(t *testing.T) {
 		t.Skip("Redis Sentinel does not demote the former master for more than 10 s, so clients keep writing to it")
 	}
 	s, l := newGroup(t)
+	node := l.Watcher.(*lab.Sentineld).Nodes[0]
+	// The former master will have significantly more keys than its successor. A quarantine would keep
+	// those keys, and end the failover without a resync.
+	if _, err := node.Admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
+		Name: lab.MasterName, Options: &sentinelv1.MasterOptions{Quarantine: new(false)},
+	}); err != nil {
+		t.Fatal(err)
+	}
 	clients := newClients(t, s, l.Addrs())
 	waitWriting(t, clients)
 	for _, server := range l.Group.Servers {
@@ -94,16 +103,16 @@ func TestClientsRecoverDuringSlowFullResync(t *testing.T) {
 		}
 	}
 	old, begun := l.Master, time.Now()
-	// The master accepts a write that no replica receives, so that it needs a full resync later.
+	// The master accepts writes that no replica receives, so that it needs a full resync later.
 	// The replicas must fail at authentication. A replica that is denied only SYNC reports a resync
 	// in progress between attempts, and is then not a candidate.
-	for _, command := range [][]any{
-		{"ACL", "SETUSER", "replica", "off"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"},
-	} {
-		if err := old.Client.Do(t.Context(), command...).Err(); err != nil {
-			t.Fatal(err)
-		}
+	if err := errors.Join(
+		old.Client.ACLSetUser(t.Context(), "replica", "off").Err(),
+		old.Client.ClientKillByFilter(t.Context(), "TYPE", "replica").Err(),
+	); err != nil {
+		t.Fatal(err)
 	}
+	waitWriting(t, clients)
 	if err := l.Failover(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -125,14 +134,17 @@ func TestClientsRecoverDuringSlowFullResync(t *testing.T) {
 	}
 	lab.Poll.For(t, "the former master's full resync is still in progress", func(context.Context) error {
 		info, err := old.Client.InfoMap(t.Context(), "replication").Result()
-		if err == nil && (info["Replication"]["role"] != "slave" ||
-			info["Replication"]["master_link_status"] != "down") {
-			err = fmt.Errorf("it reports %v", info)
+		if err != nil {
+			return err
 		}
-		return err
+		replication := info["Replication"]
+		upstream := net.JoinHostPort(replication["master_host"], replication["master_port"])
+		if upstream != promoted.Addr() || replication["master_link_status"] != "down" {
+			return fmt.Errorf("it reports %v", replication)
+		}
+		return nil
 	})
-	r, err := l.Watcher.(*lab.Sentineld).Nodes[0].Masters.GetMaster(t.Context(),
-		&sentinelv1.GetMasterRequest{Name: lab.MasterName})
+	r, err := node.Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: lab.MasterName})
 	if err != nil || r.GetMaster().GetFailover() == nil {
 		t.Errorf("got %v, %v; want a failover that is still open", r, err)
 	}
