@@ -29,7 +29,7 @@ type announcedSite struct {
 func TestClientsKeepWritingThroughAnnouncedProxy(t *testing.T) {
 	skipUnlessLongWithProxies(t)
 	a := newAnnouncedSite(t)
-	warnings := a.set(t, &sentinelv1.MasterOptions{AnnounceProxy: new("yes")})
+	warnings := setOptions(t, a.nodes[0], &sentinelv1.MasterOptions{AnnounceProxy: new("yes")})
 	if !strings.Contains(warnings, "other nodes: "+a.nodes[0].Name()+".") {
 		t.Errorf("got the warnings %q, want one about %s", warnings, a.nodes[0].Name())
 	}
@@ -43,7 +43,7 @@ func TestClientsKeepWritingThroughAnnouncedProxy(t *testing.T) {
 	a.survive(t, "the second proxy's node is killed", a.nodes[2].Kill)
 
 	// In synchronous mode, the master can be killed without waiting for its replicas.
-	a.set(t, &sentinelv1.MasterOptions{SyncReplication: new("on")})
+	setOptions(t, a.nodes[0], &sentinelv1.MasterOptions{SyncReplication: new("on")})
 	a.waitInSync(t)
 	a.survive(t, "the synchronous master is killed", func() error { return a.awaitPromotion(t, a.Master.Kill()) })
 	a.survive(t, "a synchronous proxy's node is killed", a.busiestNode(t).Kill)
@@ -56,7 +56,7 @@ func TestClientsKeepWritingThroughAnnouncedLoadBalancer(t *testing.T) {
 	skipUnlessLongWithProxies(t)
 	s, l, proxies := newProxies(t)
 	a := &announcedSite{Site: l, nodes: l.Watcher.(*lab.Sentineld).Nodes}
-	a.set(t, &sentinelv1.MasterOptions{AnnounceProxy: new(newProxyBalancer(t, s, a.nodes, proxies))})
+	setOptions(t, a.nodes[0], &sentinelv1.MasterOptions{AnnounceProxy: new(newProxyBalancer(t, s, a.nodes, proxies))})
 	a.startClients(t, s)
 	a.survive(t, "the master is killed", func() error {
 		return a.awaitPromotion(t, a.Group.KillAfterReplication(t.Context(), a.Master))
@@ -112,17 +112,6 @@ func (a *announcedSite) waitWorking(t *testing.T) {
 	t.Helper()
 	waitWriting(t, a.clients)
 	waitProgress(t, []*client{a.worker}, time.Now(), 5)
-}
-
-// set changes options of the master, and returns the warnings.
-func (a *announcedSite) set(t *testing.T, o *sentinelv1.MasterOptions) string {
-	t.Helper()
-	r, err := a.nodes[0].Admin.UpdateMaster(t.Context(),
-		&sentinelv1.UpdateMasterRequest{Name: lab.MasterName, Options: o})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Join(r.GetWarnings(), "\n")
 }
 
 // awaitPromotion waits for a new master, unless the fault that should cause it has failed.

@@ -84,11 +84,7 @@ func TestClientsRecoverDuringSlowFullResync(t *testing.T) {
 	node := l.Watcher.(*lab.Sentineld).Nodes[0]
 	// The former master will have significantly more keys than its successor. A quarantine would keep
 	// those keys, and end the failover without a resync.
-	if _, err := node.Admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-		Name: lab.MasterName, Options: &sentinelv1.MasterOptions{Quarantine: new(false)},
-	}); err != nil {
-		t.Fatal(err)
-	}
+	setOptions(t, node, &sentinelv1.MasterOptions{Quarantine: new(false)})
 	clients := newClients(t, s, l.Addrs())
 	waitWriting(t, clients)
 	for _, server := range l.Group.Servers {

@@ -5,11 +5,13 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -92,6 +94,16 @@ func startSite(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 		t.Fatal(err)
 	}
 	return l
+}
+
+// setOptions changes options of the site's master through a node, and returns the warnings.
+func setOptions(t *testing.T, node *lab.Node, o *sentinelv1.MasterOptions) string {
+	t.Helper()
+	r, err := node.Admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: lab.MasterName, Options: o})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(r.GetWarnings(), "\n")
 }
 
 // start launches a program from [clientsDir].

@@ -106,7 +106,8 @@ func TestJobQueuesLeaveFrozenNode(t *testing.T) {
 	// A Celery worker waits for the reply to BRPOP without a timeout.
 	t.Run("load balancer", func(t *testing.T) {
 		q := newQueueSite(t, "on")
-		q.set(t, &sentinelv1.MasterOptions{AnnounceProxy: new(newProxyBalancer(t, q.lab, q.nodes, q.proxies))})
+		balancer := newProxyBalancer(t, q.lab, q.nodes, q.proxies)
+		setOptions(t, q.nodes[0], &sentinelv1.MasterOptions{AnnounceProxy: &balancer})
 		q.startQueues(t, celery)
 		q.checkLeaveFrozenNode(t)
 	})
@@ -144,8 +145,8 @@ func newQueueSite(t *testing.T, mode string) *queueSite {
 		lab:           s, proxies: proxies, synchronous: mode != "off",
 	}
 	// The workers keep the machine busy, which must not cause an unplanned failover.
-	q.set(t, &sentinelv1.MasterOptions{DownAfterMs: new(int64(4000)), AnnounceProxy: new("yes")})
-	q.set(t, &sentinelv1.MasterOptions{SyncReplication: &mode})
+	setOptions(t, q.nodes[0], &sentinelv1.MasterOptions{DownAfterMs: new(int64(4000)), AnnounceProxy: new("yes")})
+	setOptions(t, q.nodes[0], &sentinelv1.MasterOptions{SyncReplication: &mode})
 	return q
 }
 
