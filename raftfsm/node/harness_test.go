@@ -454,6 +454,10 @@ func (p memPeers) Client(_ context.Context, address string) (peerv1.PeerServiceC
 	return memClient{p, address}, nil
 }
 
+func (p memPeers) ReadyConn(_ context.Context, address string) (*grpc.ClientConn, error) {
+	return p.Conn(address)
+}
+
 func (p memPeers) Warm(string)                           {}
 func (p memPeers) Conn(string) (*grpc.ClientConn, error) { return nil, errors.ErrUnsupported }
 func (p memPeers) Close() error                          { return nil }

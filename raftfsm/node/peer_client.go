@@ -26,6 +26,7 @@ type peerPool interface {
 	Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error)
 	Warm(address string)
 	Conn(address string) (*grpc.ClientConn, error)
+	ReadyConn(ctx context.Context, address string) (*grpc.ClientConn, error)
 	Dial(address string) (peerv1.PeerServiceClient, io.Closer, error)
 	Close() error
 }
@@ -81,15 +82,19 @@ func (pc *peerClient) leaderClient(ctx context.Context) (peerv1.PeerServiceClien
 }
 
 // LeaderConn returns a gRPC connection to the current leader, for requests that only the leader can
-// serve. On the leader, the connection goes to the node itself. LeaderConn does not wait for a
-// leader or for the connection to be ready. It returns ErrNoLeader if no leader is known. The Node
-// owns the connection.
-func (n *Node) LeaderConn(context.Context) (*grpc.ClientConn, error) {
+// serve. On the leader, the connection goes to the node itself. LeaderConn waits for the connection
+// to be ready, but not for an election. It returns ErrNoLeader if the leader is unknown or
+// unreachable. The Node owns the connection.
+func (n *Node) LeaderConn(ctx context.Context) (*grpc.ClientConn, error) {
 	a, err := n.client.leaderAddr()
 	if err != nil {
 		return nil, err
 	}
-	return n.client.conns.Conn(a.String())
+	cc, err := n.client.conns.ReadyConn(ctx, a.String())
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNoLeader, err)
+	}
+	return cc, nil
 }
 
 // NodeConn returns a gRPC connection to the member with the given Raft ID. The Node owns the

@@ -230,6 +230,30 @@ func TestClusterOnRealDisksAndSocketsSurvivesRestarts(t *testing.T) {
 	}
 }
 
+// TestLeaderConnFailsIfTheLeadersPortIsClosed checks that a follower does not offer a connection to a
+// leader that it cannot reach. A change that failed on such a connection would have an unknown outcome,
+// although nothing was sent.
+func TestLeaderConnFailsIfTheLeadersPortIsClosed(t *testing.T) {
+	tier.Extended(t)
+	t.Parallel()
+	procs := startProcesses(t)
+	for _, p := range procs {
+		realTime.True(t, p.name+" connects to the leader", func() bool {
+			_, err := p.LeaderConn(t.Context())
+			return err == nil
+		})
+	}
+	for _, p := range procs {
+		p.server.Stop() // Raft has its own port, so the leader remains known.
+	}
+	for _, p := range procs {
+		realTime.True(t, p.name+" knows the leader, and reports ErrNoLeader", func() bool {
+			_, err := p.LeaderConn(t.Context())
+			return errors.Is(err, ErrNoLeader) && p.Status().LeaderID != ""
+		})
+	}
+}
+
 // A node without a directory immediately forms a single-node cluster.
 func TestNodeWithoutADirectoryFormsASingleNodeCluster(t *testing.T) {
 	l := listen(t, "127.0.0.1:0")

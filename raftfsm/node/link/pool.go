@@ -130,9 +130,18 @@ func (p *Pool) Warm(address string) {
 	}
 }
 
-// Client returns a client for the node at an address once the connection is ready, waiting at most
-// [ConnectTimeout]. An error means that nothing was sent.
+// Client returns a peer service client that uses the connection of [Pool.ReadyConn].
 func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error) {
+	cc, err := p.ReadyConn(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return peerv1.NewPeerServiceClient(cc), nil
+}
+
+// ReadyConn returns the pooled connection to the node at an address once it is ready, waiting at
+// most [ConnectTimeout]. An error means that nothing was sent.
+func (p *Pool) ReadyConn(ctx context.Context, address string) (*grpc.ClientConn, error) {
 	cc, err := p.Conn(address)
 	if err != nil {
 		return nil, err
@@ -144,7 +153,7 @@ func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceCl
 		s := cc.GetState()
 		switch s {
 		case connectivity.Ready:
-			return peerv1.NewPeerServiceClient(cc), nil
+			return cc, nil
 		case connectivity.Shutdown:
 			return nil, errClosed
 		case connectivity.TransientFailure:
