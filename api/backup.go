@@ -99,11 +99,7 @@ func (s *clusterService) RestoreBackup(
 	}
 	ctx, cancel := request.WithDeadline(stream.Context())
 	defer cancel()
-	restore := s.restoreAsLeader
-	if s.node.Status().Role != RoleLeader {
-		restore = s.forwardRestore
-	}
-	out, err := restore(ctx, req)
+	out, err := onLeader(ctx, s.forwarder, req, true, s.restoreAsLeader, s.forwardRestore)
 	if err != nil {
 		return err
 	}

@@ -205,31 +205,33 @@ func TestRestoreRefusesBadBackupsAndOldFeatureLevels(t *testing.T) {
 
 // TestFollowerForwardsRestoreToTheLeader checks that a follower forwards the backup to the leader.
 func TestFollowerForwardsRestoreToTheLeader(t *testing.T) {
-	from := newHarness(t).withRestores(t)
-	from.monitor(t, "a", "10.0.0.1")
-	data, _, err := from.backup(t, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leader, follower := newHarness(t).withRestores(t), newHarness(t).withRestores(t)
-	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
-	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
-	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
-	done, err := follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
-	if err != nil || !done.GetChanged() || leader.node.State().MasterCount() != 1 ||
-		follower.node.State().MasterCount() != 0 {
-		t.Fatalf("got %v, %v; want no error, changed true, one master at the leader", done, err)
-	}
-	_, err = follower.restore(t.Context(), t, data[:40], &sentinelv1.RestoreBackupRequest{})
-	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	leader.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
-	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{Replace: true})
-	wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
-	// A forwarded request is not forwarded again.
-	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", follower.conn })
-	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
-	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
+	synctest.Test(t, func(t *testing.T) {
+		from := newHarness(t).withRestores(t)
+		from.monitor(t, "a", "10.0.0.1")
+		data, _, err := from.backup(t, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader, follower := newHarness(t).withRestores(t), newHarness(t).withRestores(t)
+		follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
+		_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
+		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
+		follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
+		done, err := follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
+		if err != nil || !done.GetChanged() || leader.node.State().MasterCount() != 1 ||
+			follower.node.State().MasterCount() != 0 {
+			t.Fatalf("got %v, %v; want no error, changed true, one master at the leader", done, err)
+		}
+		_, err = follower.restore(t.Context(), t, data[:40], &sentinelv1.RestoreBackupRequest{})
+		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
+		leader.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
+		_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{Replace: true})
+		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
+		// A forwarded request is not forwarded again.
+		leader.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", follower.conn })
+		_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
+		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
+	})
 }
 
 // TestWatchesAreResetAfterARestore checks that watches of masters restart with the whole state, and

@@ -174,47 +174,49 @@ func TestUnknownLossIsNullInJSON(t *testing.T) {
 // TestFollowerForwardsLeaderOnlyRequestsOnce checks that a follower forwards leader-only requests,
 // and only once.
 func TestFollowerForwardsLeaderOnlyRequestsOnce(t *testing.T) {
-	leader := newHarness(t)
-	leader.monitor(t, "m", "10.0.0.1")
-	leader.replica(t, "10.0.0.2")
-	follower := newHarness(t)
-	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
-	explain := &sentinelv1.ExplainMasterRequest{Name: "m"}
-	_, err := follower.admin.ExplainMaster(t.Context(), explain)
-	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
-	x, err := follower.admin.ExplainMaster(t.Context(), explain)
-	if !x.GetCanSwitchover() || x.GetPredictedLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND ||
-		x.GetPredictedLossBytes() != 12 || x.GetMasterAgeMs() != 7 {
-		t.Errorf("got %v; want can switchover true, predicted loss kind %v, predicted loss bytes 12, master age ms 7",
-			x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
-	}
-	if err != nil || !x.GetFromLeader() || x.GetWinner().GetHost() != "10.0.0.2" {
-		t.Fatalf("got %v, %v; want no error, from leader true, host 10.0.0.2", x, err)
-	}
-	_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m"})
-	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY)
-	if _, err := follower.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"}); err != nil ||
-		leader.node.removed[0] != "c-1" {
-		t.Errorf("removed %v, %v; want no error, removed c-1", leader.node.removed, err)
-	}
-	// A LOCAL read is not forwarded.
-	explain.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
-	_, err = follower.admin.ExplainMaster(t.Context(), explain)
-	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
-	// The node that the follower considers the leader is no longer the leader, and does not forward
-	// the request again.
-	explain.Consistency = 0
-	leader.node.Set(func(b *fakenode.Behavior) {
-		b.Status.Role = "follower"
-		b.Leader = follower.conn
+	synctest.Test(t, func(t *testing.T) {
+		leader := newHarness(t)
+		leader.monitor(t, "m", "10.0.0.1")
+		leader.replica(t, "10.0.0.2")
+		follower := newHarness(t)
+		follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
+		explain := &sentinelv1.ExplainMasterRequest{Name: "m"}
+		_, err := follower.admin.ExplainMaster(t.Context(), explain)
+		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
+		follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
+		x, err := follower.admin.ExplainMaster(t.Context(), explain)
+		if !x.GetCanSwitchover() || x.GetPredictedLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND ||
+			x.GetPredictedLossBytes() != 12 || x.GetMasterAgeMs() != 7 {
+			t.Errorf("got %v; want can switchover true, predicted loss kind %v, predicted loss bytes 12, master age ms 7",
+				x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
+		}
+		if err != nil || !x.GetFromLeader() || x.GetWinner().GetHost() != "10.0.0.2" {
+			t.Fatalf("got %v, %v; want no error, from leader true, host 10.0.0.2", x, err)
+		}
+		_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m"})
+		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY)
+		if _, err := follower.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"}); err != nil ||
+			leader.node.removed[0] != "c-1" {
+			t.Errorf("removed %v, %v; want no error, removed c-1", leader.node.removed, err)
+		}
+		// A LOCAL read is not forwarded.
+		explain.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
+		_, err = follower.admin.ExplainMaster(t.Context(), explain)
+		wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
+		// The node that the follower considers the leader is no longer the leader, and does not forward
+		// the request again.
+		explain.Consistency = 0
+		leader.node.Set(func(b *fakenode.Behavior) {
+			b.Status.Role = "follower"
+			b.Leader = follower.conn
+		})
+		_, err = follower.admin.ExplainMaster(t.Context(), explain)
+		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
+		// If the connection breaks, the outcome of a change is unknown.
+		_ = leader.conn.Close()
+		_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", RequestId: "op"})
+		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
 	})
-	_, err = follower.admin.ExplainMaster(t.Context(), explain)
-	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-	// If the connection breaks, the outcome of a change is unknown.
-	_ = leader.conn.Close()
-	_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", RequestId: "op"})
-	wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
 }
 
 func TestProtectedMode(t *testing.T) {

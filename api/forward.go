@@ -27,6 +27,11 @@ const (
 	// maxForwardedBytes limits the size of the leader's response. A response about 10,000 masters
 	// exceeds gRPC's default limit of 4 MiB.
 	maxForwardedBytes = 64 << 20
+	// leaderSearchTimeout is how long a request that needs the leader waits for one. [Node.Read] and
+	// [Node.Propose] wait equally long, which is about the duration of an election.
+	leaderSearchTimeout = 1200 * time.Millisecond
+	// leaderSearchInterval is the delay between the attempts of such a request.
+	leaderSearchInterval = 25 * time.Millisecond
 )
 
 // leaderOnly lists the unary RPCs that are forwarded to the leader. The value is true if the RPC is
@@ -48,20 +53,64 @@ type forwarder struct {
 	errs   *errorMapper
 	reader *stateReader
 	auth   *authorizer
+	// closing is closed when the server stops.
+	closing <-chan struct{}
 }
 
-// route decides where a unary RPC is handled. here is true if any node can handle it, if this node
-// is the leader, or if it is a read with LOCAL consistency. change is true for a change that only
-// the leader can make.
-func (f *forwarder) route(req any, method string) (change, here bool) {
+// route decides where a unary RPC is handled. anyNode is true if the RPC does not need the leader,
+// or if it is a read with LOCAL consistency. change is true for a change that only the leader can
+// make.
+func route(req any, method string) (change, anyNode bool) {
 	change, needsLeader := leaderOnly[method]
-	if !needsLeader || f.node.Status().Role == RoleLeader {
-		return change, true
+	if !needsLeader {
+		return false, true
 	}
 	read, ok := req.(interface {
 		GetConsistency() sentinelv1.Consistency
 	})
 	return change, ok && read.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
+}
+
+// onLeader serves a request that needs the leader. It calls handle if this node is the leader, and
+// forward otherwise. If the attempt finds no leader, it has changed nothing, so onLeader repeats it
+// for up to leaderSearchTimeout. A request therefore succeeds while leadership moves to another node.
+func onLeader[Request, Response any](
+	ctx context.Context, f *forwarder, req Request, change bool,
+	handle, forward func(context.Context, Request) (Response, error),
+) (Response, error) {
+	until := time.Now().Add(leaderSearchTimeout)
+	for {
+		attempt := forward
+		if f.node.Status().Role == RoleLeader {
+			attempt = handle
+		}
+		resp, err := attempt(ctx, req)
+		if apierror.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER ||
+			f.checkForwardable(ctx, change) != nil || !time.Now().Before(until) {
+			return resp, err
+		}
+		select {
+		case <-time.After(leaderSearchInterval):
+		case <-ctx.Done():
+			return resp, err
+		case <-f.closing:
+			return resp, err
+		}
+	}
+}
+
+// checkForwardable returns an error if a request must not be sent to the leader or wait for one. A
+// request that has already been forwarded is repeated by the node that forwarded it. A read fails
+// immediately if the leader is lost.
+func (f *forwarder) checkForwardable(ctx context.Context, change bool) error {
+	if isForwarded(ctx) {
+		return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
+			"the request was forwarded to this node, which is no longer the leader; nothing was changed. Try again")
+	}
+	if elapsed, lost := f.reader.timeWithoutLeader(); lost && !change {
+		return f.reader.noLeaderError(elapsed)
+	}
+	return nil
 }
 
 // forward sends a unary request to the leader and returns the response. It does not retry. change
@@ -83,15 +132,10 @@ func (f *forwarder) forward(ctx context.Context, req any, method string, change 
 }
 
 // connectToLeader returns the shared connection to the leader and a context that marks a request as
-// forwarded. It fails if the request has already been forwarded. If change is false, it also fails
-// immediately if the leader is lost.
+// forwarded. An error means that nothing was sent.
 func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.ClientConn, context.Context, error) {
-	if isForwarded(ctx) {
-		return nil, nil, apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-			"the request was forwarded to this node, which is no longer the leader; nothing was changed. Try again")
-	}
-	if elapsed, lost := f.reader.timeWithoutLeader(); lost && !change {
-		return nil, nil, f.reader.noLeaderError(elapsed)
+	if err := f.checkForwardable(ctx, change); err != nil {
+		return nil, nil, err
 	}
 	conn, err := f.node.LeaderConn(ctx)
 	if err != nil {
@@ -146,7 +190,7 @@ func queryLeader[T any](
 	f *forwarder,
 	query func(context.Context, sentinelv1.ClusterServiceClient) T,
 ) (none T) {
-	if _, lost := f.reader.timeWithoutLeader(); lost || isForwarded(ctx) {
+	if f.checkForwardable(ctx, false) != nil {
 		return none
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)

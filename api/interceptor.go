@@ -35,11 +35,13 @@ func (i *interceptor) unary(
 	}
 	ctx, cancel := request.WithDeadline(ctx)
 	defer cancel()
-	change, here := i.forwarder.route(req, info.FullMethod)
-	if here {
+	change, anyNode := route(req, info.FullMethod)
+	if anyNode {
 		return handle(ctx, req)
 	}
-	return i.forwarder.forward(ctx, req, info.FullMethod, change)
+	return onLeader(ctx, i.forwarder, req, change, handle, func(ctx context.Context, req any) (any, error) {
+		return i.forwarder.forward(ctx, req, info.FullMethod, change)
+	})
 }
 
 // stream authorizes and handles a streaming RPC, and enforces the stream limit of its connection.

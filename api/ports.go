@@ -39,8 +39,8 @@ type Node interface {
 	// the members' acknowledgements, and a node without a leader from whether each member responded
 	// to its last request. Any other node returns nil.
 	Contacts() map[string]Contact
-	// LeaderConn returns a connection to the API of the current leader. The Node owns the
-	// connection.
+	// LeaderConn returns a connection to the API of the current leader. It fails if the leader is
+	// unknown or unreachable. The Node owns the connection.
 	LeaderConn(ctx context.Context) (*grpc.ClientConn, error)
 	// NodeConn returns a connection to the API of another member. The Node owns the connection. If
 	// the connection is down, a call on it returns the cause.

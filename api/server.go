@@ -120,13 +120,13 @@ func New(o Options) (*Server, error) {
 	commits := &committer{
 		node: o.Node, classify: o.Classify, log: o.Log, errs: errs, reader: s.reader, auth: s.auth,
 	}
-	peers := &forwarder{node: o.Node, errs: errs, reader: s.reader, auth: s.auth}
-	s.interceptor = &interceptor{
-		streams: streamCounter{byAddr: map[string]int{}}, forwarder: peers, auth: s.auth,
-	}
 	s.watchLoop = &watchLoop{
 		node: o.Node, contact: leaderContact{changed: make(chan struct{})}, errs: errs,
 		closing: make(chan struct{}),
+	}
+	peers := &forwarder{node: o.Node, errs: errs, reader: s.reader, auth: s.auth, closing: s.watchLoop.closing}
+	s.interceptor = &interceptor{
+		streams: streamCounter{byAddr: map[string]int{}}, forwarder: peers, auth: s.auth,
 	}
 	s.reporter = &status.Reporter{
 		Node: o.Node, Failovers: o.Failovers, Peers: peers, Fleet: o.Fleet, MastersNamed: MastersNamed,

@@ -71,9 +71,14 @@ func (fs *failoverStarter) Switchover(
 ) (*sentinelv1.SwitchoverMasterResponse, error) {
 	ctx, cancel := request.WithDeadline(ctx)
 	defer cancel()
-	if fs.node.Status().Role != RoleLeader {
-		return fs.forwardSwitchover(ctx, req)
-	}
+	return onLeader(ctx, fs.forwarder, req, true, fs.switchoverAsLeader, fs.forwardSwitchover)
+}
+
+// switchoverAsLeader validates a switchover and commits its start.
+func (fs *failoverStarter) switchoverAsLeader(
+	ctx context.Context,
+	req *sentinelv1.SwitchoverMasterRequest,
+) (*sentinelv1.SwitchoverMasterResponse, error) {
 	order, err := fs.parseOrder(ctx, raftfsm.KindPlanned, req)
 	if err != nil {
 		return nil, err

@@ -147,6 +147,25 @@ func TestGracefulStopTransfersLeadership(t *testing.T) {
 	s.checkNoFailover()
 }
 
+// TestLeaderOnlyRequestsSucceedAfterLeaderStops stops the leader, and immediately sends the other
+// nodes requests that only a leader can serve. The successor's election is then usually still in
+// progress, and the nodes either know no leader or still name the stopped one.
+func TestLeaderOnlyRequestsSucceedAfterLeaderStops(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.newGroup("handover", groupOptions{})
+	for range tier.Pick(3, 20) {
+		leader := l.leader()
+		l.must(leader.Stop())
+		l.must(lab.Each(l.Running(), func(n *node) error {
+			_, err := n.Admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: s.Name})
+			return err
+		}))
+		l.must(leader.Start(t.Context()))
+		l.waitFormed()
+	}
+}
+
 // TestRejectedPasswordIsReportedAndCausesNoFailover checks that a rejected password causes no failover,
 // and that every node reports it.
 func TestRejectedPasswordIsReportedAndCausesNoFailover(t *testing.T) {
