@@ -245,7 +245,8 @@ const errScripts = errorReply("ERR Reconfiguration of scripts path is denied for
 	"deny-scripts-reconfig configuration directive in your Sentinel configuration")
 
 // ckquorum handles SENTINEL CKQUORUM. It asks the leader, which knows which voters are reachable.
-// If there is no leader, this node uses its own contacts with the voters.
+// If there is still no leader after the wait for an election, this node uses its own contacts with
+// the voters.
 func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	if _, _, errReply := s.lookupMaster(c, args[0]); errReply != nil {
 		return errReply
@@ -253,10 +254,11 @@ func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	req := &sentinelv1.CheckQuorumRequest{Name: args[0]}
-	if s.o.Node.Status().LeaderID == "" {
-		req.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
-	}
 	resp, err := s.admin.CheckQuorum(ctx, req)
+	if err != nil && s.o.Node.Status().LeaderID == "" {
+		req.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
+		resp, err = s.admin.CheckQuorum(ctx, req)
+	}
 	switch {
 	case err != nil:
 		return apiErrorReply(err)

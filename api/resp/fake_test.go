@@ -40,6 +40,8 @@ func classify(err error) api.Failure {
 		return api.FailureRemoved
 	case errors.Is(err, errUnknown):
 		return api.FailureUnknownOutcome
+	case errors.Is(err, fakenode.ErrNoLeader):
+		return api.FailureNoLeader
 	}
 	return api.FailureOther
 }

@@ -325,6 +325,25 @@ func TestWithoutQuorumChangesFailAndLookupsWork(t *testing.T) {
 	})
 }
 
+// TestCkquorumWaitsForAnElection checks that a short change of leader does not alarm a monitoring system.
+func TestCkquorumWaitsForAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, nil)
+		c := r.client(t)
+		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
+		elected := r.node.Status()
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.LeaderID, b.Status.Role, b.Status.Heard = "", "candidate", nil
+		})
+		time.AfterFunc(50*time.Millisecond, func() {
+			r.node.Set(func(b *fakenode.Behavior) { b.Status = elected })
+		})
+		if got := c.do("SENTINEL", "CKQUORUM", "m"); !strings.HasPrefix(got, "+OK 3 usable Sentinels. ") {
+			t.Errorf("got %v; want %q at the beginning", got, "+OK 3 usable Sentinels. ")
+		}
+	})
+}
+
 func TestInlinePipeliningAndQuit(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
