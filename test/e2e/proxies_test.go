@@ -216,6 +216,7 @@ func TestProxyAddWithDownNodeAndPortConflict(t *testing.T) {
 	l.must(s.Servers[1].Restart(t.Context()))
 	s.waitSettled(s.Servers[0])
 	l.must(down.Kill())
+	l.leader() // If the killed node was the leader, the election can take longer than a change waits.
 	port, err := l.stage.Port()
 	l.must(err)
 	at := fmt.Sprint(port)
