@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -144,11 +145,17 @@ func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.Cli
 	return conn, metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1", actorKey, f.auth.actor(ctx))), nil
 }
 
-// forwardError converts the error of a forwarded request. For a change, an error without an API
-// reason, such as a broken connection, means that the outcome is unknown.
+// forwardError converts the error of a forwarded request. An error without an API reason comes from
+// the connection. The outcome of a change is then unknown, but a read can be repeated.
 func (f *forwarder) forwardError(err error, change bool) error {
-	if change && apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED {
-		return unknownOutcomeError()
+	if apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED {
+		if change {
+			return unknownOutcomeError()
+		}
+		if status.Code(err) == codes.Unavailable {
+			return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
+				"the connection to the leader was lost; nothing was changed. Try again%s", retryAdvice(change))
+		}
 	}
 	return f.errs.noChangeError(err, retryAdvice(change))
 }

@@ -1,11 +1,16 @@
 package api
 
 import (
+	"context"
+	"net"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
@@ -135,5 +140,39 @@ func TestLeaderOnlyChangeIsNotRepeatedAfterAnUnknownOutcome(t *testing.T) {
 		h.contacted.node.Set(func(b *fakenode.Behavior) { b.Leader = h.other.conn })
 		_ = h.other.conn.Close()
 		h.wantFailure(t, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME, 0)
+	})
+}
+
+// TestLeaderOnlyChangeReportsNoLeaderBeforeTheCallersDeadline checks that a caller with a short timeout
+// learns that nothing was changed.
+func TestLeaderOnlyChangeReportsNoLeaderBeforeTheCallersDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := switchoverHarness(t)
+		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
+		ctx, cancel := context.WithTimeout(t.Context(), leaderSearchTimeout/2)
+		defer cancel()
+		_, err := r.admin.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: "m", Force: true})
+		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
+	})
+}
+
+// TestLeaderOnlyReadIsRepeatedIfTheConnectionFails forwards a read to a leader that has exited.
+func TestLeaderOnlyReadIsRepeatedIfTheConnectionFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		exited, err := grpc.NewClient("passthrough:///exited", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = exited.Close() })
+		follower, successor := switchoverHarness(t), switchoverHarness(t)
+		follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", exited })
+		time.AfterFunc(leaderSearchTimeout/2, func() {
+			follower.node.Set(func(b *fakenode.Behavior) { b.Leader = successor.conn })
+		})
+		x, err := follower.admin.ExplainMaster(t.Context(), &sentinelv1.ExplainMasterRequest{Name: "m"})
+		if err != nil || !x.GetFromLeader() {
+			t.Errorf("got %v, %v; want the successor's response", x, err)
+		}
 	})
 }
