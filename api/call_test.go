@@ -187,7 +187,7 @@ func TestFollowerForwardsLeaderOnlyRequestsOnce(t *testing.T) {
 		x, err := follower.admin.ExplainMaster(t.Context(), explain)
 		if !x.GetCanSwitchover() || x.GetPredictedLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND ||
 			x.GetPredictedLossBytes() != 12 || x.GetMasterAgeMs() != 7 {
-			t.Errorf("got %v; want can switchover true, predicted loss kind %v, predicted loss bytes 12, master age ms 7",
+			t.Errorf("got %v; want a possible switchover, a predicted loss of kind %v and 12 bytes, master age 7 ms",
 				x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
 		}
 		if err != nil || !x.GetFromLeader() || x.GetWinner().GetHost() != "10.0.0.2" {
@@ -214,7 +214,10 @@ func TestFollowerForwardsLeaderOnlyRequestsOnce(t *testing.T) {
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 		// If the connection breaks, the outcome of a change is unknown.
 		_ = leader.conn.Close()
-		_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", RequestId: "op"})
+		_, err = follower.admin.FailoverMaster(
+			t.Context(),
+			&sentinelv1.FailoverMasterRequest{Name: "m", RequestId: "op"},
+		)
 		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
 	})
 }

@@ -159,8 +159,9 @@ func TestLeaderOnlyChangeReportsNoLeaderBeforeTheCallersDeadline(t *testing.T) {
 // TestLeaderOnlyReadIsRepeatedIfTheConnectionFails forwards a read to a leader that has exited.
 func TestLeaderOnlyReadIsRepeatedIfTheConnectionFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		exited, err := grpc.NewClient("passthrough:///exited", grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }))
+		refuse := func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+		exited, err := grpc.NewClient("passthrough:///exited", grpc.WithContextDialer(refuse),
+			grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			t.Fatal(err)
 		}
