@@ -6,7 +6,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,7 +51,6 @@ func TestClientThatDoesNotReadGetsBackpressure(t *testing.T) {
 	c.do("CLIENT", "SETNAME", "deaf")
 	one := "SENTINEL DEBUG\r\n" // a short command with a long reply
 	answer := c.do("SENTINEL", "DEBUG")
-	var written atomic.Int64
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		batch := strings.Repeat(one, 100)
@@ -61,25 +59,28 @@ func TestClientThatDoesNotReadGetsBackpressure(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			written.Add(100)
 		}
 	})
 	server := r.server.clients()[0]
-	// The kernel may accept more for a while, but the server reads nothing further.
-	sent, before := int64(-1), int64(-1)
-	poll.True(t, "the replies are queued", func() bool {
-		was, ran := sent, before
-		for range 50 {
+	// The kernel may accept more at any time, and the server then runs more commands. An observation
+	// therefore counts only if the same replies were waiting from its beginning to its end.
+	waitingReplies := func() (drained chan struct{}, ran int64) {
+		server.mu.Lock()
+		defer server.mu.Unlock()
+		return server.drained, server.traffic.commands.Load()
+	}
+	var ranWhileWaiting int64
+	poll.True(t, "replies wait while another client is served", func() bool {
+		first, before := waitingReplies()
+		for range 150 {
 			other.do("PING")
 		}
-		sent, before = server.traffic.out.Load(), server.traffic.commands.Load()
-		return sent == was && before == ran && snapshotOf(server).queuedBytes > 0
+		last, after := waitingReplies()
+		ranWhileWaiting = after - before
+		return first != nil && first == last
 	})
-	for range 50 {
-		other.do("PING")
-	}
-	if after := server.traffic.commands.Load(); after > before {
-		t.Errorf("%d commands were run while replies waited, want none", after-before)
+	if ranWhileWaiting > 0 {
+		t.Errorf("%d commands were run while replies waited, want none", ranWhileWaiting)
 	}
 	if ran := server.traffic.commands.Load(); ran > commands*9/10 {
 		t.Errorf("%d commands were run before replies waited, want at most %v: this test needs some that wait", ran,
