@@ -72,7 +72,7 @@ func TestClientThatDoesNotReadGetsBackpressure(t *testing.T) {
 	var ranWhileWaiting int64
 	poll.True(t, "replies wait while another client is served", func() bool {
 		first, before := waitingReplies()
-		for range 150 {
+		for range 2000 {
 			other.do("PING")
 		}
 		last, after := waitingReplies()
