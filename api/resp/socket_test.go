@@ -77,7 +77,7 @@ func TestClientThatDoesNotReadGetsBackpressure(t *testing.T) {
 		}
 		last, after := waitingReplies()
 		ranWhileWaiting = after - before
-		return first != nil && first == last
+		return first != nil && first == last && snapshotOf(server).queuedBytes > 0
 	})
 	if ranWhileWaiting > 0 {
 		t.Errorf("%d commands were run while replies waited, want none", ranWhileWaiting)
