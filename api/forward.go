@@ -140,9 +140,20 @@ func (f *forwarder) connectToLeader(ctx context.Context, change bool) (*grpc.Cli
 	}
 	conn, err := f.node.LeaderConn(ctx)
 	if err != nil {
-		return nil, nil, f.errs.noChangeError(err, retryAdvice(change))
+		return nil, nil, f.connectError(err, change)
 	}
 	return conn, metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1", actorKey, f.auth.actor(ctx))), nil
+}
+
+// connectError converts the error of [Node.LeaderConn]. It distinguishes a leader that this node
+// knows but cannot connect to, because a firewall or a certificate may then be the cause.
+func (f *forwarder) connectError(err error, change bool) error {
+	if leader := f.node.Status().LeaderID; leader != "" && f.errs.classify(err) == FailureNoLeader {
+		return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
+			"this node cannot connect to the gRPC port of the leader, node %s; nothing was changed. Try again%s",
+			f.node.State().NodeName(leader), retryAdvice(change))
+	}
+	return f.errs.noChangeError(err, retryAdvice(change))
 }
 
 // forwardError converts the error of a forwarded request. An error without an API reason comes from
@@ -154,7 +165,8 @@ func (f *forwarder) forwardError(err error, change bool) error {
 		}
 		if status.Code(err) == codes.Unavailable {
 			return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-				"the connection to the leader was lost; nothing was changed. Try again%s", retryAdvice(change))
+				"the connection to the leader failed (%s); nothing was changed. Try again%s",
+				status.Convert(err).Message(), retryAdvice(change))
 		}
 	}
 	return f.errs.noChangeError(err, retryAdvice(change))

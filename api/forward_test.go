@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -122,6 +123,20 @@ func (h handoverTest) wantFailure(t *testing.T, code codes.Code, reason sentinel
 func TestLeaderOnlyChangeFailsIfNoLeaderIsElected(t *testing.T) {
 	forEachLeaderOnlyChange(t, func(t *testing.T, h handoverTest) {
 		h.wantFailure(t, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, leaderSearchTimeout)
+	})
+}
+
+func TestLeaderOnlyChangeDistinguishesAnUnreachableLeaderFromNoLeader(t *testing.T) {
+	forEachLeaderOnlyChange(t, func(t *testing.T, h handoverTest) {
+		for leader, want := range map[string]string{
+			"b-1": "cannot connect to the gRPC port of the leader, node b;",
+			"":    "no leader with a majority was found",
+		} {
+			h.contacted.node.Set(func(b *fakenode.Behavior) { b.Status.LeaderID = leader })
+			if err := h.send(); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("leader %q: got %v; want an error with %q", leader, err, want)
+			}
+		}
 	})
 }
 
