@@ -245,8 +245,7 @@ const errScripts = errorReply("ERR Reconfiguration of scripts path is denied for
 	"deny-scripts-reconfig configuration directive in your Sentinel configuration")
 
 // ckquorum handles SENTINEL CKQUORUM. It asks the leader, which knows which voters are reachable.
-// If there is still no leader after the wait for an election, this node uses its own contacts with
-// the voters.
+// If there is still no leader after the wait for an election, this node counts only itself.
 func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	if _, _, errReply := s.lookupMaster(c, args[0]); errReply != nil {
 		return errReply
