@@ -166,7 +166,7 @@ func (f *forwarder) forwardError(err error, change bool) error {
 		if status.Code(err) == codes.Unavailable {
 			return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
 				"the connection to the leader failed (%s); nothing was changed. Try again%s",
-				status.Convert(err).Message(), retryAdvice(change))
+				DescribeCallError(err, leaderSearchTimeout), retryAdvice(change))
 		}
 	}
 	return f.errs.noChangeError(err, retryAdvice(change))

@@ -171,7 +171,8 @@ func TestLeaderOnlyChangeReportsNoLeaderBeforeTheCallersDeadline(t *testing.T) {
 	})
 }
 
-// TestLeaderOnlyReadIsRepeatedIfTheConnectionFails forwards a read to a leader that has exited.
+// TestLeaderOnlyReadIsRepeatedIfTheConnectionFails forwards a read to a leader that has exited. The
+// read fails with the cause if no successor is elected, and succeeds otherwise.
 func TestLeaderOnlyReadIsRepeatedIfTheConnectionFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
@@ -183,6 +184,11 @@ func TestLeaderOnlyReadIsRepeatedIfTheConnectionFails(t *testing.T) {
 		t.Cleanup(func() { _ = exited.Close() })
 		follower, successor := switchoverHarness(t), switchoverHarness(t)
 		follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", exited })
+		_, err = follower.admin.ExplainMaster(t.Context(), &sentinelv1.ExplainMasterRequest{Name: "m"})
+		want := "the connection to the leader failed (connection refused);"
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v; want an error with %q", err, want)
+		}
 		time.AfterFunc(leaderSearchTimeout/2, func() {
 			follower.node.Set(func(b *fakenode.Behavior) { b.Leader = successor.conn })
 		})
