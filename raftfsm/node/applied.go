@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,7 +32,7 @@ const appliedSyncInterval = time.Second
 // cache immediately, where it survives a process crash, and is fsynced within
 // [appliedSyncInterval].
 type appliedFile struct {
-	f     *os.File
+	f     File
 	index uint64
 	known bool
 
@@ -46,16 +44,12 @@ type appliedFile struct {
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
-// openApplied opens or creates the file of the applied index in dir, and starts the goroutine that
-// fsyncs it. If the file is empty or corrupt, the index is unknown.
-func openApplied(dir string) (*appliedFile, error) {
-	f, err := os.OpenFile(filepath.Join(dir, appliedName), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("applied index: %w", err)
-	}
+// newAppliedFile reads the applied index from f, and starts the goroutine that fsyncs it. If the file
+// is empty or corrupt, the index is unknown. After an error, f is closed.
+func newAppliedFile(f File) (*appliedFile, error) {
 	a := &appliedFile{f: f, stop: make(chan struct{})}
 	var b [12]byte
-	_, err = f.ReadAt(b[:], 0)
+	_, err := f.ReadAt(b[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
 		_ = f.Close()
 		return nil, fmt.Errorf("applied index: %w", err)

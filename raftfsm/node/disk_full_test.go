@@ -197,7 +197,7 @@ func TestIncompleteLogFileIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		st, err := openStoresIn(dir, slog.New(slog.DiscardHandler))
+		st, err := openStoresIn(dir, slog.New(slog.DiscardHandler), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

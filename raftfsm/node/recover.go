@@ -74,7 +74,7 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	case rec.ClusterID == "":
 		return nil, fmt.Errorf("%w in %s: node %s never belonged to a cluster", ErrNothingToRecover, o.Dir, rec.RaftID)
 	}
-	if r.st, err = openStoresIn(o.Dir, o.Log); err != nil {
+	if r.st, err = openStoresIn(o.Dir, o.Log, nil); err != nil {
 		return nil, err
 	}
 	if err = r.readState(); err != nil {

@@ -341,9 +341,5 @@ func (n *Node) openStores() (*stores, error) {
 		mem := raft.NewInmemStore()
 		return &stores{logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), applied: &appliedMemory{}}, nil
 	}
-	st, err := openStoresIn(n.o.Dir, n.log)
-	if err == nil && n.o.WrapStores != nil {
-		st.logs, st.stable = n.o.WrapStores(st.logs, st.stable)
-	}
-	return st, err
+	return openStoresIn(n.o.Dir, n.log, n.o.WrapStores)
 }

@@ -45,12 +45,29 @@ const (
 	appliedName   = "applied"
 )
 
-// WrapStores returns replacements for a node's log store and for its store of the term and vote.
-type WrapStores func(raft.LogStore, raft.StableStore) (raft.LogStore, raft.StableStore)
+// Disk holds the stores through which a node writes its Raft state.
+type Disk struct {
+	Logs      raft.LogStore
+	Stable    raft.StableStore
+	Snapshots raft.SnapshotStore
+	// Applied is the file of the applied index.
+	Applied File
+}
+
+// File is the part of [os.File] that the applied index needs.
+type File interface {
+	io.ReaderAt
+	io.WriterAt
+	io.Closer
+	Sync() error
+}
+
+// WrapStores returns replacements for a node's stores.
+type WrapStores func(Disk) Disk
 
 // openStoresIn opens or creates the stores in a data directory. It deletes unfinished snapshots,
-// and a log file that is too short to be valid.
-func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
+// and a log file that is too short to be valid. wrap may be nil.
+func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (*stores, error) {
 	path := filepath.Join(dir, logName)
 	if info, err := os.Stat(path); err == nil && info.Size() < minLogFileSize {
 		// A full disk or a machine crash interrupted the creation of the file. If removing it
@@ -68,15 +85,24 @@ func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	case err != nil:
 		return nil, fmt.Errorf("open log %s: %w", path, err)
 	}
-	st := &stores{logs: bolt, stable: bolt, closers: []io.Closer{bolt}}
-	if st.snaps, err = openSnapshotStore(dir, log); err != nil {
-		return nil, errors.Join(fmt.Errorf("snapshots in %s: %w", dir, err), st.Close())
+	disk := Disk{Logs: bolt, Stable: bolt}
+	if disk.Snapshots, err = openSnapshotStore(dir, log); err != nil {
+		return nil, errors.Join(fmt.Errorf("snapshots in %s: %w", dir, err), bolt.Close())
 	}
-	if st.applied, err = openApplied(dir); err != nil {
-		return nil, errors.Join(err, st.Close())
+	if disk.Applied, err = os.OpenFile(filepath.Join(dir, appliedName), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return nil, errors.Join(fmt.Errorf("applied index: %w", err), bolt.Close())
 	}
-	st.closers = append(st.closers, st.applied)
-	return st, nil
+	if wrap != nil {
+		disk = wrap(disk)
+	}
+	applied, err := newAppliedFile(disk.Applied)
+	if err != nil {
+		return nil, errors.Join(err, bolt.Close())
+	}
+	return &stores{
+		logs: disk.Logs, stable: disk.Stable, snaps: disk.Snapshots, applied: applied,
+		closers: []io.Closer{bolt, applied},
+	}, nil
 }
 
 // Close closes the stores in reverse order.

@@ -23,7 +23,7 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n1")
 	open := func() *stores {
 		t.Helper()
-		st, err := openStoresIn(dir, log)
+		st, err := openStoresIn(dir, log, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,9 +25,10 @@ type diskFault struct {
 
 // wrapStores returns a hook that subjects the Raft stores of process p to the disk's faults.
 func (d *disk) wrapStores(p *process) node.WrapStores {
-	return func(logs raft.LogStore, stable raft.StableStore) (raft.LogStore, raft.StableStore) {
-		s := faultyStores{logs, stable, d, p}
-		return s, s
+	return func(stores node.Disk) node.Disk {
+		s := faultyStores{stores.Logs, stores.Stable, d, p}
+		stores.Logs, stores.Stable = s, s
+		return stores
 	}
 }
 
