@@ -54,7 +54,8 @@ type NodeStatus struct {
 	// more than five minutes. It maps each Raft ID to how far that clock is ahead.
 	SkewedClocks map[string]time.Duration
 	// Waiting is the reason why the node has no cluster yet. It is empty once the node has one.
-	Waiting string
+	Waiting   string
+	Integrity Integrity
 }
 
 // addForNode adds a finding about the named node. The message must name the node itself.
