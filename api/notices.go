@@ -186,7 +186,7 @@ func Payload(e raftfsm.Event) string {
 		return strconv.FormatUint(e.Epoch, 10)
 	case raftfsm.EventNode, raftfsm.EventNodeGone:
 		return joinFields("sentinel", e.Detail, hostPort(e.Instance))
-	case raftfsm.EventDrain, raftfsm.EventDrainEnd:
+	case raftfsm.EventDrain, raftfsm.EventDrainEnd, raftfsm.EventNodeRepaired:
 		// The detail is the node's name and the reason.
 		return joinFields("sentinel", e.Detail)
 	case raftfsm.EventZoneDrain, raftfsm.EventZoneDrainEnd:

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -61,8 +62,26 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	d.reassignZones()
 	if !known {
 		d.emit(Event{Kind: EventNode, Node: id, Instance: next.RESP, Detail: next.NodeID})
+		d.recordRepair(&next, c.GetRepair())
 	}
 	return accept()
+}
+
+// recordRepair announces that a new member is a node that has repaired itself, and drains it if its
+// predecessor was drained. It does nothing if repair is nil.
+func (d *draft) recordRepair(n *Node, repair *raftlogv1.NodeRepair) {
+	if repair == nil {
+		return
+	}
+	d.emit(Event{
+		Kind: EventNodeRepaired, Node: n.RaftID,
+		Detail: fmt.Sprintf("%s %s; its former data is in %s",
+			n.NodeID, truncateText(repair.GetCause()), truncateText(repair.GetSetAside())),
+	})
+	if repair.GetDrained() {
+		// If no other voter may lead, the drain is refused, and the node is registered without it.
+		_ = d.drainNode(&raftlogv1.DrainNode{Node: n.RaftID, Reason: repair.GetDrainReason()})
+	}
 }
 
 // drainNode marks a member as drained, so that it does not lead, or removes the mark. It refuses to

@@ -41,6 +41,7 @@ const (
 	EventNodeGone         = "-sentinel"
 	EventDrain            = "+node-drain"
 	EventDrainEnd         = "-node-drain"
+	EventNodeRepaired     = "+node-repaired"
 	EventZoneDrain        = "+zone-drain"
 	EventZoneDrainEnd     = "-zone-drain"
 	EventReportsExpired   = "+reports-expired"

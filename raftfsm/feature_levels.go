@@ -1,7 +1,7 @@
 package raftfsm
 
 // Level is the feature level of this build: the highest command level that it can apply.
-const Level = 13
+const Level = 14
 
 // Each constant below is the first feature level that has the behavior it is named after. Nodes of
 // different releases must apply an entry identically, so a released value must never change.
@@ -199,4 +199,10 @@ const (
 	// demotedMasterFenceLevel lets an automatic failover ignore the fence of a master that has become a
 	// replica.
 	demotedMasterFenceLevel = 13
+)
+
+// Level 14 added the record of a node's repair.
+const (
+	// NodeRepairLevel lets a registration report that the node has repaired itself.
+	NodeRepairLevel = 14
 )

@@ -18,6 +18,9 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 // featureOf returns the level that a command needs, and a description of the feature that needs it,
 // for error messages.
 func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
+	if c.GetRegisterNode().GetRepair() != nil {
+		return NodeRepairLevel, "recording the repair of a node"
+	}
 	if usesZones(c) {
 		return ZonesLevel, "zones"
 	}
@@ -36,7 +39,7 @@ func usesZones(c *raftlogv1.Command) bool {
 		len(c.GetRestore().GetZones()) > 0 || slices.ContainsFunc(c.GetStateFacts().GetInstances(), reportsZone)
 }
 
-// featureOfOp is like featureOf, but ignores zones and the command's precondition.
+// featureOfOp is like featureOf, but ignores repairs, zones and the command's precondition.
 func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:

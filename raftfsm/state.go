@@ -397,6 +397,9 @@ func (s *State) RecoveredFrom(id string) bool {
 // Epoch returns the highest epoch that has been assigned.
 func (s *State) Epoch() uint64 { return s.epoch }
 
+// Term returns the Raft term of the latest leader that has committed a Mark entry.
+func (s *State) Term() uint64 { return s.term }
+
 // Delivered returns the cursor of the webhooks: every event up to it has been delivered.
 func (s *State) Delivered() Cursor { return s.delivered }
 

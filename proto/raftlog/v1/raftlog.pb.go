@@ -1875,7 +1875,9 @@ type RegisterNode struct {
 	Version  string   `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	MaxLevel uint32   `protobuf:"varint,8,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
 	// Level 12. Empty if the node has no zone.
-	Zone          string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,9,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Level 14. Set if the node has joined in order to repair itself. Only its first registration has an effect.
+	Repair        *NodeRepair `protobuf:"bytes,10,opt,name=repair,proto3" json:"repair,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1973,6 +1975,85 @@ func (x *RegisterNode) GetZone() string {
 	return ""
 }
 
+func (x *RegisterNode) GetRepair() *NodeRepair {
+	if x != nil {
+		return x.Repair
+	}
+	return nil
+}
+
+// NodeRepair describes how a node has repaired itself.
+type NodeRepair struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the node needed a repair.
+	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The directory with the node's former data.
+	SetAside string `protobuf:"bytes,2,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// The node was drained, and stays drained.
+	Drained       bool   `protobuf:"varint,3,opt,name=drained,proto3" json:"drained,omitempty"`
+	DrainReason   string `protobuf:"bytes,4,opt,name=drain_reason,json=drainReason,proto3" json:"drain_reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeRepair) Reset() {
+	*x = NodeRepair{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeRepair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeRepair) ProtoMessage() {}
+
+func (x *NodeRepair) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeRepair.ProtoReflect.Descriptor instead.
+func (*NodeRepair) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *NodeRepair) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *NodeRepair) GetSetAside() string {
+	if x != nil {
+		return x.SetAside
+	}
+	return ""
+}
+
+func (x *NodeRepair) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+func (x *NodeRepair) GetDrainReason() string {
+	if x != nil {
+		return x.DrainReason
+	}
+	return ""
+}
+
 // SetFeatureLevel raises the level at which commands may be proposed.
 type SetFeatureLevel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1983,7 +2064,7 @@ type SetFeatureLevel struct {
 
 func (x *SetFeatureLevel) Reset() {
 	*x = SetFeatureLevel{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2076,7 @@ func (x *SetFeatureLevel) String() string {
 func (*SetFeatureLevel) ProtoMessage() {}
 
 func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2089,7 @@ func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFeatureLevel.ProtoReflect.Descriptor instead.
 func (*SetFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SetFeatureLevel) GetLevel() uint32 {
@@ -2032,7 +2113,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2125,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2138,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -2110,7 +2191,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2203,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2216,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Restore) GetEra() string {
@@ -2248,7 +2329,7 @@ type Monitor struct {
 
 func (x *Monitor) Reset() {
 	*x = Monitor{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2341,7 @@ func (x *Monitor) String() string {
 func (*Monitor) ProtoMessage() {}
 
 func (x *Monitor) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2354,7 @@ func (x *Monitor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Monitor.ProtoReflect.Descriptor instead.
 func (*Monitor) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Monitor) GetName() string {
@@ -2356,7 +2437,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2449,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2462,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Remove) GetName() string {
@@ -2406,7 +2487,7 @@ type Set struct {
 
 func (x *Set) Reset() {
 	*x = Set{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2499,7 @@ func (x *Set) String() string {
 func (*Set) ProtoMessage() {}
 
 func (x *Set) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2512,7 @@ func (x *Set) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Set.ProtoReflect.Descriptor instead.
 func (*Set) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{13}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Set) GetName() string {
@@ -2472,7 +2553,7 @@ type Reset struct {
 
 func (x *Reset) Reset() {
 	*x = Reset{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2565,7 @@ func (x *Reset) String() string {
 func (*Reset) ProtoMessage() {}
 
 func (x *Reset) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2578,7 @@ func (x *Reset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reset.ProtoReflect.Descriptor instead.
 func (*Reset) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{14}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Reset) GetPattern() string {
@@ -2518,7 +2599,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2611,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2624,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{15}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Forget) GetName() string {
@@ -2575,7 +2656,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2587,7 +2668,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2600,7 +2681,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{16}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Pause) GetName() string {
@@ -2651,7 +2732,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +2744,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +2757,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{17}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Resume) GetName() string {
@@ -2735,7 +2816,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2828,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2841,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{18}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Hold) GetName() string {
@@ -2806,7 +2887,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +2899,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +2912,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{19}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Settle) GetName() string {
@@ -2882,7 +2963,7 @@ type Maintain struct {
 
 func (x *Maintain) Reset() {
 	*x = Maintain{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2975,7 @@ func (x *Maintain) String() string {
 func (*Maintain) ProtoMessage() {}
 
 func (x *Maintain) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2988,7 @@ func (x *Maintain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintain.ProtoReflect.Descriptor instead.
 func (*Maintain) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{20}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Maintain) GetInstance() *Address {
@@ -2964,7 +3045,7 @@ type SetZone struct {
 
 func (x *SetZone) Reset() {
 	*x = SetZone{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2976,7 +3057,7 @@ func (x *SetZone) String() string {
 func (*SetZone) ProtoMessage() {}
 
 func (x *SetZone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2989,7 +3070,7 @@ func (x *SetZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetZone.ProtoReflect.Descriptor instead.
 func (*SetZone) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetZone) GetName() string {
@@ -3018,7 +3099,7 @@ type DrainZone struct {
 
 func (x *DrainZone) Reset() {
 	*x = DrainZone{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3111,7 @@ func (x *DrainZone) String() string {
 func (*DrainZone) ProtoMessage() {}
 
 func (x *DrainZone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3124,7 @@ func (x *DrainZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZone.ProtoReflect.Descriptor instead.
 func (*DrainZone) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainZone) GetZone() string {
@@ -3082,7 +3163,7 @@ type SuspendFailback struct {
 
 func (x *SuspendFailback) Reset() {
 	*x = SuspendFailback{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3175,7 @@ func (x *SuspendFailback) String() string {
 func (*SuspendFailback) ProtoMessage() {}
 
 func (x *SuspendFailback) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3188,7 @@ func (x *SuspendFailback) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendFailback.ProtoReflect.Descriptor instead.
 func (*SuspendFailback) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SuspendFailback) GetMaster() string {
@@ -3152,7 +3233,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3245,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3258,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Configure) GetSettings() []*OptionValue {
@@ -3206,7 +3287,7 @@ type SetUser struct {
 
 func (x *SetUser) Reset() {
 	*x = SetUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3299,7 @@ func (x *SetUser) String() string {
 func (*SetUser) ProtoMessage() {}
 
 func (x *SetUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3312,7 @@ func (x *SetUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUser.ProtoReflect.Descriptor instead.
 func (*SetUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetUser) GetName() string {
@@ -3264,7 +3345,7 @@ type SetProxy struct {
 
 func (x *SetProxy) Reset() {
 	*x = SetProxy{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3357,7 @@ func (x *SetProxy) String() string {
 func (*SetProxy) ProtoMessage() {}
 
 func (x *SetProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3370,7 @@ func (x *SetProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProxy.ProtoReflect.Descriptor instead.
 func (*SetProxy) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetProxy) GetHost() string {
@@ -3336,7 +3417,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3429,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3442,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Verdict) GetMaster() string {
@@ -3414,7 +3495,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3426,7 +3507,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3439,7 +3520,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Report) GetNode() string {
@@ -3481,7 +3562,7 @@ type ExpireReports struct {
 
 func (x *ExpireReports) Reset() {
 	*x = ExpireReports{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3574,7 @@ func (x *ExpireReports) String() string {
 func (*ExpireReports) ProtoMessage() {}
 
 func (x *ExpireReports) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3587,7 @@ func (x *ExpireReports) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireReports.ProtoReflect.Descriptor instead.
 func (*ExpireReports) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExpireReports) GetNode() string {
@@ -3548,7 +3629,7 @@ type InstanceFacts struct {
 
 func (x *InstanceFacts) Reset() {
 	*x = InstanceFacts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3560,7 +3641,7 @@ func (x *InstanceFacts) String() string {
 func (*InstanceFacts) ProtoMessage() {}
 
 func (x *InstanceFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3573,7 +3654,7 @@ func (x *InstanceFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFacts.ProtoReflect.Descriptor instead.
 func (*InstanceFacts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InstanceFacts) GetAddress() *Address {
@@ -3663,7 +3744,7 @@ type StateFacts struct {
 
 func (x *StateFacts) Reset() {
 	*x = StateFacts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3756,7 @@ func (x *StateFacts) String() string {
 func (*StateFacts) ProtoMessage() {}
 
 func (x *StateFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3769,7 @@ func (x *StateFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFacts.ProtoReflect.Descriptor instead.
 func (*StateFacts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StateFacts) GetMaster() string {
@@ -3737,7 +3818,7 @@ type ResolvedHost struct {
 
 func (x *ResolvedHost) Reset() {
 	*x = ResolvedHost{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3830,7 @@ func (x *ResolvedHost) String() string {
 func (*ResolvedHost) ProtoMessage() {}
 
 func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3843,7 @@ func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvedHost.ProtoReflect.Descriptor instead.
 func (*ResolvedHost) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResolvedHost) GetAddress() *Address {
@@ -3791,7 +3872,7 @@ type ResolveHosts struct {
 
 func (x *ResolveHosts) Reset() {
 	*x = ResolveHosts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3803,7 +3884,7 @@ func (x *ResolveHosts) String() string {
 func (*ResolveHosts) ProtoMessage() {}
 
 func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3816,7 +3897,7 @@ func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveHosts.ProtoReflect.Descriptor instead.
 func (*ResolveHosts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResolveHosts) GetMaster() string {
@@ -3863,7 +3944,7 @@ type Candidate struct {
 
 func (x *Candidate) Reset() {
 	*x = Candidate{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3875,7 +3956,7 @@ func (x *Candidate) String() string {
 func (*Candidate) ProtoMessage() {}
 
 func (x *Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3888,7 +3969,7 @@ func (x *Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidate.ProtoReflect.Descriptor instead.
 func (*Candidate) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Candidate) GetAddress() *Address {
@@ -3977,7 +4058,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4070,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4083,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Step) GetName() string {
@@ -4080,7 +4161,7 @@ type BeginFailover struct {
 
 func (x *BeginFailover) Reset() {
 	*x = BeginFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4173,7 @@ func (x *BeginFailover) String() string {
 func (*BeginFailover) ProtoMessage() {}
 
 func (x *BeginFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4186,7 @@ func (x *BeginFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginFailover.ProtoReflect.Descriptor instead.
 func (*BeginFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BeginFailover) GetMaster() string {
@@ -4261,7 +4342,7 @@ type SwitchMaster struct {
 
 func (x *SwitchMaster) Reset() {
 	*x = SwitchMaster{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4354,7 @@ func (x *SwitchMaster) String() string {
 func (*SwitchMaster) ProtoMessage() {}
 
 func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4367,7 @@ func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchMaster.ProtoReflect.Descriptor instead.
 func (*SwitchMaster) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SwitchMaster) GetMaster() string {
@@ -4357,7 +4438,7 @@ type RecordStep struct {
 
 func (x *RecordStep) Reset() {
 	*x = RecordStep{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4450,7 @@ func (x *RecordStep) String() string {
 func (*RecordStep) ProtoMessage() {}
 
 func (x *RecordStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4463,7 @@ func (x *RecordStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStep.ProtoReflect.Descriptor instead.
 func (*RecordStep) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordStep) GetMaster() string {
@@ -4417,7 +4498,7 @@ type MarkDrill struct {
 
 func (x *MarkDrill) Reset() {
 	*x = MarkDrill{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4510,7 @@ func (x *MarkDrill) String() string {
 func (*MarkDrill) ProtoMessage() {}
 
 func (x *MarkDrill) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4523,7 @@ func (x *MarkDrill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrill.ProtoReflect.Descriptor instead.
 func (*MarkDrill) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MarkDrill) GetMaster() string {
@@ -4470,7 +4551,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4482,7 +4563,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4495,7 +4576,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Loss) GetKind() LossKind {
@@ -4526,7 +4607,7 @@ type EndFailover struct {
 
 func (x *EndFailover) Reset() {
 	*x = EndFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +4619,7 @@ func (x *EndFailover) String() string {
 func (*EndFailover) ProtoMessage() {}
 
 func (x *EndFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +4632,7 @@ func (x *EndFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndFailover.ProtoReflect.Descriptor instead.
 func (*EndFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *EndFailover) GetMaster() string {
@@ -4604,7 +4685,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +4697,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +4710,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Adopt) GetMaster() string {
@@ -4690,7 +4771,7 @@ type Correct struct {
 
 func (x *Correct) Reset() {
 	*x = Correct{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4702,7 +4783,7 @@ func (x *Correct) String() string {
 func (*Correct) ProtoMessage() {}
 
 func (x *Correct) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4715,7 +4796,7 @@ func (x *Correct) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correct.ProtoReflect.Descriptor instead.
 func (*Correct) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Correct) GetMaster() string {
@@ -4800,7 +4881,7 @@ type KeptFiles struct {
 
 func (x *KeptFiles) Reset() {
 	*x = KeptFiles{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +4893,7 @@ func (x *KeptFiles) String() string {
 func (*KeptFiles) ProtoMessage() {}
 
 func (x *KeptFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +4906,7 @@ func (x *KeptFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptFiles.ProtoReflect.Descriptor instead.
 func (*KeptFiles) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *KeptFiles) GetPaths() []string {
@@ -4861,7 +4942,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4873,7 +4954,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4886,7 +4967,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Fence) GetMaster() string {
@@ -4944,7 +5025,7 @@ type WriteLimits struct {
 
 func (x *WriteLimits) Reset() {
 	*x = WriteLimits{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4956,7 +5037,7 @@ func (x *WriteLimits) String() string {
 func (*WriteLimits) ProtoMessage() {}
 
 func (x *WriteLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4969,7 +5050,7 @@ func (x *WriteLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteLimits.ProtoReflect.Descriptor instead.
 func (*WriteLimits) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WriteLimits) GetInstance() *Address {
@@ -5011,7 +5092,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5104,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5117,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Await) GetMaster() string {
@@ -5112,7 +5193,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5205,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5218,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Branch) GetReplId() string {
@@ -5250,7 +5331,7 @@ type QuarantineRecord struct {
 
 func (x *QuarantineRecord) Reset() {
 	*x = QuarantineRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5262,7 +5343,7 @@ func (x *QuarantineRecord) String() string {
 func (*QuarantineRecord) ProtoMessage() {}
 
 func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5275,7 +5356,7 @@ func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
 func (*QuarantineRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *QuarantineRecord) GetCause() QuarantineCause {
@@ -5333,7 +5414,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5345,7 +5426,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5358,7 +5439,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Quarantine) GetMaster() string {
@@ -5403,7 +5484,7 @@ type EndQuarantine struct {
 
 func (x *EndQuarantine) Reset() {
 	*x = EndQuarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5496,7 @@ func (x *EndQuarantine) String() string {
 func (*EndQuarantine) ProtoMessage() {}
 
 func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5509,7 @@ func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
 func (*EndQuarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EndQuarantine) GetMaster() string {
@@ -5474,7 +5555,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5486,7 +5567,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5499,7 +5580,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Detach) GetMaster() string {
@@ -5550,7 +5631,7 @@ type SetRedisUsers struct {
 
 func (x *SetRedisUsers) Reset() {
 	*x = SetRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5562,7 +5643,7 @@ func (x *SetRedisUsers) String() string {
 func (*SetRedisUsers) ProtoMessage() {}
 
 func (x *SetRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5575,7 +5656,7 @@ func (x *SetRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRedisUsers.ProtoReflect.Descriptor instead.
 func (*SetRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetRedisUsers) GetMaster() string {
@@ -5631,7 +5712,7 @@ type RedisUser struct {
 
 func (x *RedisUser) Reset() {
 	*x = RedisUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5724,7 @@ func (x *RedisUser) String() string {
 func (*RedisUser) ProtoMessage() {}
 
 func (x *RedisUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5737,7 @@ func (x *RedisUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUser.ProtoReflect.Descriptor instead.
 func (*RedisUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RedisUser) GetName() []byte {
@@ -5687,7 +5768,7 @@ type UserDeviation struct {
 
 func (x *UserDeviation) Reset() {
 	*x = UserDeviation{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5699,7 +5780,7 @@ func (x *UserDeviation) String() string {
 func (*UserDeviation) ProtoMessage() {}
 
 func (x *UserDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5712,7 +5793,7 @@ func (x *UserDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserDeviation.ProtoReflect.Descriptor instead.
 func (*UserDeviation) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *UserDeviation) GetName() []byte {
@@ -5748,7 +5829,7 @@ type RevertedRedisUsers struct {
 
 func (x *RevertedRedisUsers) Reset() {
 	*x = RevertedRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5760,7 +5841,7 @@ func (x *RevertedRedisUsers) String() string {
 func (*RevertedRedisUsers) ProtoMessage() {}
 
 func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5773,7 +5854,7 @@ func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedRedisUsers.ProtoReflect.Descriptor instead.
 func (*RevertedRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RevertedRedisUsers) GetMaster() string {
@@ -5811,7 +5892,7 @@ type RedisUsersRecord struct {
 
 func (x *RedisUsersRecord) Reset() {
 	*x = RedisUsersRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5823,7 +5904,7 @@ func (x *RedisUsersRecord) String() string {
 func (*RedisUsersRecord) ProtoMessage() {}
 
 func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5836,7 +5917,7 @@ func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUsersRecord.ProtoReflect.Descriptor instead.
 func (*RedisUsersRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RedisUsersRecord) GetVersion() uint64 {
@@ -5887,7 +5968,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5899,7 +5980,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5912,7 +5993,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Guess) GetMaster() string {
@@ -5963,7 +6044,7 @@ type SyncSet struct {
 
 func (x *SyncSet) Reset() {
 	*x = SyncSet{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6056,7 @@ func (x *SyncSet) String() string {
 func (*SyncSet) ProtoMessage() {}
 
 func (x *SyncSet) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6069,7 @@ func (x *SyncSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
 func (*SyncSet) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SyncSet) GetMaster() string {
@@ -6056,7 +6137,7 @@ type SyncReplica struct {
 
 func (x *SyncReplica) Reset() {
 	*x = SyncReplica{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6068,7 +6149,7 @@ func (x *SyncReplica) String() string {
 func (*SyncReplica) ProtoMessage() {}
 
 func (x *SyncReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6081,7 +6162,7 @@ func (x *SyncReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
 func (*SyncReplica) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SyncReplica) GetAddress() *Address {
@@ -6131,7 +6212,7 @@ type SetCompatibility struct {
 
 func (x *SetCompatibility) Reset() {
 	*x = SetCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6143,7 +6224,7 @@ func (x *SetCompatibility) String() string {
 func (*SetCompatibility) ProtoMessage() {}
 
 func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6156,7 +6237,7 @@ func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCompatibility.ProtoReflect.Descriptor instead.
 func (*SetCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetCompatibility) GetMaster() string {
@@ -6191,7 +6272,7 @@ type InstanceCompatibility struct {
 
 func (x *InstanceCompatibility) Reset() {
 	*x = InstanceCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6203,7 +6284,7 @@ func (x *InstanceCompatibility) String() string {
 func (*InstanceCompatibility) ProtoMessage() {}
 
 func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6216,7 +6297,7 @@ func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceCompatibility.ProtoReflect.Descriptor instead.
 func (*InstanceCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *InstanceCompatibility) GetAddress() *Address {
@@ -6253,7 +6334,7 @@ type Compatibility struct {
 
 func (x *Compatibility) Reset() {
 	*x = Compatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6265,7 +6346,7 @@ func (x *Compatibility) String() string {
 func (*Compatibility) ProtoMessage() {}
 
 func (x *Compatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6278,7 +6359,7 @@ func (x *Compatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compatibility.ProtoReflect.Descriptor instead.
 func (*Compatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Compatibility) GetRunId() string {
@@ -6348,7 +6429,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6360,7 +6441,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6373,7 +6454,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -6430,7 +6511,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6523,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6536,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -6608,7 +6689,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6620,7 +6701,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6633,7 +6714,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -6683,7 +6764,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6695,7 +6776,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6708,7 +6789,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RaftServer) GetId() string {
@@ -6749,7 +6830,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6761,7 +6842,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6774,7 +6855,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6876,7 +6957,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +6969,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +6982,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -6933,7 +7014,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6945,7 +7026,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6958,7 +7039,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -7000,7 +7081,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7093,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7106,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -7078,7 +7159,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7090,7 +7171,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7103,7 +7184,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -7275,7 +7356,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7287,7 +7368,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7300,7 +7381,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -7381,7 +7462,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7393,7 +7474,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7406,7 +7487,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -7568,7 +7649,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7580,7 +7661,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7593,7 +7674,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -7882,7 +7963,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7894,7 +7975,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7907,7 +7988,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -7979,7 +8060,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7991,7 +8072,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8004,7 +8085,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -8077,7 +8158,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8089,7 +8170,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8102,7 +8183,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -8387,7 +8468,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fFoundCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
-	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\"\xaf\x02\n" +
+	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\"\xdf\x02\n" +
 	"\fRegisterNode\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12'\n" +
@@ -8397,7 +8478,15 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04http\x18\x06 \x01(\v2\x13.raftlog.v1.AddressR\x04http\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x1b\n" +
 	"\tmax_level\x18\b \x01(\rR\bmaxLevel\x12\x12\n" +
-	"\x04zone\x18\t \x01(\tR\x04zone\"'\n" +
+	"\x04zone\x18\t \x01(\tR\x04zone\x12.\n" +
+	"\x06repair\x18\n" +
+	" \x01(\v2\x16.raftlog.v1.NodeRepairR\x06repair\"|\n" +
+	"\n" +
+	"NodeRepair\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x1b\n" +
+	"\tset_aside\x18\x02 \x01(\tR\bsetAside\x12\x18\n" +
+	"\adrained\x18\x03 \x01(\bR\adrained\x12!\n" +
+	"\fdrain_reason\x18\x04 \x01(\tR\vdrainReason\"'\n" +
 	"\x0fSetFeatureLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\"I\n" +
 	"\tDrainNode\x12\x12\n" +
@@ -9094,7 +9183,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),                    // 0: raftlog.v1.Cause
 	(ZoneSource)(0),               // 1: raftlog.v1.ZoneSource
@@ -9116,77 +9205,78 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Mark)(nil),                  // 17: raftlog.v1.Mark
 	(*FoundCluster)(nil),          // 18: raftlog.v1.FoundCluster
 	(*RegisterNode)(nil),          // 19: raftlog.v1.RegisterNode
-	(*SetFeatureLevel)(nil),       // 20: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),             // 21: raftlog.v1.DrainNode
-	(*Restore)(nil),               // 22: raftlog.v1.Restore
-	(*Monitor)(nil),               // 23: raftlog.v1.Monitor
-	(*Remove)(nil),                // 24: raftlog.v1.Remove
-	(*Set)(nil),                   // 25: raftlog.v1.Set
-	(*Reset)(nil),                 // 26: raftlog.v1.Reset
-	(*Forget)(nil),                // 27: raftlog.v1.Forget
-	(*Pause)(nil),                 // 28: raftlog.v1.Pause
-	(*Resume)(nil),                // 29: raftlog.v1.Resume
-	(*Hold)(nil),                  // 30: raftlog.v1.Hold
-	(*Settle)(nil),                // 31: raftlog.v1.Settle
-	(*Maintain)(nil),              // 32: raftlog.v1.Maintain
-	(*SetZone)(nil),               // 33: raftlog.v1.SetZone
-	(*DrainZone)(nil),             // 34: raftlog.v1.DrainZone
-	(*SuspendFailback)(nil),       // 35: raftlog.v1.SuspendFailback
-	(*Configure)(nil),             // 36: raftlog.v1.Configure
-	(*SetUser)(nil),               // 37: raftlog.v1.SetUser
-	(*SetProxy)(nil),              // 38: raftlog.v1.SetProxy
-	(*Verdict)(nil),               // 39: raftlog.v1.Verdict
-	(*Report)(nil),                // 40: raftlog.v1.Report
-	(*ExpireReports)(nil),         // 41: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),         // 42: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),            // 43: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),          // 44: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),          // 45: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),             // 46: raftlog.v1.Candidate
-	(*Step)(nil),                  // 47: raftlog.v1.Step
-	(*BeginFailover)(nil),         // 48: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),          // 49: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),            // 50: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),             // 51: raftlog.v1.MarkDrill
-	(*Loss)(nil),                  // 52: raftlog.v1.Loss
-	(*EndFailover)(nil),           // 53: raftlog.v1.EndFailover
-	(*Adopt)(nil),                 // 54: raftlog.v1.Adopt
-	(*Correct)(nil),               // 55: raftlog.v1.Correct
-	(*KeptFiles)(nil),             // 56: raftlog.v1.KeptFiles
-	(*Fence)(nil),                 // 57: raftlog.v1.Fence
-	(*WriteLimits)(nil),           // 58: raftlog.v1.WriteLimits
-	(*Await)(nil),                 // 59: raftlog.v1.Await
-	(*Branch)(nil),                // 60: raftlog.v1.Branch
-	(*QuarantineRecord)(nil),      // 61: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),            // 62: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),         // 63: raftlog.v1.EndQuarantine
-	(*Detach)(nil),                // 64: raftlog.v1.Detach
-	(*SetRedisUsers)(nil),         // 65: raftlog.v1.SetRedisUsers
-	(*RedisUser)(nil),             // 66: raftlog.v1.RedisUser
-	(*UserDeviation)(nil),         // 67: raftlog.v1.UserDeviation
-	(*RevertedRedisUsers)(nil),    // 68: raftlog.v1.RevertedRedisUsers
-	(*RedisUsersRecord)(nil),      // 69: raftlog.v1.RedisUsersRecord
-	(*Guess)(nil),                 // 70: raftlog.v1.Guess
-	(*SyncSet)(nil),               // 71: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),           // 72: raftlog.v1.SyncReplica
-	(*SetCompatibility)(nil),      // 73: raftlog.v1.SetCompatibility
-	(*InstanceCompatibility)(nil), // 74: raftlog.v1.InstanceCompatibility
-	(*Compatibility)(nil),         // 75: raftlog.v1.Compatibility
-	(*Delivered)(nil),             // 76: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),        // 77: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),                // 78: raftlog.v1.Backup
-	(*RaftServer)(nil),            // 79: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),        // 80: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),       // 81: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),            // 82: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),       // 83: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),           // 84: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),            // 85: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),        // 86: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),        // 87: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),           // 88: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),        // 89: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),          // 90: raftlog.v1.MasterRecord
+	(*NodeRepair)(nil),            // 20: raftlog.v1.NodeRepair
+	(*SetFeatureLevel)(nil),       // 21: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),             // 22: raftlog.v1.DrainNode
+	(*Restore)(nil),               // 23: raftlog.v1.Restore
+	(*Monitor)(nil),               // 24: raftlog.v1.Monitor
+	(*Remove)(nil),                // 25: raftlog.v1.Remove
+	(*Set)(nil),                   // 26: raftlog.v1.Set
+	(*Reset)(nil),                 // 27: raftlog.v1.Reset
+	(*Forget)(nil),                // 28: raftlog.v1.Forget
+	(*Pause)(nil),                 // 29: raftlog.v1.Pause
+	(*Resume)(nil),                // 30: raftlog.v1.Resume
+	(*Hold)(nil),                  // 31: raftlog.v1.Hold
+	(*Settle)(nil),                // 32: raftlog.v1.Settle
+	(*Maintain)(nil),              // 33: raftlog.v1.Maintain
+	(*SetZone)(nil),               // 34: raftlog.v1.SetZone
+	(*DrainZone)(nil),             // 35: raftlog.v1.DrainZone
+	(*SuspendFailback)(nil),       // 36: raftlog.v1.SuspendFailback
+	(*Configure)(nil),             // 37: raftlog.v1.Configure
+	(*SetUser)(nil),               // 38: raftlog.v1.SetUser
+	(*SetProxy)(nil),              // 39: raftlog.v1.SetProxy
+	(*Verdict)(nil),               // 40: raftlog.v1.Verdict
+	(*Report)(nil),                // 41: raftlog.v1.Report
+	(*ExpireReports)(nil),         // 42: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),         // 43: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),            // 44: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),          // 45: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),          // 46: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),             // 47: raftlog.v1.Candidate
+	(*Step)(nil),                  // 48: raftlog.v1.Step
+	(*BeginFailover)(nil),         // 49: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),          // 50: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),            // 51: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),             // 52: raftlog.v1.MarkDrill
+	(*Loss)(nil),                  // 53: raftlog.v1.Loss
+	(*EndFailover)(nil),           // 54: raftlog.v1.EndFailover
+	(*Adopt)(nil),                 // 55: raftlog.v1.Adopt
+	(*Correct)(nil),               // 56: raftlog.v1.Correct
+	(*KeptFiles)(nil),             // 57: raftlog.v1.KeptFiles
+	(*Fence)(nil),                 // 58: raftlog.v1.Fence
+	(*WriteLimits)(nil),           // 59: raftlog.v1.WriteLimits
+	(*Await)(nil),                 // 60: raftlog.v1.Await
+	(*Branch)(nil),                // 61: raftlog.v1.Branch
+	(*QuarantineRecord)(nil),      // 62: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),            // 63: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),         // 64: raftlog.v1.EndQuarantine
+	(*Detach)(nil),                // 65: raftlog.v1.Detach
+	(*SetRedisUsers)(nil),         // 66: raftlog.v1.SetRedisUsers
+	(*RedisUser)(nil),             // 67: raftlog.v1.RedisUser
+	(*UserDeviation)(nil),         // 68: raftlog.v1.UserDeviation
+	(*RevertedRedisUsers)(nil),    // 69: raftlog.v1.RevertedRedisUsers
+	(*RedisUsersRecord)(nil),      // 70: raftlog.v1.RedisUsersRecord
+	(*Guess)(nil),                 // 71: raftlog.v1.Guess
+	(*SyncSet)(nil),               // 72: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),           // 73: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),      // 74: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil), // 75: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),         // 76: raftlog.v1.Compatibility
+	(*Delivered)(nil),             // 77: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),        // 78: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                // 79: raftlog.v1.Backup
+	(*RaftServer)(nil),            // 80: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),        // 81: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),       // 82: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),            // 83: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),       // 84: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),           // 85: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),            // 86: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),        // 87: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),        // 88: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),           // 89: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),        // 90: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),          // 91: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	13,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -9194,186 +9284,187 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	17,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
 	18,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
 	19,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	20,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	21,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	22,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	23,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	24,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	25,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	26,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	27,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	28,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	29,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	30,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	31,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	36,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	32,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	37,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	38,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	40,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	41,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	43,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	45,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	48,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	49,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	50,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	53,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	54,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	55,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	57,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	59,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	51,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	76,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	62,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	63,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	70,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	71,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
-	33,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
-	34,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
-	35,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
-	64,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
-	73,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
-	65,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
-	68,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
+	21,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	22,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	23,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	24,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	25,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	26,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	27,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	28,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	29,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	30,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	31,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	32,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	37,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	33,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	38,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	39,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	41,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	42,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	44,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	46,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	49,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	50,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	51,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	54,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	55,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	56,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	58,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	60,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	52,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	77,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	63,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	64,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	71,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	72,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	34,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
+	35,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
+	36,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
+	65,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
+	74,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
+	66,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
+	69,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
 	15,  // 46: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
 	15,  // 47: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
 	15,  // 48: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
 	15,  // 49: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	16,  // 50: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	33,  // 51: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
-	15,  // 52: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	16,  // 53: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	15,  // 54: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	16,  // 55: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	15,  // 56: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	15,  // 57: raftlog.v1.Pause.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 58: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	15,  // 59: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	15,  // 60: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	16,  // 61: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	15,  // 62: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 63: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	39,  // 64: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	39,  // 65: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	15,  // 66: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	2,   // 67: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	42,  // 68: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	15,  // 69: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	60,  // 70: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	15,  // 71: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	44,  // 72: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	15,  // 73: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	15,  // 74: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	3,   // 75: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 76: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	15,  // 77: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	46,  // 78: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	15,  // 79: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	15,  // 80: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	47,  // 81: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	42,  // 82: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	60,  // 83: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	47,  // 84: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	5,   // 85: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	4,   // 86: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	52,  // 87: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	15,  // 88: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	60,  // 89: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
-	15,  // 90: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 91: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	52,  // 92: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	56,  // 93: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	15,  // 94: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	58,  // 95: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	15,  // 96: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	15,  // 97: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	15,  // 98: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	15,  // 99: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	7,   // 100: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	15,  // 101: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	61,  // 102: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	15,  // 103: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 104: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	15,  // 105: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	66,  // 106: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
-	67,  // 107: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
-	15,  // 108: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
-	66,  // 109: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
-	67,  // 110: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
-	15,  // 111: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	72,  // 112: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	15,  // 113: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	15,  // 114: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	74,  // 115: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
-	15,  // 116: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
-	75,  // 117: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
-	9,   // 118: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
-	79,  // 119: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	84,  // 120: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	16,  // 121: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	76,  // 122: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	78,  // 123: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	37,  // 124: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	38,  // 125: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	33,  // 126: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	88,  // 127: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	82,  // 128: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	90,  // 129: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	83,  // 130: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	84,  // 131: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	81,  // 132: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	19,  // 133: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	88,  // 134: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 135: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	15,  // 136: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	15,  // 137: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	15,  // 138: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	15,  // 139: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 140: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 141: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	15,  // 142: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 143: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	42,  // 144: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	88,  // 145: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 146: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	61,  // 147: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 148: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 149: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	75,  // 150: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	3,   // 151: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 152: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	15,  // 153: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	85,  // 154: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	46,  // 155: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	47,  // 156: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 157: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	52,  // 158: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	56,  // 159: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 160: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	15,  // 161: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 162: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	15,  // 163: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	16,  // 164: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	15,  // 165: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	86,  // 166: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	85,  // 167: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	87,  // 168: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	87,  // 169: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	88,  // 170: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	88,  // 171: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	89,  // 172: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	57,  // 173: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	58,  // 174: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	59,  // 175: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	60,  // 176: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	71,  // 177: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	88,  // 178: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	69,  // 179: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	180, // [180:180] is the sub-list for method output_type
-	180, // [180:180] is the sub-list for method input_type
-	180, // [180:180] is the sub-list for extension type_name
-	180, // [180:180] is the sub-list for extension extendee
-	0,   // [0:180] is the sub-list for field type_name
+	20,  // 50: raftlog.v1.RegisterNode.repair:type_name -> raftlog.v1.NodeRepair
+	16,  // 51: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	34,  // 52: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
+	15,  // 53: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	16,  // 54: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	15,  // 55: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	16,  // 56: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	15,  // 57: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	15,  // 58: raftlog.v1.Pause.restore_instance:type_name -> raftlog.v1.Address
+	15,  // 59: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	15,  // 60: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	15,  // 61: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	16,  // 62: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	15,  // 63: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 64: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	40,  // 65: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	40,  // 66: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	15,  // 67: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	2,   // 68: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	43,  // 69: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	15,  // 70: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	61,  // 71: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	15,  // 72: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	45,  // 73: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	15,  // 74: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	15,  // 75: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 76: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 77: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	15,  // 78: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	47,  // 79: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	15,  // 80: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	15,  // 81: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	48,  // 82: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	43,  // 83: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	61,  // 84: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	48,  // 85: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 86: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 87: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	53,  // 88: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	15,  // 89: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	61,  // 90: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
+	15,  // 91: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 92: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	53,  // 93: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	57,  // 94: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	15,  // 95: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	59,  // 96: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	15,  // 97: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	15,  // 98: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	15,  // 99: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	15,  // 100: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	7,   // 101: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	15,  // 102: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	62,  // 103: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	15,  // 104: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 105: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	15,  // 106: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	67,  // 107: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
+	68,  // 108: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
+	15,  // 109: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
+	67,  // 110: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
+	68,  // 111: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
+	15,  // 112: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	73,  // 113: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	15,  // 114: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	15,  // 115: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	75,  // 116: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	15,  // 117: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	76,  // 118: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 119: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	80,  // 120: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	85,  // 121: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	16,  // 122: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	77,  // 123: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	79,  // 124: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	38,  // 125: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	39,  // 126: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	34,  // 127: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	89,  // 128: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	83,  // 129: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	91,  // 130: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	84,  // 131: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	85,  // 132: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	82,  // 133: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	19,  // 134: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	89,  // 135: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 136: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	15,  // 137: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	15,  // 138: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	15,  // 139: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	15,  // 140: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 141: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 142: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	15,  // 143: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 144: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	43,  // 145: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	89,  // 146: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 147: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	62,  // 148: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 149: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 150: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	76,  // 151: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	3,   // 152: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 153: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	15,  // 154: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	86,  // 155: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	47,  // 156: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	48,  // 157: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 158: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	53,  // 159: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	57,  // 160: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 161: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	15,  // 162: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	15,  // 163: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	15,  // 164: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	16,  // 165: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	15,  // 166: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	87,  // 167: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	86,  // 168: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	88,  // 169: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	88,  // 170: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	89,  // 171: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	89,  // 172: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	90,  // 173: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	58,  // 174: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	59,  // 175: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	60,  // 176: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	61,  // 177: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	72,  // 178: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	89,  // 179: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	70,  // 180: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	181, // [181:181] is the sub-list for method output_type
+	181, // [181:181] is the sub-list for method input_type
+	181, // [181:181] is the sub-list for extension type_name
+	181, // [181:181] is the sub-list for extension extendee
+	0,   // [0:181] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -9428,25 +9519,25 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_RevertedRedisUsers)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[34].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[36].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[48].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[68].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[35].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[37].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[49].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[69].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[75].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[76].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   79,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
