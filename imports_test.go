@@ -146,7 +146,9 @@ var allowed = map[string][]string{
 	"cmd/sentineld/ports": {
 		"api/access", "cmd/sentineld/setup", "config", "internal/certs", "internal/socket", "proxy", "raftfsm",
 	},
-	"cmd/sentineld/proxysource": {"api", "api/client", "config", "proto/sentinel/v1", "proxy", "raftfsm"},
+	"cmd/sentineld/proxysource": {
+		"api", "api/client", "config", "proto/sentinel/v1", "proxy", "raftfsm", "raftfsm/node",
+	},
 	"cmd/sentineld/seeding": {
 		"api", "api/preflight", "cmd/sentineld/inspect", "config", "internal/text", "proto/raftlog/v1", "raftfsm",
 		"raftfsm/node",
@@ -259,9 +261,12 @@ var allowed = map[string][]string{
 		"internal/redisacl", "internal/release", "internal/text", "proto/raftlog/v1",
 	},
 	"raftfsm/node": {
-		"internal/watchdog", "proto/peer/v1", "proto/raftlog/v1", "raftfsm", "raftfsm/node/formation",
-		"raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog",
+		"internal/atomicfile", "internal/watchdog", "proto/peer/v1", "proto/raftlog/v1", "raftfsm",
+		"raftfsm/node/agreement", "raftfsm/node/checksum", "raftfsm/node/formation", "raftfsm/node/identity",
+		"raftfsm/node/link", "raftfsm/node/sparselog",
 	},
+	"raftfsm/node/agreement": {},
+	"raftfsm/node/checksum":  {"internal/atomicfile"},
 	"raftfsm/node/formation": {
 		"proto/peer/v1", "proto/raftlog/v1", "raftfsm", "raftfsm/node/identity", "raftfsm/node/link",
 		"raftfsm/node/sparselog",
@@ -298,6 +303,7 @@ var (
 		"failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl",
 		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/plan", "cmd/sentinelctl/roll",
 		"internal/text", "internal/frozen", "internal/release", "internal/redisacl", "failover/users",
+		"raftfsm/node/agreement",
 	}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec",

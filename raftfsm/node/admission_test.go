@@ -703,8 +703,18 @@ func TestRefusedRegistrationIsRetriedAfterADelay(t *testing.T) {
 		before := l.State().Index()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n := l.State().Index() - before; n > 60 {
-			t.Errorf("got %d entries in a minute; want at most 60", n)
+		registrations := 0
+		for index := before + 1; index <= l.State().Index(); index++ {
+			var e raft.Log
+			if err := l.stores.logs.GetLog(index, &e); err != nil {
+				t.Fatal(err)
+			}
+			if c, _ := raftfsm.Decode(e.Data); c.GetRegisterNode() != nil {
+				registrations++
+			}
+		}
+		if registrations == 0 || registrations > 60 {
+			t.Errorf("got %d registrations in a minute; want 1 to 60", registrations)
 		}
 		if n := strings.Count(m.log.String(), "not registered yet"); n > 2 {
 			t.Errorf("the refusal was logged %d times in a minute; want at most 2", n)

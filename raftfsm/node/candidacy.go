@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// abstainTimeouts is the number of election timeouts without a leader after which a drained
-	// node stands for election anyway. By then the other nodes are probably down, and a cluster
+	// abstainTimeouts is the number of election timeouts without a leader after which a drained or
+	// diverged node stands for election anyway. By then the other nodes are probably down, and a cluster
 	// without a leader could not even undrain the node.
 	abstainTimeouts = 10
 	// yieldTimeouts is the number of election timeouts for which a former leader leaves the election
@@ -88,7 +88,7 @@ func (t candidacyTransport) awaitCandidacy(voter raft.ServerID, req *raft.Reques
 // mayAsk reports whether this node may ask a voter for its pre-vote now.
 func (t candidacyTransport) mayAsk(voter raft.ServerID, req *raft.RequestPreVoteRequest) bool {
 	leaderless, election := time.Since(t.lastLeaderContact()), t.server.o.Timing.Election
-	if t.server.state().Drained(string(t.server.self)) {
+	if t.server.state().Drained(string(t.server.self)) || !t.server.integrity.isTrusted() {
 		return leaderless >= abstainTimeouts*election || t.blocksElectionOf(voter, req)
 	}
 	return leaderless >= yieldTimeouts*election || !t.wasLastLeader(req) || !t.othersCanElect()

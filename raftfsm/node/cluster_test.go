@@ -708,7 +708,7 @@ func TestNodeWithoutAnAppliedIndexWaitsForALeader(t *testing.T) {
 
 type lostApplied struct{ *appliedMemory }
 
-func (lostApplied) load() (uint64, bool) { return 0, false }
+func (lostApplied) load() progress { return progress{published: indexUnknown} }
 
 // The last node that runs never learns that the entry is committed.
 func TestUnknownEntryStopsTheNode(t *testing.T) {

@@ -45,10 +45,6 @@ func (sto *storage) retryWhileDiskFull(done <-chan struct{}, write func() error)
 	}
 }
 
-// termKey is the key of the current term in Raft's stable store. hashicorp/raft panics if writing
-// it fails.
-const termKey = "CurrentTerm"
-
 // writeTerm writes Raft's term from Raft's main loop, and retries while the disk is full. It never
 // returns a disk-full error, which would make Raft panic: if the node stops first, it terminates
 // the calling goroutine. The wait counts as a log write, so that a leader that is blocked here

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
 // latencySamples is the number of recent log writes that the median latency covers.
@@ -145,7 +147,7 @@ func (s monitoredStableStore) Set(key, value []byte) error {
 func (s monitoredStableStore) SetUint64(key []byte, value uint64) error {
 	defer s.disk.beginCall()()
 	write := func() error { return s.StableStore.SetUint64(key, value) }
-	if string(key) != termKey {
+	if string(key) != checksum.TermKey {
 		return write()
 	}
 	if now, err := s.StableStore.GetUint64(key); value == 0 || err == nil && now == value {
@@ -221,7 +223,7 @@ type monitoredAppliedStore struct {
 	disk *diskMonitor
 }
 
-func (a monitoredAppliedStore) store(index uint64) {
+func (a monitoredAppliedStore) store(p progress) {
 	defer a.disk.beginCall()()
-	a.appliedStore.store(index)
+	a.appliedStore.store(p)
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
@@ -18,6 +19,12 @@ var (
 	// ErrLoading means that the local state is older than a state that this node has served before,
 	// or older than the state that the leader had a second ago.
 	ErrLoading = errors.New("this node has not caught up with the cluster")
+	// ErrUntrusted means that this node's state differs from the majority's, or that its files are
+	// damaged. It wraps ErrLoading, because callers should try another node in both cases.
+	ErrUntrusted = fmt.Errorf("%w: its state has diverged or is damaged, and it needs a repair", ErrLoading)
+	// ErrRejoin is returned by [Node.Run] after the node has set its data aside in order to repair
+	// itself. A new Node with the same directory joins the cluster as a new member.
+	ErrRejoin = errors.New("this node has set its data aside, and must be started again")
 	// ErrRemoved means that this node was removed from its cluster.
 	ErrRemoved = identity.ErrRemoved
 	// ErrLeadershipLost is the cause with which the context of a leadership is canceled.

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -29,15 +30,20 @@ type fsm struct {
 	// covers it.
 	members atomic.Pointer[memberConfig]
 	snaps   raft.SnapshotStore
-	// applied stores each index before its state is published, so the published state is never
+	// applied stores the progress before each state is published, so the published state is never
 	// newer than the stored index.
 	applied appliedStore
+	// marked is the state after the latest Mark entry, until the nodes have compared their states.
+	marked atomic.Pointer[raftfsm.State]
+	// alter is [Options.AlterCommand].
+	alter func(*raftlogv1.Command)
 	// loop observes Raft's goroutine that applies entries.
 	loop watchdog.Loop
 	// onPublished is called after each state is published.
 	onPublished func(b stateChange)
 
 	publishMu sync.Mutex
+	progress  progress // guarded by publishMu
 	changed   broadcast
 
 	failure atomic.Pointer[error]
@@ -102,6 +108,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	before := f.State()
 	entries := raftfsm.NewBatch(before)
+	var committed uint64
 	for i, l := range logs {
 		f.loop.Step()
 		if err := f.Err(); err != nil {
@@ -111,26 +118,40 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		res := raftfsm.Result{Index: l.Index, Term: l.Term}
 		if l.Index > entries.Index() {
 			var err error
-			if res, err = applyEntry(entries, l); err != nil {
+			if res, err = f.apply(entries, l); err != nil {
 				f.fail(err)
 				out[i] = err
 				continue
 			}
 		}
-		out[i] = res
+		out[i], committed = res, l.Index
 		if l.Type == raft.LogConfiguration {
 			f.members.Store(&memberConfig{l.Index, raft.DecodeConfiguration(l.Data).Servers})
 		}
 	}
-	if after := entries.State(); after != before {
-		f.publish(stateChange{before: before, after: after})
-	}
+	f.publish(stateChange{before: before, after: entries.State()}, committed)
 	return out
 }
 
-// applyEntry applies one log entry to b. It returns an error that wraps errCannotApply if the entry
-// cannot be decoded or applying it panics.
-func applyEntry(b *raftfsm.Batch, l *raft.Log) (res raftfsm.Result, err error) {
+// apply applies one log entry to b, and keeps the resulting state if the entry is a Mark.
+func (f *fsm) apply(b *raftfsm.Batch, l *raft.Log) (raftfsm.Result, error) {
+	isMark := false
+	res, err := applyEntry(b, l, func(c *raftlogv1.Command) {
+		isMark = c.GetMark() != nil
+		if f.alter != nil {
+			f.alter(c)
+		}
+	})
+	if isMark {
+		f.marked.Store(b.State())
+	}
+	return res, err
+}
+
+// applyEntry applies one log entry to b. If the entry is a command and decoded is not nil, it first
+// calls decoded. It returns an error that wraps errCannotApply if the entry cannot be decoded or
+// applying it panics.
+func applyEntry(b *raftfsm.Batch, l *raft.Log, decoded func(*raftlogv1.Command)) (res raftfsm.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("log entry %d (term %d) cannot be applied: %v: %w", l.Index, l.Term, p, errCannotApply)
@@ -146,6 +167,9 @@ func applyEntry(b *raftfsm.Batch, l *raft.Log) (res raftfsm.Result, err error) {
 		if err != nil {
 			return res,
 				fmt.Errorf("log entry %d (term %d) cannot be applied: %w: %w", l.Index, l.Term, err, errCannotApply)
+		}
+		if decoded != nil {
+			decoded(c)
 		}
 		res = b.Apply(l.Index, c)
 		res.Term = l.Term
@@ -175,14 +199,15 @@ func sortedServers(c raft.Configuration) []raftfsm.Server {
 	return out
 }
 
-// publish stores the index of b.after, makes b.after the latest state (see advance), and calls
-// onPublished. Only Raft's apply goroutine may call it. The watchdog does not count the time that
-// it takes to store the index.
-func (f *fsm) publish(b stateChange) {
+// publish calls advance, and then onPublished if the state has changed. Only Raft's apply goroutine
+// may call it. The watchdog does not count the time that it takes to store the progress.
+func (f *fsm) publish(b stateChange, committed uint64) {
 	f.loop.Rest()
-	f.advance(b.after)
+	f.advance(b.after, committed)
 	f.loop.Step()
-	f.onPublished(b)
+	if b.after != b.before {
+		f.onPublished(b)
+	}
 }
 
 // adopt publishes a state that was received from another node, unless the latest state is at least
@@ -190,20 +215,38 @@ func (f *fsm) publish(b stateChange) {
 // cluster.
 func (f *fsm) adopt(s *raftfsm.State) {
 	before := f.State()
-	f.advance(s)
+	f.advance(s, 0)
 	f.onPublished(stateChange{before: before, after: s})
 }
 
-// advance stores the index of s and makes s the latest state, unless the latest state is from the
-// same cluster and at least as new.
-func (f *fsm) advance(s *raftfsm.State) {
+// advance stores the progress, and makes s the latest state unless the latest state is from the same
+// cluster and at least as new. committed is the last entry of the node's own log that Raft has passed
+// to the state machine, or 0 if s does not come from that log.
+func (f *fsm) advance(s *raftfsm.State, committed uint64) {
 	f.publishMu.Lock()
 	defer f.publishMu.Unlock()
-	if now := f.State(); s.Cluster().ID == now.Cluster().ID && s.Index() <= now.Index() {
-		return
+	f.storeProgress(progress{
+		committed: max(f.progress.committed, committed), published: max(f.progress.published, s.Index()),
+	})
+	if now := f.State(); s.Cluster().ID != now.Cluster().ID || s.Index() > now.Index() {
+		f.setState(s)
 	}
-	f.applied.store(s.Index())
-	f.setState(s)
+}
+
+// markCaughtUp records that the latest state is at least as new as any state that was published
+// before the restart. It replaces a published index that was lost.
+func (f *fsm) markCaughtUp() {
+	f.publishMu.Lock()
+	defer f.publishMu.Unlock()
+	f.storeProgress(progress{committed: f.progress.committed, published: f.State().Index()})
+}
+
+// storeProgress stores p if it differs from the stored progress. The caller must hold publishMu.
+func (f *fsm) storeProgress(p progress) {
+	if p != f.progress {
+		f.progress = p
+		f.applied.store(p)
+	}
 }
 
 // setState makes s the latest state and wakes the goroutines that wait for a change. Unlike
@@ -249,7 +292,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	if s.Cluster().ID == before.Cluster().ID && s.Index() <= before.Index() {
 		return nil
 	}
-	f.publish(stateChange{before: before, after: s})
+	f.publish(stateChange{before: before, after: s}, 0)
 	return nil
 }
 

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -70,7 +68,7 @@ func TestEntriesAreAppliedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		applied := &appliedMemory{}
-		applied.store(index)
+		applied.store(progress{committed: index, published: index})
 		var last uint64
 		f := newFSM(applied, func(b stateChange) {
 			if b.after.Index() <= last {
@@ -78,7 +76,7 @@ func TestEntriesAreAppliedOnce(t *testing.T) {
 			}
 			last = b.after.Index()
 		})
-		state, minIndex, err := f.load(raft.NewInmemSnapshotStore(), store)
+		state, minIndex, err := f.load(&stores{snaps: raft.NewInmemSnapshotStore(), logs: store})
 		if err != nil || minIndex != index {
 			t.Fatalf("applied index %d: load returned minIndex %d, %v; want no error and %v", index,
 				minIndex, err, index)
@@ -185,50 +183,3 @@ func (s *sink) Close() error {
 
 func (s *sink) Cancel() error { s.cancelled = true; return nil }
 func (s *sink) ID() string    { return "s" }
-
-func TestAppliedIndexSurvivesACrash(t *testing.T) {
-	dir := t.TempDir()
-	a, err := openApplied(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, known := a.load(); known {
-		t.Error("a new file returned an index, want none")
-	}
-	a.store(41)
-	a.store(42)
-	// Another process reads it without a sync or close, as after a kill.
-	b, err := openApplied(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if i, known := b.load(); !known || i != 42 {
-		t.Errorf("loaded %d, %v; want 42, known", i, known)
-	}
-	if _, err := b.f.WriteAt([]byte{9}, 3); err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range []*appliedFile{a, b} {
-		if err := f.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-	c, err := openApplied(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, known := c.load(); known {
-		t.Error("a damaged index was accepted")
-	}
-	if err := c.Close(); err != nil {
-		t.Error(err)
-	}
-}
-
-func openApplied(dir string) (*appliedFile, error) {
-	f, err := os.OpenFile(filepath.Join(dir, appliedName), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	return newAppliedFile(f)
-}

@@ -17,8 +17,8 @@ const (
 	electionPollInterval = 5 * time.Millisecond
 )
 
-// handover transfers leadership to another voter: on request, when this node is drained, and at
-// shutdown.
+// handover transfers leadership to another voter: on request, when this node is drained or has
+// diverged, and at shutdown.
 type handover struct {
 	o      *Options
 	log    *slog.Logger
@@ -73,6 +73,9 @@ func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, erro
 	case s.Drained(raftID) && !s.BridgesZones(raftID):
 		return target,
 			fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
+	case ho.server.integrity.hasMemberDiverged(target.ID):
+		return target,
+			fmt.Errorf("%w: node %s has diverged and needs a repair: choose another node", ErrNoSuccessor, name)
 	case !ho.server.isReachable(target.ID, r):
 		return target,
 			fmt.Errorf(
@@ -89,15 +92,15 @@ func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, erro
 	return target, nil
 }
 
-// bestSuccessor returns the voter with the longest log among the other voters that are reachable
-// and not drained. It returns ErrNoSuccessor if there is none.
+// bestSuccessor returns the voter with the longest log among the other voters that are reachable,
+// not drained and not diverged. It returns ErrNoSuccessor if there is none.
 func (ho *handover) bestSuccessor(r *raft.Raft) (raft.Server, error) {
 	s := ho.server.state()
 	var best raft.Server
 	var match uint64
 	for _, v := range r.GetConfiguration().Configuration().Servers {
 		if v.ID == ho.server.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) ||
-			!ho.server.isReachable(v.ID, r) {
+			!ho.server.isReachable(v.ID, r) || ho.server.integrity.hasMemberDiverged(v.ID) {
 			continue
 		}
 		if a := ho.server.acks.latest(v.ID); best.ID == "" || a.match > match {

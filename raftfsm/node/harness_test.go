@@ -575,3 +575,35 @@ func (c memClient) TellProbes(
 ) (*peerv1.TellProbesResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.TellProbes)
 }
+
+func (c memClient) RequestComparison(
+	ctx context.Context,
+	r *peerv1.RequestComparisonRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.RequestComparisonResponse, error) {
+	return call(ctx, c, r, peerv1.PeerServiceServer.RequestComparison)
+}
+
+func (c memClient) ReadDigest(
+	ctx context.Context,
+	r *peerv1.ReadDigestRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.ReadDigestResponse, error) {
+	return call(ctx, c, r, peerv1.PeerServiceServer.ReadDigest)
+}
+
+func (c memClient) ReportComparison(
+	ctx context.Context,
+	r *peerv1.ReportComparisonRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.ReportComparisonResponse, error) {
+	return call(ctx, c, r, peerv1.PeerServiceServer.ReportComparison)
+}
+
+func (c memClient) BeginRepair(
+	ctx context.Context,
+	r *peerv1.BeginRepairRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.BeginRepairResponse, error) {
+	return call(ctx, c, r, peerv1.PeerServiceServer.BeginRepair)
+}

@@ -17,8 +17,8 @@ import (
 
 // leadership is one period in which this node acts as the leader. It begins when the node has
 // applied its own Mark entry, because its state then includes everything that was committed
-// earlier. It ends with the Raft term, or earlier if the log store stalls or a transfer begins. A
-// term can therefore contain several leaderships.
+// earlier. It ends with the Raft term, or earlier if the node becomes unfit to lead or a transfer
+// begins. A term can therefore contain several leaderships.
 type leadership struct {
 	term   uint64
 	since  time.Time
@@ -47,10 +47,9 @@ const establishRetryDelay = 10 * time.Millisecond
 // leaderRole turns Raft's leader state into a sequence of [leadership] periods, and runs the
 // operations that are only valid within one: duties, proposals and quorum checks.
 type leaderRole struct {
-	o       *Options
-	log     *slog.Logger
-	server  *raftServer
-	storage *storage
+	o      *Options
+	log    *slog.Logger
+	server *raftServer
 
 	slot leadershipSlot
 	// reestablish requests a new leadership if this node is still Raft's leader after a failed
@@ -124,12 +123,12 @@ func (lr *leaderRole) runDutiesOnce(
 //
 // Raft's channel holds only the latest change, so a second true means that leadership was lost and
 // regained. Every signal therefore ends the current leadership, and Raft's present state decides
-// whether a new one begins. A stalled log store also ends the leadership, whatever Raft reports. If
-// the store recovers before another node is elected, a new leadership begins.
+// whether a new one begins. The leadership also ends if the node is no longer fit to lead, whatever
+// Raft reports. If it becomes fit again before another node is elected, a new leadership begins.
 func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestablish <-chan struct{}) {
-	stallCheck := time.NewTicker(lr.o.StallLimit / 4)
-	defer stallCheck.Stop()
-	stalled := false
+	fitnessCheck := time.NewTicker(lr.o.StallLimit / 4)
+	defer fitnessCheck.Stop()
+	fit := lr.server.isFitToLead()
 	for {
 		select {
 		case <-ctx.Done():
@@ -137,11 +136,11 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestab
 			return
 		case <-r.LeaderCh():
 		case <-reestablish:
-		case <-stallCheck.C:
-			if lr.storage.disk.stalled() == stalled {
+		case <-fitnessCheck.C:
+			if lr.server.isFitToLead() == fit {
 				continue
 			}
-			stalled = !stalled
+			fit = !fit
 		}
 		if lr.slot.end(ErrLeadershipLost) {
 			lr.log.Info("leadership ended")
@@ -150,7 +149,7 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestab
 		if term := r.CurrentTerm(); lr.server.raftState(r) == raft.Leader {
 			lr.server.lastLedTerm.Store(term)
 		}
-		for lr.server.raftState(r) == raft.Leader && ctx.Err() == nil && !lr.storage.disk.stalled() {
+		for lr.server.raftState(r) == raft.Leader && ctx.Err() == nil && lr.server.isFitToLead() {
 			err := lr.establish(ctx, r)
 			if err == nil || errors.Is(err, errStopping) {
 				break
@@ -220,8 +219,8 @@ func (lr *leaderRole) commitMark(ctx context.Context, r *raft.Raft, term uint64)
 }
 
 // awaitLeadership returns the current leadership. If Raft is the leader but the Mark has not been
-// applied yet, it waits. It returns ErrNotLeader if Raft is not the leader, the log store is
-// stalled, the node is stopping, or ctx is done first.
+// applied yet, it waits. It returns ErrNotLeader if Raft is not the leader, the node is not fit to
+// lead or is stopping, or ctx is done first.
 func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) {
 	for {
 		next := lr.server.leaderChanged.next()
@@ -229,7 +228,7 @@ func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) 
 			return l, nil
 		}
 		r := lr.server.raft.Load()
-		if r == nil || lr.server.raftState(r) != raft.Leader || lr.storage.disk.stalled() {
+		if r == nil || lr.server.raftState(r) != raft.Leader || !lr.server.isFitToLead() {
 			return nil, ErrNotLeader
 		}
 		select {

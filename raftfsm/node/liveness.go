@@ -15,6 +15,8 @@ const livenessInterval = time.Second
 // of requests from other nodes.
 type livenessTransport struct {
 	raftTransport
+	// screen returns an error for an incoming request that Raft must not handle.
+	screen    func(request any) error
 	requests  chan raft.RPC
 	closed    chan struct{}
 	closeOnce sync.Once
@@ -22,8 +24,10 @@ type livenessTransport struct {
 
 // newLivenessTransport wraps inner, and starts a goroutine that forwards inner's incoming requests
 // to Raft until Close is called.
-func newLivenessTransport(inner raftTransport) *livenessTransport {
-	t := &livenessTransport{raftTransport: inner, requests: make(chan raft.RPC), closed: make(chan struct{})}
+func newLivenessTransport(inner raftTransport, screen func(request any) error) *livenessTransport {
+	t := &livenessTransport{
+		raftTransport: inner, screen: screen, requests: make(chan raft.RPC), closed: make(chan struct{}),
+	}
 	go t.forward()
 	return t
 }
@@ -35,7 +39,11 @@ func (t *livenessTransport) forward() {
 		case <-t.closed:
 			return
 		case rpc := <-t.raftTransport.Consumer():
-			t.deliver(rpc)
+			if err := t.screen(rpc.Command); err != nil {
+				rpc.Respond(nil, err)
+			} else {
+				t.deliver(rpc)
+			}
 		}
 	}
 }

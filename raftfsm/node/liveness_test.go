@@ -26,9 +26,9 @@ type slowApplied struct {
 	takes time.Duration
 }
 
-func (a *slowApplied) store(index uint64) {
+func (a *slowApplied) store(p progress) {
 	time.Sleep(a.takes)
-	a.appliedMemory.store(index)
+	a.appliedMemory.store(p)
 }
 
 // slowReader is a slow disk for a snapshot.

@@ -37,6 +37,16 @@ func (m *memberConfig) find(id raft.ServerID) (raft.Server, bool) {
 	return m.servers[i], true
 }
 
+// voters returns the number of voters.
+func (m *memberConfig) voters() (n int) {
+	for _, v := range m.servers {
+		if v.Suffrage == raft.Voter {
+			n++
+		}
+	}
+	return n
+}
+
 // memberChange describes the addition, update or removal of one member.
 type memberChange struct {
 	member raft.Server

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,8 @@ type Node struct {
 	finder     *leaderFinder
 	admission  *admission
 	reporter   *reporter
+	comparer   *comparer
+	repairer   *repairer
 	clocks     *clockMonitor
 	foreign    *foreignNodeMonitor
 
@@ -81,6 +84,17 @@ func newNode(o Options, h hooks) (*Node, error) {
 		h.now = time.Now
 	}
 	n := &Node{o: o, log: o.Log.With("component", "node"), hooks: h, loaded: make(chan struct{})}
+	file, err := openIntegrityFile(o.Dir, id.Get().RaftID, n.log)
+	if err != nil {
+		return nil, errors.Join(err, id.Close())
+	}
+	if repair := file.get().Repair; repair != nil {
+		// A repaired node must never found a cluster, and cluster-peers may be empty on a former founder.
+		n.o.BootstrapExpect = 0
+		if id.Get().ClusterID == "" {
+			n.o.Peers = slices.Concat(o.Peers, repair.Peers)
+		}
+	}
 	var creds *link.Credentials
 	refusal := func(string) string { return "" }
 	if h.transport == nil {
@@ -95,13 +109,15 @@ func newNode(o Options, h hooks) (*Node, error) {
 	if conns == nil {
 		conns = link.NewPool(creds, o.DialContext)
 	}
-	n.wire(id, conns, creds, refusal)
+	n.wire(id, file, conns, creds, refusal)
 	return n, nil
 }
 
 // wire creates the parts of the node in dependency order. refusal returns the reason for which the
 // node at an address last rejected the handshake.
-func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentials, refusal func(string) string) {
+func (n *Node) wire(
+	id *identity.Identity, file *integrityFile, conns peerPool, creds *link.Credentials, refusal func(string) string,
+) {
 	o, log, stopping := &n.o, n.log, make(chan struct{})
 	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: o.StallLimit}}
 	server := &raftServer{
@@ -109,15 +125,17 @@ func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentia
 		stopping: stopping, removed: make(chan struct{}),
 	}
 	server.fsm = newFSM(&appliedMemory{}, server.onPublished)
+	server.fsm.alter = o.AlterCommand
+	server.integrity = newIntegrity(o, log, file, server.fsm.changed.signal)
 	client := &peerClient{o: o, log: log, server: server, resolve: n.hooks.resolve, conns: conns, creds: creds}
-	leader := &leaderRole{o: o, log: log, server: server, storage: n.storage, reestablish: make(chan struct{}, 1)}
+	leader := &leaderRole{o: o, log: log, server: server, reestablish: make(chan struct{}, 1)}
 	n.server, n.client, n.leader = server, client, leader
 
 	n.handover = &handover{o: o, log: log, server: server, leader: leader}
 	n.proposer = &proposer{server: server, client: client, leader: leader}
 	n.reader = &reader{log: log, server: server, client: client, leader: leader}
 	n.reader.readIndexes.fetch = n.reader.fetchReadIndex
-	n.reader.minIndex.Store(minIndexUnknown)
+	n.reader.minIndex.Store(indexUnknown)
 	n.reader.unconfirmed.Store(o.Zone != "")
 
 	n.membership = &membership{
@@ -137,6 +155,8 @@ func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentia
 	}
 
 	n.reporter = &reporter{o: o, log: log, server: server, client: client, leader: leader}
+	n.comparer = &comparer{log: log, server: server, client: client, leader: leader, requested: make(chan struct{}, 1)}
+	n.repairer = &repairer{o: o, log: log, server: server, client: client}
 	n.clocks = &clockMonitor{log: log, server: server, client: client, now: n.hooks.now}
 	n.foreign = &foreignNodeMonitor{log: log, server: server, client: client}
 }

@@ -138,12 +138,18 @@ func (n *Node) Joining() []string {
 	if r == nil || n.server.raftState(r) != raft.Leader {
 		return nil
 	}
-	observers := n.membership.observers.Load()
 	var out []string
 	for _, v := range n.State().Servers() {
-		if !v.Voter && (observers == nil || !slices.Contains(*observers, raft.ServerID(v.ID))) {
+		if !v.Voter && n.membership.isJoining(raft.ServerID(v.ID)) {
 			out = append(out, v.ID)
 		}
 	}
 	return out
+}
+
+// isJoining reports whether a non-voter is expected to become a voter, because it is not known to be
+// an observer.
+func (ms *membership) isJoining(id raft.ServerID) bool {
+	observers := ms.observers.Load()
+	return observers == nil || !slices.Contains(*observers, id)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/formation"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
@@ -75,7 +76,10 @@ type Options struct {
 	Probes func(*raftfsm.State) Probes
 	// WrapStores lets a test make the stores in Dir slow or faulty. It may be nil.
 	WrapStores WrapStores
-	Log        *slog.Logger
+	// AlterCommand lets a test make the node diverge, by changing a command before it is applied. It may
+	// be nil.
+	AlterCommand func(*raftlogv1.Command)
+	Log          *slog.Logger
 }
 
 // hooks replace parts of a Node in tests. The zero value replaces nothing.

@@ -120,6 +120,15 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	return cc, nil
 }
 
+// memberClient connects to a registered member.
+func (pc *peerClient) memberClient(ctx context.Context, id raft.ServerID) (peerv1.PeerServiceClient, error) {
+	node, registered := pc.server.state().Node(string(id))
+	if !registered {
+		return nil, fmt.Errorf("%s has not registered yet", id)
+	}
+	return pc.conns.Client(ctx, node.GRPC.String())
+}
+
 // isObserver asks a member whether it is an observer. The role is part of the member's own
 // configuration and is not recorded in the log.
 func (pc *peerClient) isObserver(ctx context.Context, id raft.ServerID) (bool, error) {

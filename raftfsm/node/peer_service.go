@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -219,8 +220,11 @@ func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
+	if !p.n.server.integrity.isTrusted() {
+		return nil, toStatus(ErrUntrusted)
+	}
 	s := p.n.State()
-	resp := &peerv1.ReadStateResponse{Index: s.Index()}
+	resp := &peerv1.ReadStateResponse{Index: s.Index(), RaftId: p.n.RaftID()}
 	if req.GetNewerThan() == 0 || s.Index() <= req.GetNewerThan() {
 		return resp, nil
 	}
@@ -230,4 +234,65 @@ func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest
 	}
 	resp.Snapshot = b.Bytes()
 	return resp, nil
+}
+
+// checkMember returns PermissionDenied unless the call comes from an authenticated node, and m is the
+// member of this node's cluster with the given Raft ID.
+func (p peerService) checkMember(ctx context.Context, m *peerv1.Member, id raft.ServerID) error {
+	if err := p.checkCaller(ctx, ""); err != nil {
+		return err
+	}
+	if want := p.n.server.member(id); !proto.Equal(m, want) {
+		return status.Errorf(codes.PermissionDenied, "the request is for node %s of cluster %s, not for %s of %s",
+			m.GetRaftId(), m.GetClusterId(), want.GetRaftId(), want.GetClusterId())
+	}
+	return nil
+}
+
+// RequestComparison makes the leader compare the nodes' states soon.
+func (p peerService) RequestComparison(
+	ctx context.Context, req *peerv1.RequestComparisonRequest,
+) (*peerv1.RequestComparisonResponse, error) {
+	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
+		return nil, err
+	}
+	if _, err := p.n.leader.awaitLeadership(ctx); err != nil {
+		return nil, toStatus(err)
+	}
+	p.n.comparer.request()
+	return &peerv1.RequestComparisonResponse{}, nil
+}
+
+// ReadDigest returns the digest of this node's state at an index. See [raftServer.readDigest].
+func (p peerService) ReadDigest(ctx context.Context, req *peerv1.ReadDigestRequest) (*peerv1.ReadDigestResponse, error) {
+	if err := p.checkMember(ctx, req.GetMember(), p.n.server.self); err != nil {
+		return nil, err
+	}
+	resp, err := p.n.server.readDigest(ctx, req.GetIndex())
+	return resp, toStatus(err)
+}
+
+// ReportComparison records the result of a comparison for this node.
+func (p peerService) ReportComparison(
+	ctx context.Context, req *peerv1.ReportComparisonRequest,
+) (*peerv1.ReportComparisonResponse, error) {
+	if err := p.checkMember(ctx, req.GetMember(), p.n.server.self); err != nil {
+		return nil, err
+	}
+	p.n.server.integrity.recordComparison(req)
+	return &peerv1.ReportComparisonResponse{}, nil
+}
+
+// BeginRepair removes the caller so that it can repair itself. See [membership.beginRepair].
+func (p peerService) BeginRepair(
+	ctx context.Context, req *peerv1.BeginRepairRequest,
+) (*peerv1.BeginRepairResponse, error) {
+	caller, _ := p.n.hooks.caller(ctx)
+	if err := p.checkMember(ctx, req.GetMember(), caller); err != nil {
+		return nil, err
+	}
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	resp, err := p.n.membership.beginRepair(ctx, caller, req.GetValidateOnly())
+	return resp, toStatus(err)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -15,10 +14,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// minIndexUnknown is the value of minIndex until the node has loaded its applied index. No state is
-// served until then.
-const minIndexUnknown = math.MaxUint64
-
 // reader decides whether the local state is recent enough for clients, and brings it up to date if
 // it is not.
 type reader struct {
@@ -27,8 +22,8 @@ type reader struct {
 	client *peerClient
 	leader *leaderRole
 
-	// minIndex is the lowest state index that may be served to clients. It is minIndexUnknown until
-	// the state has been loaded.
+	// minIndex is the lowest state index that may be served to clients. It is indexUnknown until the
+	// state has been loaded, and also if the applied index was lost, until the node has caught up.
 	minIndex atomic.Uint64
 	// knownLeaderIndex is the index that the leader's state had at least a second ago. While a
 	// leader is known, an older state is not served to clients.
@@ -41,9 +36,12 @@ type reader struct {
 
 // Local returns the local state without contacting the leader, together with [Node.LastContact].
 // The state is at least as new as any state served before a restart and, while a leader is known,
-// not much older than the leader's. Otherwise Local returns ErrLoading, or ErrRemoved if this node
-// was removed.
+// not much older than the leader's. Otherwise Local returns ErrLoading. It returns ErrUntrusted if the
+// node needs a repair, and ErrRemoved if it was removed.
 func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
+	if !n.server.integrity.isTrusted() {
+		return nil, 0, ErrUntrusted
+	}
 	if n.server.isRemoved() {
 		return nil, 0, ErrRemoved
 	}
@@ -55,8 +53,12 @@ func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
 }
 
 // canServe reports whether s may be served to clients. This node must be a member in s, s must be
-// at least as new as any state served before a restart, and s must not lag behind a known leader.
+// at least as new as any state served before a restart, and s must neither lag behind a known leader
+// nor be untrusted.
 func (rd *reader) canServe(s *raftfsm.State) bool {
+	if !rd.server.integrity.isTrusted() {
+		return false
+	}
 	if rd.unconfirmed.Load() || s.Index() < rd.knownLeaderIndex.Load() && rd.server.leaderID() != "" {
 		return false
 	}
@@ -85,6 +87,20 @@ func (n *Node) confirmStoredState(ctx context.Context) {
 	}
 }
 
+// replaceLostIndex lets a node whose applied index was lost serve clients once it has caught up with a
+// leader. Until then, it cannot tell whether it has served a newer state before.
+func (n *Node) replaceLostIndex(ctx context.Context) {
+	for n.reader.minIndex.Load() == indexUnknown {
+		if s, err := n.Read(ctx); err == nil {
+			n.server.fsm.markCaughtUp()
+			n.reader.minIndex.Store(s.Index())
+			n.server.fsm.changed.signal()
+		} else if !sleep(ctx, confirmRetryDelay) {
+			return
+		}
+	}
+}
+
 // LastContact returns the time since this node's last contact with a leader. It returns 0 on the
 // leader unless its log store is stalled, and -1 if there has been no contact since the start or
 // Raft is not running.
@@ -104,9 +120,12 @@ func (n *Node) LastContact() time.Duration {
 }
 
 // Read performs a linearizable read: it returns a state that includes every command committed
-// before the call (Ongaro's thesis, section 6.4). It returns ErrNoLeader, ErrNotLeader, ErrRemoved
-// or ctx's error. If ctx has no deadline, the call times out after five seconds.
+// before the call (Ongaro's thesis, section 6.4). It returns ErrNoLeader, ErrNotLeader, ErrRemoved,
+// ErrUntrusted or ctx's error. If ctx has no deadline, the call times out after five seconds.
 func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
+	if !n.server.integrity.isTrusted() {
+		return nil, ErrUntrusted
+	}
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	var s *raftfsm.State

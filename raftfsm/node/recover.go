@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -12,7 +13,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
@@ -37,13 +40,16 @@ type Recovery struct {
 	o  RecoverOptions
 	id *identity.Identity
 	st *stores
-	// state includes every log entry, committed or not. Only the lost majority could tell which
-	// entries were committed.
+	// state includes every log entry up to the first damaged one, committed or not. Only the lost
+	// majority could tell which entries were committed.
 	state *raftfsm.State
-	// index and term identify the last log entry, or the snapshot if no entry follows it. In the
-	// latter case, endsWithSnapshot is set.
-	index, term      uint64
+	// index and term are the highest that the node is known to have reached.
+	index, term uint64
+	// endsWithSnapshot is set if no log entry follows the snapshot.
 	endsWithSnapshot bool
+	// damage is the first damage that was found in the files, or nil.
+	damage    error
+	integrity *integrityFile
 }
 
 // OpenRecovery locks a data directory and reads its state without changing the state. It returns
@@ -77,39 +83,61 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if r.st, err = openStoresIn(o.Dir, o.Log, nil); err != nil {
 		return nil, err
 	}
+	if r.integrity, err = openIntegrityFile(o.Dir, r.id.Get().RaftID, o.Log); err != nil {
+		return nil, err
+	}
 	if err = r.readState(); err != nil {
 		return nil, err
 	}
 	if r.state.Cluster().ID == "" || len(r.state.Servers()) == 0 {
+		if r.damage != nil {
+			return nil, fmt.Errorf("%w in %s: %w; recover from another node, or restore a backup into a new cluster",
+				ErrNothingToRecover, o.Dir, r.damage)
+		}
 		return nil, fmt.Errorf("%w in %s: node %s never received its cluster's state", ErrNothingToRecover, o.Dir,
 			r.id.Get().RaftID)
 	}
 	return r, nil
 }
 
-// readState sets r.state by replaying the whole log on top of the newest snapshot, including
-// entries that may never have been committed. It also records the last index and term.
+// readState sets r.state by replaying the whole log on top of the newest snapshot, including entries
+// that may never have been committed. It stops at a damaged entry. It also records the last index and
+// term.
 func (r *Recovery) readState() error {
-	metas, err := r.st.snaps.List()
+	e, err := r.st.extent()
 	if err != nil {
-		return fmt.Errorf("list snapshots: %w", err)
+		return err
 	}
-	if len(metas) > 0 {
-		r.index, r.term = metas[0].Index, metas[0].Term
+	if r.damage = r.st.verify(r.id.Get().HasState); r.damage != nil && !isDamage(r.damage) {
+		return r.damage
 	}
-	last, err := r.st.logs.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read log: %w", err)
+	if r.state, err = r.st.replay(e.last); err != nil && !isDamage(err) {
+		return err
 	}
-	if r.endsWithSnapshot = last <= r.index; !r.endsWithSnapshot {
-		var l raft.Log
-		if err := r.st.logs.GetLog(last, &l); err != nil {
-			return fmt.Errorf("read log entry %d: %w", last, err)
-		}
-		r.index, r.term = l.Index, l.Term
+	r.damage = cmp.Or(r.damage, err)
+	r.endsWithSnapshot = e.last <= e.snapshot.Index
+	// The node may have adopted a state that is ahead of its log.
+	r.index = max(e.end(), r.state.Index())
+	if published := r.st.applied.load().published; published != indexUnknown {
+		r.index = max(r.index, published)
 	}
-	r.state, err = replay(raftfsm.New(), r.st.snaps, r.st.logs, last)
-	return err
+	lastTerm, _ := r.st.verifyEntries(e) // r.damage has both errors.
+	storedTerm, _ := r.st.verifyTermAndVote()
+	r.term = max(lastTerm, storedTerm, r.state.Term())
+	return nil
+}
+
+// Warning describes why the state may be wrong or incomplete, or returns "" if there is no evidence of
+// that.
+func (r *Recovery) Warning() string {
+	switch {
+	case r.damage != nil:
+		return fmt.Sprintf("%v. The recovery uses the intact data up to revision %d, and keeps a copy of the files",
+			r.damage, r.state.Index())
+	case r.integrity.get().Diverged:
+		return "this node had another state than the majority. If possible, recover from another node or from a backup"
+	}
+	return ""
 }
 
 // RaftID returns the Raft ID of the node.
@@ -118,11 +146,11 @@ func (r *Recovery) RaftID() string { return string(r.id.Get().RaftID) }
 // State returns the latest cluster state that the node has.
 func (r *Recovery) State() *raftfsm.State { return r.state }
 
-// IsOnlyMember reports whether the node is the only member and a voter, in which case there is
-// nothing to recover.
+// IsOnlyMember reports whether the node is the only member and a voter, and has intact files. In that
+// case there is nothing to recover.
 func (r *Recovery) IsOnlyMember() bool {
 	servers := r.state.Servers()
-	return len(servers) == 1 && servers[0].ID == r.RaftID() && servers[0].Voter
+	return r.Warning() == "" && len(servers) == 1 && servers[0].ID == r.RaftID() && servers[0].Voter
 }
 
 // LostMembers returns the names of all other members. It does not check whether they are really
@@ -157,6 +185,11 @@ func (r *Recovery) Run() (changed bool, err error) {
 	self := raftfsm.Server{ID: r.RaftID(), Address: r.o.Raft.String(), Voter: true}
 	index := r.index + 1
 	next := raftfsm.Recover(r.state, index, cluster, []raftfsm.Server{self}, time.Now().UnixMilli())
+	if r.damage != nil {
+		if err := r.copyFiles(); err != nil {
+			return false, fmt.Errorf("copy the damaged files: %w", err)
+		}
+	}
 	if err := r.id.Recover(cluster); err != nil {
 		return false, err
 	}
@@ -175,24 +208,51 @@ func (r *Recovery) Run() (changed bool, err error) {
 		return false, err
 	}
 	r.state, r.index, r.endsWithSnapshot = next, index, true
+	// This node's state is now the correct one by definition.
+	r.integrity.update(func(record *integrityRecord) { *record = integrityRecord{RaftID: record.RaftID} })
+	if err := r.integrity.flush(); err != nil {
+		return true, err
+	}
+	if r.damage != nil {
+		return true, r.replaceLog()
+	}
 	return true, r.clearLog()
+}
+
+// copyFiles copies the log and the snapshots into a new subdirectory of the data directory.
+func (r *Recovery) copyFiles() error {
+	aside := filepath.Join(r.o.Dir, setAsideName(time.Now()))
+	if err := os.Mkdir(aside, 0o700); err != nil {
+		return err
+	}
+	// A link suffices for the log, because the recovery replaces that file instead of changing it.
+	if err := os.Link(r.st.logPath, filepath.Join(aside, logName)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return os.CopyFS(filepath.Join(aside, snapshotsName), os.DirFS(filepath.Join(r.o.Dir, snapshotsName)))
+}
+
+// replaceLog replaces a log file that may be damaged with one that has only the term.
+func (r *Recovery) replaceLog() error {
+	if err := os.Remove(r.st.logPath); err != nil {
+		return err
+	}
+	bolt, err := openLog(r.st.logPath)
+	if err != nil {
+		return err
+	}
+	err = checksum.StableStore{StableStore: bolt}.SetUint64([]byte(checksum.TermKey), r.term)
+	return errors.Join(err, bolt.Close(), atomicfile.SyncDir(r.o.Dir))
 }
 
 // clearLog deletes all log entries. They are contained in the snapshot, and belong to the lost
 // cluster.
 func (r *Recovery) clearLog() error {
-	first, err := r.st.logs.FirstIndex()
-	if err != nil {
-		return fmt.Errorf("read log: %w", err)
+	e, err := r.st.extent()
+	if err != nil || e.last == 0 {
+		return err
 	}
-	last, err := r.st.logs.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read log: %w", err)
-	}
-	if last == 0 {
-		return nil
-	}
-	if err := r.st.logs.DeleteRange(first, last); err != nil {
+	if err := r.st.logs.DeleteRange(e.first, e.last); err != nil {
 		return fmt.Errorf("empty the log: %w", err)
 	}
 	return nil

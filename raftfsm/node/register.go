@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,21 @@ func (rg *registrar) registration() *raftlogv1.RegisterNode {
 		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(),
 		Resp: rg.resp.Load().Proto(),
 		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level, Zone: rg.zone(rg.server.state()),
+		Repair: rg.repair(rg.server.state()),
+	}
+}
+
+// repair describes the repair that created this member, for its first registration. It returns nil if
+// there was none, or if the cluster cannot record it yet.
+func (rg *registrar) repair(s *raftfsm.State) *raftlogv1.NodeRepair {
+	r := rg.server.integrity.file.get().Repair
+	if _, registered := s.Node(string(rg.server.self)); r == nil || registered ||
+		s.FeatureLevel() < raftfsm.NodeRepairLevel {
+		return nil
+	}
+	return &raftlogv1.NodeRepair{
+		Cause: strings.ToValidUTF8(r.Cause, "?"), SetAside: strings.ToValidUTF8(rg.server.integrity.setAsidePath(r), "?"),
+		Drained: r.Drained, DrainReason: r.DrainReason,
 	}
 }
 

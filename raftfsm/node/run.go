@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
@@ -28,8 +29,8 @@ const (
 // Run opens the stores, bootstraps or joins a cluster, and serves until ctx is done. It then
 // transfers leadership, and returns after its goroutines have exited. It returns an error if the
 // node cannot continue, for example because a store cannot be opened or this build does not
-// understand a log entry. A node that was removed keeps running and refuses requests. Run can be
-// called only once.
+// understand a log entry. It returns ErrRejoin if the node has begun to repair itself. A node that
+// was removed or has damaged files keeps running and refuses requests. Run can be called only once.
 func (n *Node) Run(ctx context.Context) (err error) {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("node: Run was called before")
@@ -40,10 +41,32 @@ func (n *Node) Run(ctx context.Context) (err error) {
 
 	if n.server.id.Get().Removed {
 		n.server.markRemoved()
-		n.markLoaded()
-		<-ctx.Done()
-		return nil
+	} else {
+		err = n.runRaft(ctx)
 	}
+	if n.server.integrity.reportDamage(err) {
+		n.markLoaded()
+		n.repairer.run(ctx)
+		err = nil
+	}
+	if !n.server.isRemoved() {
+		return err
+	}
+	n.markLoaded()
+	if repair := n.server.integrity.file.get().Pending; repair != nil {
+		return n.setAside(ctx, repair)
+	}
+	// The error is not fatal: after a restart, the other nodes report the removal again.
+	if err := n.server.id.Remove(); err != nil {
+		n.log.Warn("removal from the cluster not written to disk", "error", err)
+	}
+	<-ctx.Done()
+	return err
+}
+
+// runRaft opens the stores, and runs Raft on them until ctx is done or the node is removed. It returns
+// a [checksum.DamageError] if a file is damaged.
+func (n *Node) runRaft(ctx context.Context) (err error) {
 	var st *stores
 	err = n.storage.retryWhileDiskFull(ctx.Done(), func() (err error) {
 		if err = n.server.id.Flush(); err == nil {
@@ -56,12 +79,14 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, n.storage.closeStores(st)) }()
 	founded, err := n.loadState(ctx, st)
-	if errors.Is(err, ErrRemoved) {
+	switch {
+	case errors.Is(err, ErrRemoved):
 		n.server.markRemoved()
-		<-ctx.Done()
 		return nil
-	}
-	if err != nil {
+	case isDamage(err):
+		n.repairer.salvagePeers(st)
+		return err
+	case err != nil:
 		return ignoreIfCanceled(ctx, err)
 	}
 	r, err := n.startRaft(ctx, st, founded)
@@ -69,6 +94,23 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return ignoreIfCanceled(ctx, err)
 	}
 	return n.serve(ctx, r)
+}
+
+// setAside moves the data of a node that was removed for a repair, and returns ErrRejoin. The removal
+// is written first, so that a node that is interrupted here never starts Raft on a part of its files.
+func (n *Node) setAside(ctx context.Context, repair *repairRecord) error {
+	aside := n.server.integrity.setAsidePath(repair)
+	err := n.storage.retryWhileDiskFull(ctx.Done(), func() error {
+		if err := n.server.id.Remove(); err != nil {
+			return err
+		}
+		return moveState(n.o.Dir, aside)
+	})
+	if err != nil {
+		return ignoreIfCanceled(ctx, err)
+	}
+	n.log.Warn("set this node's data aside; joining the cluster as a new member", "dir", aside, "reason", repair.Cause)
+	return ErrRejoin
 }
 
 // ignoreIfCanceled returns nil if ctx is done, because err is then a consequence of the shutdown.
@@ -102,8 +144,12 @@ func (n *Node) runLink(ctx context.Context) (stop func()) {
 // until it has joined or founded a cluster. If founded is true, the caller must bootstrap Raft with
 // this node as the only voter.
 func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err error) {
+	rec := n.server.id.Get()
+	if err := st.verify(rec.HasState); err != nil {
+		return false, err
+	}
 	n.server.fsm.applied = monitoredAppliedStore{st.applied, &n.storage.disk}
-	state, minIndex, err := n.server.fsm.load(st.snaps, st.logs)
+	state, minIndex, err := n.server.fsm.load(st)
 	if err != nil {
 		return false, err
 	}
@@ -114,20 +160,10 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	n.reader.minIndex.Store(minIndex) // first, because setState wakes callers of canServe
 	n.server.fsm.setState(state)
 	n.markLoaded()
-	rec := n.server.id.Get()
 	switch {
 	case rec.Founding: // Raft may or may not have been bootstrapped
 		return true, nil
-	case has || n.hooks.voters != nil:
-		return false, nil
-	case rec.HasState:
-		return false,
-			fmt.Errorf(
-				"data directory %s: the Raft log of node %s is missing: remove the node from the cluster, empty the directory and let it join again",
-				n.o.Dir,
-				rec.RaftID,
-			)
-	case rec.ClusterID != "":
+	case has || n.hooks.voters != nil || rec.ClusterID != "":
 		return false, nil
 	}
 	_, founded, err = n.formation.Run(ctx)
@@ -170,7 +206,7 @@ func (n *Node) raftConfig() *raft.Config {
 // opens the link to the other members. If the disk is too full to bootstrap, it waits for free
 // space until ctx is done.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
-	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{st.logs, &n.storage.disk})
+	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{guardedLogStore{st.logs, n.server}, &n.storage.disk})
 	if err != nil {
 		return nil, err
 	}
@@ -180,10 +216,12 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	} else {
 		trans = link.NewTransport(n.link, transportTimeout, newRaftLog(n.log))
 	}
+	trans = integrityTransport{raftTransport: trans, integrity: n.server.integrity}
 	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
 	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
-	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo})
+	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
+		n.server.integrity.screen)
 	trans = heartbeatTransport{livenessTransport: liveness, server: n.server}
 	trans = candidacyTransport{raftTransport: trans, server: n.server, started: time.Now()}
 	conf := n.raftConfig()
@@ -204,7 +242,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	}
 	r, err := raft.NewRaft(conf, n.server.fsm, cached,
 		monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm},
-		monitoredSnapshotStore{st.snaps, &n.storage.disk}, trans)
+		monitoredSnapshotStore{guardedSnapshotStore{st.snaps, n.server.integrity}, &n.storage.disk}, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
@@ -218,9 +256,9 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	return r, nil
 }
 
-// serve runs the node's background goroutines until ctx is done, an entry cannot be applied, or the
-// node is removed. It then stops them and shuts down Raft. If ctx is done, a leader first tries to
-// transfer leadership. A removed node returns only when ctx is done.
+// serve runs the node's background goroutines until ctx is done, an entry cannot be applied, a file
+// is found to be damaged, or the node is removed. It then stops them and shuts down Raft. If ctx is
+// done, a leader first tries to transfer leadership.
 func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	life, end := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
@@ -233,11 +271,15 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.pruneFormerMembers(life, r) })
 	wg.Go(func() { n.server.recordHasState(life) })
 	wg.Go(func() { n.confirmStoredState(life) })
+	wg.Go(func() { n.replaceLostIndex(life) })
 	wg.Go(func() { n.reader.syncWithLeader(life) })
 	wg.Go(func() { n.storage.reserveLogSpace(life) })
 	wg.Go(func() { n.server.watchMainLoop(life, n.server.liveness.Load()) })
 	wg.Go(func() { n.server.rivals.watch(life, r) })
 	wg.Go(func() { n.handover.stepDownWhenDrained(life) })
+	wg.Go(func() { n.handover.stepDownWhenUntrusted(life, r) })
+	wg.Go(func() { n.comparer.requestAfterStart(life, r) })
+	wg.Go(func() { n.repairer.run(life) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})
@@ -245,10 +287,8 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	select {
 	case <-ctx.Done():
 	case <-n.server.removed:
-		// The error is not fatal: after a restart, the other nodes report the removal again.
-		if err := n.server.id.Remove(); err != nil {
-			n.log.Warn("removal from the cluster not written to disk", "error", err)
-		}
+	case <-n.server.integrity.damaged:
+		err = n.server.integrity.damage.Load()
 	case <-n.server.fsm.Failed():
 		err = n.server.fsm.Err()
 		n.log.Error("this node cannot continue", "error", err)
@@ -271,9 +311,6 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	end(errStopping)
 	wg.Wait()
 	n.server.shutdown(ctx, r)
-	if n.server.isRemoved() && err == nil {
-		<-ctx.Done()
-	}
 	return err
 }
 
@@ -290,6 +327,7 @@ func (n *Node) runDuties(ctx context.Context, r *raft.Raft, term uint64) error {
 		func(ctx context.Context) error { return n.reporter.expireReports(ctx, l) },
 		func(ctx context.Context) error { return n.membership.watchNonVoters(ctx, r, l) },
 		func(ctx context.Context) error { return n.leader.raiseFeatureLevel(ctx, r, l) },
+		func(ctx context.Context) error { return n.comparer.run(ctx, r, l) },
 		n.clocks.watchClocks,
 		n.foreign.watchForeignNodes,
 		func(ctx context.Context) error { return n.membership.watchAbsences(ctx, r, l) },
@@ -315,7 +353,7 @@ func runAll(ctx context.Context, duties ...func(context.Context) error) error {
 func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
 	last, err := st.logs.LastIndex()
 	if err == nil && founded && last == 0 {
-		err = st.stable.SetUint64([]byte(termKey), 0)
+		err = st.stable.SetUint64([]byte(checksum.TermKey), 0)
 	}
 	if err == nil {
 		err = begin()

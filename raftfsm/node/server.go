@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
@@ -26,6 +27,8 @@ type raftServer struct {
 	o       *Options
 	log     *slog.Logger
 	storage *storage
+	// integrity tracks whether the state can be trusted.
+	integrity *integrity
 
 	id   *identity.Identity
 	self raft.ServerID
@@ -86,10 +89,23 @@ func isMember(s *raftfsm.State, id raft.ServerID) bool {
 	return slices.ContainsFunc(s.Servers(), func(v raftfsm.Server) bool { return v.ID == string(id) })
 }
 
+// member returns the message that identifies a member of this node's cluster.
+func (rs *raftServer) member(id raft.ServerID) *peerv1.Member {
+	return &peerv1.Member{ClusterId: rs.id.Get().ClusterID, RaftId: string(id)}
+}
+
+// isFitToLead reports whether this node may act as the leader if Raft has elected it. It may not while
+// its log store is stalled, or its state cannot be trusted.
+func (rs *raftServer) isFitToLead() bool {
+	return !rs.storage.disk.stalled() && rs.integrity.isTrusted()
+}
+
 // markRemoved logs that this node is no longer a member and closes removed. It cannot be undone.
 func (rs *raftServer) markRemoved() {
 	rs.removeOnce.Do(func() {
-		rs.log.Warn("removed from the cluster; to join again, empty this node's data directory", "raft_id", rs.self)
+		if !rs.integrity.isRepairPending() {
+			rs.log.Warn("removed from the cluster; to join again, empty this node's data directory", "raft_id", rs.self)
+		}
 		close(rs.removed)
 	})
 }

@@ -31,8 +31,10 @@ type Status struct {
 	// Waiting explains why this node cannot start or has no cluster yet. It is empty once the node
 	// runs as a member.
 	Waiting string
-	// Loading is set while the local state is too old to be served to clients.
-	Loading bool
+	// Loading is set while the local state cannot be served to clients, because it is too old or cannot
+	// be trusted.
+	Loading   bool
+	Integrity Integrity
 	// FsyncP50 is the median duration of the recent log writes, or 0 before the first.
 	FsyncP50 time.Duration
 	// FsyncSamples is the number of writes that FsyncP50 covers.
@@ -47,7 +49,7 @@ func (n *Node) Status() Status {
 		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(),
 		LastContact: n.LastContact(),
 		ClusterID:   cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()),
-		Loading: !n.reader.canServe(s),
+		Loading: !n.reader.canServe(s), Integrity: n.server.integrity.status(),
 	}
 	st.FsyncP50, st.FsyncSamples = n.storage.disk.medianLatency()
 	st.Waiting = n.formation.Waiting()
@@ -56,9 +58,9 @@ func (n *Node) Status() Status {
 	}
 	r := n.server.raft.Load()
 	switch {
-	case n.server.isRemoved():
+	case n.server.isRemoved() && !n.server.integrity.isRepairPending():
 		st.Role = "removed"
-	case r == nil && n.running.Load():
+	case r == nil && n.running.Load() && st.Integrity.DamagedFile == "":
 		st.Role = "joining"
 	case r != nil:
 		st.Role = n.role(r)
@@ -71,10 +73,11 @@ func (n *Node) Status() Status {
 	return st
 }
 
-// Leading reports whether this node is the leader. It returns false while the log store is stalled.
+// Leading reports whether this node is the leader. It returns false while the log store is stalled,
+// or the state cannot be trusted.
 func (n *Node) Leading() bool {
 	r := n.server.raft.Load()
-	return r != nil && n.server.raftState(r) == raft.Leader && !n.storage.disk.stalled() && !n.server.isRemoved()
+	return r != nil && n.server.raftState(r) == raft.Leader && n.server.isFitToLead() && !n.server.isRemoved()
 }
 
 // Leader returns the Raft ID of the current leader, or "" if none is known.
@@ -82,12 +85,12 @@ func (n *Node) Leader() string {
 	return n.server.leaderID()
 }
 
-// role returns the value of Status.Role for a running Raft. A leader with a stalled log store has
+// role returns the value of Status.Role for a running Raft. A leader that is not fit to lead has
 // the role "none".
 func (n *Node) role(r *raft.Raft) string {
 	switch n.server.raftState(r) {
 	case raft.Leader:
-		if n.storage.disk.stalled() {
+		if !n.server.isFitToLead() {
 			return "none"
 		}
 		return "leader"

@@ -15,6 +15,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
 const (
@@ -36,6 +38,12 @@ type stores struct {
 	snaps   raft.SnapshotStore
 	applied appliedStore
 	closers []io.Closer
+
+	// logPath is the file of the log, the term and the vote.
+	logPath string
+	// damage is the damage that was found when the stores were opened, or nil. A log file that cannot be
+	// opened is replaced by an empty log in memory, so that the snapshot can still be read.
+	damage error
 }
 
 // These are the names of the stores in a data directory.
@@ -65,44 +73,72 @@ type File interface {
 // WrapStores returns replacements for a node's stores.
 type WrapStores func(Disk) Disk
 
-// openStoresIn opens or creates the stores in a data directory. It deletes unfinished snapshots,
-// and a log file that is too short to be valid. wrap may be nil.
-func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (*stores, error) {
-	path := filepath.Join(dir, logName)
-	if info, err := os.Stat(path); err == nil && info.Size() < minLogFileSize {
-		// A full disk or a machine crash interrupted the creation of the file. If removing it
-		// fails, opening it fails too.
-		_ = os.Remove(path)
-	}
-	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path:        path,
-		BoltOptions: &bbolt.Options{Timeout: logLockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-	})
-	switch {
-	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil,
-			fmt.Errorf("%s is locked by another process: is another sentineld running with this data directory?", path)
+// openStoresIn opens or creates the stores in a data directory. It deletes unfinished snapshots. Damage
+// is not an error here, but is reported by [stores.verify]. wrap may be nil.
+func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (_ *stores, err error) {
+	st := &stores{logPath: filepath.Join(dir, logName)}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, st.Close())
+		}
+	}()
+	var disk Disk
+	switch bolt, err := openLog(st.logPath); {
+	case isDamage(err):
+		empty := raft.NewInmemStore()
+		st.damage, disk.Logs, disk.Stable = err, empty, empty
 	case err != nil:
-		return nil, fmt.Errorf("open log %s: %w", path, err)
+		return nil, err
+	default:
+		st.closers = append(st.closers, bolt)
+		disk.Logs = checksum.LogStore{LogStore: bolt, Path: st.logPath}
+		disk.Stable = checksum.StableStore{StableStore: bolt, Path: st.logPath}
 	}
-	disk := Disk{Logs: bolt, Stable: bolt}
-	if disk.Snapshots, err = openSnapshotStore(dir, log); err != nil {
-		return nil, errors.Join(fmt.Errorf("snapshots in %s: %w", dir, err), bolt.Close())
+	switch disk.Snapshots, err = openSnapshotStore(dir, log); {
+	case isDamage(err):
+		st.damage = err
+	case err != nil:
+		return nil, fmt.Errorf("snapshots in %s: %w", dir, err)
 	}
 	if disk.Applied, err = os.OpenFile(filepath.Join(dir, appliedName), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
-		return nil, errors.Join(fmt.Errorf("applied index: %w", err), bolt.Close())
+		return nil, fmt.Errorf("applied index: %w", err)
 	}
 	if wrap != nil {
 		disk = wrap(disk)
 	}
-	applied, err := newAppliedFile(disk.Applied)
-	if err != nil {
-		return nil, errors.Join(err, bolt.Close())
+	if st.applied, err = newAppliedFile(disk.Applied); err != nil {
+		return nil, err
 	}
-	return &stores{
-		logs: disk.Logs, stable: disk.Stable, snaps: disk.Snapshots, applied: applied,
-		closers: []io.Closer{bolt, applied},
-	}, nil
+	st.logs, st.stable, st.snaps = disk.Logs, disk.Stable, disk.Snapshots
+	st.closers = append(st.closers, st.applied)
+	return st, nil
+}
+
+// openLog opens or creates the file of the log, the term and the vote. It deletes a file that is too
+// short to be valid.
+func openLog(path string) (bolt *raftboltdb.BoltStore, err error) {
+	switch info, missing := os.Stat(path); {
+	case missing != nil:
+	case info.Size() < minLogFileSize:
+		// A full disk or a machine crash interrupted the creation of the file. If removing it
+		// fails, opening it fails too.
+		_ = os.Remove(path)
+	default:
+		err = checksum.CheckBoltFile(path, logLockTimeout)
+	}
+	if err == nil {
+		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{
+			Timeout: logLockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
+		}})
+	}
+	switch {
+	case errors.Is(err, bolterrors.ErrTimeout):
+		return nil,
+			fmt.Errorf("%s is locked by another process: is another sentineld running with this data directory?", path)
+	case err != nil && !isDamage(err):
+		return nil, fmt.Errorf("open log %s: %w", path, err)
+	}
+	return bolt, err
 }
 
 // Close closes the stores in reverse order.
@@ -118,34 +154,33 @@ func (st *stores) Close() error {
 // hashicorp/raft leaves them behind after a crash, and when a full disk prevents it from starting
 // or finishing one. Each may be as large as the state.
 type fileSnapshotStore struct {
-	*raft.FileSnapshotStore
-	dir string // the snapshots directory
+	checksum.SnapshotStore
 	log *slog.Logger
 }
 
 // openSnapshotStore opens the snapshot store in a data directory, and removes unfinished snapshots
-// from earlier runs.
+// from earlier runs. If the error is a [checksum.DamageError], it returns the store too.
 func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error) {
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, newRaftLog(log))
 	if err != nil {
 		return nil, err
 	}
-	s := fileSnapshotStore{inner, filepath.Join(dir, snapshotsName), log}
+	s := fileSnapshotStore{checksum.SnapshotStore{FileSnapshotStore: inner, Dir: filepath.Join(dir, snapshotsName)}, log}
 	s.removeUnfinished("")
-	return s, nil
+	return s, s.CheckListing()
 }
 
 // removeUnfinished removes the unfinished snapshots whose names start with prefix. The prefix
 // protects other snapshots that are still being written.
 func (s fileSnapshotStore) removeUnfinished(prefix string) {
-	all, err := os.ReadDir(s.dir)
+	all, err := os.ReadDir(s.Dir)
 	for _, e := range all {
-		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), ".tmp") {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, e.Name())))
+		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), checksum.UnfinishedSuffix) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(s.Dir, e.Name())))
 		}
 	}
 	if err != nil {
-		s.log.Warn("unfinished snapshots not removed", "dir", s.dir, "error", err)
+		s.log.Warn("unfinished snapshots not removed", "dir", s.Dir, "error", err)
 	}
 }
 
@@ -155,7 +190,7 @@ func (s fileSnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	sink, err := s.FileSnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
+	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		s.removeUnfinished(fmt.Sprintf("%d-%d-", term, index))
 		return nil, err

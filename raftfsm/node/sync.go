@@ -48,6 +48,16 @@ func runEvery(ctx context.Context, pause time.Duration, do func()) {
 	}
 }
 
+// sleep waits for the given time. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
 // pendingCounter counts operations in progress. Unlike with sync.WaitGroup, add may be called at
 // any time during wait, and wait can be canceled.
 type pendingCounter struct {

@@ -24,6 +24,57 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Outcome compares the node's state with the majority's.
+type ReportComparisonRequest_Outcome int32
+
+const (
+	// There is no majority that the node can be compared with.
+	ReportComparisonRequest_OUTCOME_UNSPECIFIED ReportComparisonRequest_Outcome = 0
+	ReportComparisonRequest_OUTCOME_VERIFIED    ReportComparisonRequest_Outcome = 1
+	ReportComparisonRequest_OUTCOME_DIVERGED    ReportComparisonRequest_Outcome = 2
+)
+
+// Enum value maps for ReportComparisonRequest_Outcome.
+var (
+	ReportComparisonRequest_Outcome_name = map[int32]string{
+		0: "OUTCOME_UNSPECIFIED",
+		1: "OUTCOME_VERIFIED",
+		2: "OUTCOME_DIVERGED",
+	}
+	ReportComparisonRequest_Outcome_value = map[string]int32{
+		"OUTCOME_UNSPECIFIED": 0,
+		"OUTCOME_VERIFIED":    1,
+		"OUTCOME_DIVERGED":    2,
+	}
+)
+
+func (x ReportComparisonRequest_Outcome) Enum() *ReportComparisonRequest_Outcome {
+	p := new(ReportComparisonRequest_Outcome)
+	*p = x
+	return p
+}
+
+func (x ReportComparisonRequest_Outcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ReportComparisonRequest_Outcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_peer_v1_peer_proto_enumTypes[0].Descriptor()
+}
+
+func (ReportComparisonRequest_Outcome) Type() protoreflect.EnumType {
+	return &file_proto_peer_v1_peer_proto_enumTypes[0]
+}
+
+func (x ReportComparisonRequest_Outcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ReportComparisonRequest_Outcome.Descriptor instead.
+func (ReportComparisonRequest_Outcome) EnumDescriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{21, 0}
+}
+
 // DescribeRequest introduces the caller.
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1017,7 +1068,9 @@ type ReadStateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	// A snapshot of it; empty where none is wanted.
-	Snapshot      []byte `protobuf:"bytes,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Snapshot []byte `protobuf:"bytes,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// The node that responds. Empty before v0.16.0.
+	RaftId        string `protobuf:"bytes,3,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1115,553 @@ func (x *ReadStateResponse) GetIndex() uint64 {
 func (x *ReadStateResponse) GetSnapshot() []byte {
 	if x != nil {
 		return x.Snapshot
+	}
+	return nil
+}
+
+func (x *ReadStateResponse) GetRaftId() string {
+	if x != nil {
+		return x.RaftId
+	}
+	return ""
+}
+
+// RequestComparisonRequest names the caller.
+type RequestComparisonRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RaftId        string                 `protobuf:"bytes,1,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestComparisonRequest) Reset() {
+	*x = RequestComparisonRequest{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestComparisonRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestComparisonRequest) ProtoMessage() {}
+
+func (x *RequestComparisonRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestComparisonRequest.ProtoReflect.Descriptor instead.
+func (*RequestComparisonRequest) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RequestComparisonRequest) GetRaftId() string {
+	if x != nil {
+		return x.RaftId
+	}
+	return ""
+}
+
+// RequestComparisonResponse is empty.
+type RequestComparisonResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestComparisonResponse) Reset() {
+	*x = RequestComparisonResponse{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestComparisonResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestComparisonResponse) ProtoMessage() {}
+
+func (x *RequestComparisonResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestComparisonResponse.ProtoReflect.Descriptor instead.
+func (*RequestComparisonResponse) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+}
+
+// Member identifies a node. The cluster ID is needed because a node keeps its Raft ID in a recovery.
+type Member struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	RaftId        string                 `protobuf:"bytes,2,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Member) Reset() {
+	*x = Member{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Member) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Member) ProtoMessage() {}
+
+func (x *Member) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Member.ProtoReflect.Descriptor instead.
+func (*Member) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Member) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *Member) GetRaftId() string {
+	if x != nil {
+		return x.RaftId
+	}
+	return ""
+}
+
+// ReadDigestRequest names a node and a log index. Any other node refuses the request.
+type ReadDigestRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Member        *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadDigestRequest) Reset() {
+	*x = ReadDigestRequest{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadDigestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadDigestRequest) ProtoMessage() {}
+
+func (x *ReadDigestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadDigestRequest.ProtoReflect.Descriptor instead.
+func (*ReadDigestRequest) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ReadDigestRequest) GetMember() *Member {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *ReadDigestRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// ReadDigestResponse describes a node's state at the requested index.
+type ReadDigestResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The SHA-256 of the state's snapshot. Empty if the node does not have the state at that index.
+	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The node's version. Only digests of the same version are comparable.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The Raft IDs of the nodes from which this node has received a state since it was last verified.
+	Sources []string `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	// An earlier comparison has shown that this node has diverged.
+	Diverged      bool `protobuf:"varint,4,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadDigestResponse) Reset() {
+	*x = ReadDigestResponse{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadDigestResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadDigestResponse) ProtoMessage() {}
+
+func (x *ReadDigestResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadDigestResponse.ProtoReflect.Descriptor instead.
+func (*ReadDigestResponse) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReadDigestResponse) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *ReadDigestResponse) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *ReadDigestResponse) GetSources() []string {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *ReadDigestResponse) GetDiverged() bool {
+	if x != nil {
+		return x.Diverged
+	}
+	return false
+}
+
+// ReportComparisonRequest is the result of a comparison for one node. Any other node refuses the request.
+type ReportComparisonRequest struct {
+	state   protoimpl.MessageState          `protogen:"open.v1"`
+	Member  *Member                         `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	Index   uint64                          `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Outcome ReportComparisonRequest_Outcome `protobuf:"varint,3,opt,name=outcome,proto3,enum=peer.v1.ReportComparisonRequest_Outcome" json:"outcome,omitempty"`
+	// Set if the states differ and none of them has a majority.
+	Disputed      []*ReportComparisonRequest_Group `protobuf:"bytes,4,rep,name=disputed,proto3" json:"disputed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportComparisonRequest) Reset() {
+	*x = ReportComparisonRequest{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportComparisonRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportComparisonRequest) ProtoMessage() {}
+
+func (x *ReportComparisonRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportComparisonRequest.ProtoReflect.Descriptor instead.
+func (*ReportComparisonRequest) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ReportComparisonRequest) GetMember() *Member {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *ReportComparisonRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ReportComparisonRequest) GetOutcome() ReportComparisonRequest_Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return ReportComparisonRequest_OUTCOME_UNSPECIFIED
+}
+
+func (x *ReportComparisonRequest) GetDisputed() []*ReportComparisonRequest_Group {
+	if x != nil {
+		return x.Disputed
+	}
+	return nil
+}
+
+// ReportComparisonResponse is empty.
+type ReportComparisonResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportComparisonResponse) Reset() {
+	*x = ReportComparisonResponse{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportComparisonResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportComparisonResponse) ProtoMessage() {}
+
+func (x *ReportComparisonResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportComparisonResponse.ProtoReflect.Descriptor instead.
+func (*ReportComparisonResponse) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+}
+
+// BeginRepairRequest names the caller.
+type BeginRepairRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// Only check whether the repair could begin.
+	ValidateOnly  bool `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginRepairRequest) Reset() {
+	*x = BeginRepairRequest{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginRepairRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginRepairRequest) ProtoMessage() {}
+
+func (x *BeginRepairRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginRepairRequest.ProtoReflect.Descriptor instead.
+func (*BeginRepairRequest) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *BeginRepairRequest) GetMember() *Member {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *BeginRepairRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// BeginRepairResponse reports whether the caller may repair itself.
+type BeginRepairResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the repair cannot begin now. Empty if it can.
+	Obstacle string `protobuf:"bytes,1,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// The caller is no longer a member, because of this request or an earlier removal.
+	Removed bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The gRPC addresses of the other members, through which the caller can join again.
+	Peers []*v1.Address `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
+	// The caller's drain. Unset if it is not drained.
+	Drain         *v1.DrainNode `protobuf:"bytes,4,opt,name=drain,proto3" json:"drain,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginRepairResponse) Reset() {
+	*x = BeginRepairResponse{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginRepairResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginRepairResponse) ProtoMessage() {}
+
+func (x *BeginRepairResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginRepairResponse.ProtoReflect.Descriptor instead.
+func (*BeginRepairResponse) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *BeginRepairResponse) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *BeginRepairResponse) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
+func (x *BeginRepairResponse) GetPeers() []*v1.Address {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
+func (x *BeginRepairResponse) GetDrain() *v1.DrainNode {
+	if x != nil {
+		return x.Drain
+	}
+	return nil
+}
+
+// Group lists the nodes that have the same state.
+type ReportComparisonRequest_Group struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeIds       []string               `protobuf:"bytes,1,rep,name=node_ids,json=nodeIds,proto3" json:"node_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportComparisonRequest_Group) Reset() {
+	*x = ReportComparisonRequest_Group{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportComparisonRequest_Group) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportComparisonRequest_Group) ProtoMessage() {}
+
+func (x *ReportComparisonRequest_Group) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportComparisonRequest_Group.ProtoReflect.Descriptor instead.
+func (*ReportComparisonRequest_Group) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{21, 0}
+}
+
+func (x *ReportComparisonRequest_Group) GetNodeIds() []string {
+	if x != nil {
+		return x.NodeIds
 	}
 	return nil
 }
@@ -1146,10 +1746,46 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x12TellProbesResponse\"1\n" +
 	"\x10ReadStateRequest\x12\x1d\n" +
 	"\n" +
-	"newer_than\x18\x01 \x01(\x04R\tnewerThan\"E\n" +
+	"newer_than\x18\x01 \x01(\x04R\tnewerThan\"^\n" +
 	"\x11ReadStateResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
-	"\bsnapshot\x18\x02 \x01(\fR\bsnapshot2\x86\x04\n" +
+	"\bsnapshot\x18\x02 \x01(\fR\bsnapshot\x12\x17\n" +
+	"\araft_id\x18\x03 \x01(\tR\x06raftId\"3\n" +
+	"\x18RequestComparisonRequest\x12\x17\n" +
+	"\araft_id\x18\x01 \x01(\tR\x06raftId\"\x1b\n" +
+	"\x19RequestComparisonResponse\"@\n" +
+	"\x06Member\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
+	"\araft_id\x18\x02 \x01(\tR\x06raftId\"R\n" +
+	"\x11ReadDigestRequest\x12'\n" +
+	"\x06member\x18\x01 \x01(\v2\x0f.peer.v1.MemberR\x06member\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"|\n" +
+	"\x12ReadDigestResponse\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
+	"\asources\x18\x03 \x03(\tR\asources\x12\x1a\n" +
+	"\bdiverged\x18\x04 \x01(\bR\bdiverged\"\xd4\x02\n" +
+	"\x17ReportComparisonRequest\x12'\n" +
+	"\x06member\x18\x01 \x01(\v2\x0f.peer.v1.MemberR\x06member\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12B\n" +
+	"\aoutcome\x18\x03 \x01(\x0e2(.peer.v1.ReportComparisonRequest.OutcomeR\aoutcome\x12B\n" +
+	"\bdisputed\x18\x04 \x03(\v2&.peer.v1.ReportComparisonRequest.GroupR\bdisputed\x1a\"\n" +
+	"\x05Group\x12\x19\n" +
+	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"N\n" +
+	"\aOutcome\x12\x17\n" +
+	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10OUTCOME_VERIFIED\x10\x01\x12\x14\n" +
+	"\x10OUTCOME_DIVERGED\x10\x02\"\x1a\n" +
+	"\x18ReportComparisonResponse\"b\n" +
+	"\x12BeginRepairRequest\x12'\n" +
+	"\x06member\x18\x01 \x01(\v2\x0f.peer.v1.MemberR\x06member\x12#\n" +
+	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\xa3\x01\n" +
+	"\x13BeginRepairResponse\x12\x1a\n" +
+	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x18\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved\x12)\n" +
+	"\x05peers\x18\x03 \x03(\v2\x13.raftlog.v1.AddressR\x05peers\x12+\n" +
+	"\x05drain\x18\x04 \x01(\v2\x15.raftlog.v1.DrainNodeR\x05drain2\xcc\x06\n" +
 	"\vPeerService\x12?\n" +
 	"\bDescribe\x12\x18.peer.v1.DescribeRequest\x1a\x19.peer.v1.DescribeResponse\x12<\n" +
 	"\aPromise\x12\x17.peer.v1.PromiseRequest\x1a\x18.peer.v1.PromiseResponse\x123\n" +
@@ -1159,7 +1795,12 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x05Renew\x12\x15.peer.v1.RenewRequest\x1a\x16.peer.v1.RenewResponse\x12E\n" +
 	"\n" +
 	"TellProbes\x12\x1a.peer.v1.TellProbesRequest\x1a\x1b.peer.v1.TellProbesResponse\x12B\n" +
-	"\tReadState\x12\x19.peer.v1.ReadStateRequest\x1a\x1a.peer.v1.ReadStateResponseB;Z9github.com/raftsentinel/raftsentinel/proto/peer/v1;peerv1b\x06proto3"
+	"\tReadState\x12\x19.peer.v1.ReadStateRequest\x1a\x1a.peer.v1.ReadStateResponse\x12Z\n" +
+	"\x11RequestComparison\x12!.peer.v1.RequestComparisonRequest\x1a\".peer.v1.RequestComparisonResponse\x12E\n" +
+	"\n" +
+	"ReadDigest\x12\x1a.peer.v1.ReadDigestRequest\x1a\x1b.peer.v1.ReadDigestResponse\x12W\n" +
+	"\x10ReportComparison\x12 .peer.v1.ReportComparisonRequest\x1a!.peer.v1.ReportComparisonResponse\x12H\n" +
+	"\vBeginRepair\x12\x1b.peer.v1.BeginRepairRequest\x1a\x1c.peer.v1.BeginRepairResponseB;Z9github.com/raftsentinel/raftsentinel/proto/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_proto_peer_v1_peer_proto_rawDescOnce sync.Once
@@ -1173,56 +1814,84 @@ func file_proto_peer_v1_peer_proto_rawDescGZIP() []byte {
 	return file_proto_peer_v1_peer_proto_rawDescData
 }
 
-var file_proto_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_proto_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_proto_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_proto_peer_v1_peer_proto_goTypes = []any{
-	(*DescribeRequest)(nil),    // 0: peer.v1.DescribeRequest
-	(*DescribeResponse)(nil),   // 1: peer.v1.DescribeResponse
-	(*PromiseRequest)(nil),     // 2: peer.v1.PromiseRequest
-	(*PromiseResponse)(nil),    // 3: peer.v1.PromiseResponse
-	(*JoinRequest)(nil),        // 4: peer.v1.JoinRequest
-	(*JoinResponse)(nil),       // 5: peer.v1.JoinResponse
-	(*ProposeRequest)(nil),     // 6: peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),    // 7: peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),   // 8: peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),  // 9: peer.v1.ReadIndexResponse
-	(*RenewRequest)(nil),       // 10: peer.v1.RenewRequest
-	(*RenewResponse)(nil),      // 11: peer.v1.RenewResponse
-	(*TellProbesRequest)(nil),  // 12: peer.v1.TellProbesRequest
-	(*TellProbesResponse)(nil), // 13: peer.v1.TellProbesResponse
-	(*ReadStateRequest)(nil),   // 14: peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),  // 15: peer.v1.ReadStateResponse
-	(*v1.Address)(nil),         // 16: raftlog.v1.Address
-	(*v1.RegisterNode)(nil),    // 17: raftlog.v1.RegisterNode
-	(*v1.Command)(nil),         // 18: raftlog.v1.Command
+	(ReportComparisonRequest_Outcome)(0),  // 0: peer.v1.ReportComparisonRequest.Outcome
+	(*DescribeRequest)(nil),               // 1: peer.v1.DescribeRequest
+	(*DescribeResponse)(nil),              // 2: peer.v1.DescribeResponse
+	(*PromiseRequest)(nil),                // 3: peer.v1.PromiseRequest
+	(*PromiseResponse)(nil),               // 4: peer.v1.PromiseResponse
+	(*JoinRequest)(nil),                   // 5: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                  // 6: peer.v1.JoinResponse
+	(*ProposeRequest)(nil),                // 7: peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),               // 8: peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),              // 9: peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),             // 10: peer.v1.ReadIndexResponse
+	(*RenewRequest)(nil),                  // 11: peer.v1.RenewRequest
+	(*RenewResponse)(nil),                 // 12: peer.v1.RenewResponse
+	(*TellProbesRequest)(nil),             // 13: peer.v1.TellProbesRequest
+	(*TellProbesResponse)(nil),            // 14: peer.v1.TellProbesResponse
+	(*ReadStateRequest)(nil),              // 15: peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),             // 16: peer.v1.ReadStateResponse
+	(*RequestComparisonRequest)(nil),      // 17: peer.v1.RequestComparisonRequest
+	(*RequestComparisonResponse)(nil),     // 18: peer.v1.RequestComparisonResponse
+	(*Member)(nil),                        // 19: peer.v1.Member
+	(*ReadDigestRequest)(nil),             // 20: peer.v1.ReadDigestRequest
+	(*ReadDigestResponse)(nil),            // 21: peer.v1.ReadDigestResponse
+	(*ReportComparisonRequest)(nil),       // 22: peer.v1.ReportComparisonRequest
+	(*ReportComparisonResponse)(nil),      // 23: peer.v1.ReportComparisonResponse
+	(*BeginRepairRequest)(nil),            // 24: peer.v1.BeginRepairRequest
+	(*BeginRepairResponse)(nil),           // 25: peer.v1.BeginRepairResponse
+	(*ReportComparisonRequest_Group)(nil), // 26: peer.v1.ReportComparisonRequest.Group
+	(*v1.Address)(nil),                    // 27: raftlog.v1.Address
+	(*v1.RegisterNode)(nil),               // 28: raftlog.v1.RegisterNode
+	(*v1.Command)(nil),                    // 29: raftlog.v1.Command
+	(*v1.DrainNode)(nil),                  // 30: raftlog.v1.DrainNode
 }
 var file_proto_peer_v1_peer_proto_depIdxs = []int32{
-	16, // 0: peer.v1.DescribeResponse.raft:type_name -> raftlog.v1.Address
-	16, // 1: peer.v1.DescribeResponse.grpc:type_name -> raftlog.v1.Address
-	16, // 2: peer.v1.DescribeResponse.leader_grpc:type_name -> raftlog.v1.Address
-	17, // 3: peer.v1.JoinRequest.node:type_name -> raftlog.v1.RegisterNode
-	16, // 4: peer.v1.JoinResponse.leader_grpc:type_name -> raftlog.v1.Address
-	18, // 5: peer.v1.ProposeRequest.command:type_name -> raftlog.v1.Command
-	0,  // 6: peer.v1.PeerService.Describe:input_type -> peer.v1.DescribeRequest
-	2,  // 7: peer.v1.PeerService.Promise:input_type -> peer.v1.PromiseRequest
-	4,  // 8: peer.v1.PeerService.Join:input_type -> peer.v1.JoinRequest
-	6,  // 9: peer.v1.PeerService.Propose:input_type -> peer.v1.ProposeRequest
-	8,  // 10: peer.v1.PeerService.ReadIndex:input_type -> peer.v1.ReadIndexRequest
-	10, // 11: peer.v1.PeerService.Renew:input_type -> peer.v1.RenewRequest
-	12, // 12: peer.v1.PeerService.TellProbes:input_type -> peer.v1.TellProbesRequest
-	14, // 13: peer.v1.PeerService.ReadState:input_type -> peer.v1.ReadStateRequest
-	1,  // 14: peer.v1.PeerService.Describe:output_type -> peer.v1.DescribeResponse
-	3,  // 15: peer.v1.PeerService.Promise:output_type -> peer.v1.PromiseResponse
-	5,  // 16: peer.v1.PeerService.Join:output_type -> peer.v1.JoinResponse
-	7,  // 17: peer.v1.PeerService.Propose:output_type -> peer.v1.ProposeResponse
-	9,  // 18: peer.v1.PeerService.ReadIndex:output_type -> peer.v1.ReadIndexResponse
-	11, // 19: peer.v1.PeerService.Renew:output_type -> peer.v1.RenewResponse
-	13, // 20: peer.v1.PeerService.TellProbes:output_type -> peer.v1.TellProbesResponse
-	15, // 21: peer.v1.PeerService.ReadState:output_type -> peer.v1.ReadStateResponse
-	14, // [14:22] is the sub-list for method output_type
-	6,  // [6:14] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	27, // 0: peer.v1.DescribeResponse.raft:type_name -> raftlog.v1.Address
+	27, // 1: peer.v1.DescribeResponse.grpc:type_name -> raftlog.v1.Address
+	27, // 2: peer.v1.DescribeResponse.leader_grpc:type_name -> raftlog.v1.Address
+	28, // 3: peer.v1.JoinRequest.node:type_name -> raftlog.v1.RegisterNode
+	27, // 4: peer.v1.JoinResponse.leader_grpc:type_name -> raftlog.v1.Address
+	29, // 5: peer.v1.ProposeRequest.command:type_name -> raftlog.v1.Command
+	19, // 6: peer.v1.ReadDigestRequest.member:type_name -> peer.v1.Member
+	19, // 7: peer.v1.ReportComparisonRequest.member:type_name -> peer.v1.Member
+	0,  // 8: peer.v1.ReportComparisonRequest.outcome:type_name -> peer.v1.ReportComparisonRequest.Outcome
+	26, // 9: peer.v1.ReportComparisonRequest.disputed:type_name -> peer.v1.ReportComparisonRequest.Group
+	19, // 10: peer.v1.BeginRepairRequest.member:type_name -> peer.v1.Member
+	27, // 11: peer.v1.BeginRepairResponse.peers:type_name -> raftlog.v1.Address
+	30, // 12: peer.v1.BeginRepairResponse.drain:type_name -> raftlog.v1.DrainNode
+	1,  // 13: peer.v1.PeerService.Describe:input_type -> peer.v1.DescribeRequest
+	3,  // 14: peer.v1.PeerService.Promise:input_type -> peer.v1.PromiseRequest
+	5,  // 15: peer.v1.PeerService.Join:input_type -> peer.v1.JoinRequest
+	7,  // 16: peer.v1.PeerService.Propose:input_type -> peer.v1.ProposeRequest
+	9,  // 17: peer.v1.PeerService.ReadIndex:input_type -> peer.v1.ReadIndexRequest
+	11, // 18: peer.v1.PeerService.Renew:input_type -> peer.v1.RenewRequest
+	13, // 19: peer.v1.PeerService.TellProbes:input_type -> peer.v1.TellProbesRequest
+	15, // 20: peer.v1.PeerService.ReadState:input_type -> peer.v1.ReadStateRequest
+	17, // 21: peer.v1.PeerService.RequestComparison:input_type -> peer.v1.RequestComparisonRequest
+	20, // 22: peer.v1.PeerService.ReadDigest:input_type -> peer.v1.ReadDigestRequest
+	22, // 23: peer.v1.PeerService.ReportComparison:input_type -> peer.v1.ReportComparisonRequest
+	24, // 24: peer.v1.PeerService.BeginRepair:input_type -> peer.v1.BeginRepairRequest
+	2,  // 25: peer.v1.PeerService.Describe:output_type -> peer.v1.DescribeResponse
+	4,  // 26: peer.v1.PeerService.Promise:output_type -> peer.v1.PromiseResponse
+	6,  // 27: peer.v1.PeerService.Join:output_type -> peer.v1.JoinResponse
+	8,  // 28: peer.v1.PeerService.Propose:output_type -> peer.v1.ProposeResponse
+	10, // 29: peer.v1.PeerService.ReadIndex:output_type -> peer.v1.ReadIndexResponse
+	12, // 30: peer.v1.PeerService.Renew:output_type -> peer.v1.RenewResponse
+	14, // 31: peer.v1.PeerService.TellProbes:output_type -> peer.v1.TellProbesResponse
+	16, // 32: peer.v1.PeerService.ReadState:output_type -> peer.v1.ReadStateResponse
+	18, // 33: peer.v1.PeerService.RequestComparison:output_type -> peer.v1.RequestComparisonResponse
+	21, // 34: peer.v1.PeerService.ReadDigest:output_type -> peer.v1.ReadDigestResponse
+	23, // 35: peer.v1.PeerService.ReportComparison:output_type -> peer.v1.ReportComparisonResponse
+	25, // 36: peer.v1.PeerService.BeginRepair:output_type -> peer.v1.BeginRepairResponse
+	25, // [25:37] is the sub-list for method output_type
+	13, // [13:25] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_proto_peer_v1_peer_proto_init() }
@@ -1235,13 +1904,14 @@ func file_proto_peer_v1_peer_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_peer_v1_peer_proto_rawDesc), len(file_proto_peer_v1_peer_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   16,
+			NumEnums:      1,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_proto_peer_v1_peer_proto_goTypes,
 		DependencyIndexes: file_proto_peer_v1_peer_proto_depIdxs,
+		EnumInfos:         file_proto_peer_v1_peer_proto_enumTypes,
 		MessageInfos:      file_proto_peer_v1_peer_proto_msgTypes,
 	}.Build()
 	File_proto_peer_v1_peer_proto = out.File

@@ -21,14 +21,18 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	PeerService_Describe_FullMethodName   = "/peer.v1.PeerService/Describe"
-	PeerService_Promise_FullMethodName    = "/peer.v1.PeerService/Promise"
-	PeerService_Join_FullMethodName       = "/peer.v1.PeerService/Join"
-	PeerService_Propose_FullMethodName    = "/peer.v1.PeerService/Propose"
-	PeerService_ReadIndex_FullMethodName  = "/peer.v1.PeerService/ReadIndex"
-	PeerService_Renew_FullMethodName      = "/peer.v1.PeerService/Renew"
-	PeerService_TellProbes_FullMethodName = "/peer.v1.PeerService/TellProbes"
-	PeerService_ReadState_FullMethodName  = "/peer.v1.PeerService/ReadState"
+	PeerService_Describe_FullMethodName          = "/peer.v1.PeerService/Describe"
+	PeerService_Promise_FullMethodName           = "/peer.v1.PeerService/Promise"
+	PeerService_Join_FullMethodName              = "/peer.v1.PeerService/Join"
+	PeerService_Propose_FullMethodName           = "/peer.v1.PeerService/Propose"
+	PeerService_ReadIndex_FullMethodName         = "/peer.v1.PeerService/ReadIndex"
+	PeerService_Renew_FullMethodName             = "/peer.v1.PeerService/Renew"
+	PeerService_TellProbes_FullMethodName        = "/peer.v1.PeerService/TellProbes"
+	PeerService_ReadState_FullMethodName         = "/peer.v1.PeerService/ReadState"
+	PeerService_RequestComparison_FullMethodName = "/peer.v1.PeerService/RequestComparison"
+	PeerService_ReadDigest_FullMethodName        = "/peer.v1.PeerService/ReadDigest"
+	PeerService_ReportComparison_FullMethodName  = "/peer.v1.PeerService/ReportComparison"
+	PeerService_BeginRepair_FullMethodName       = "/peer.v1.PeerService/BeginRepair"
 )
 
 // PeerServiceClient is the client API for PeerService service.
@@ -53,6 +57,14 @@ type PeerServiceClient interface {
 	TellProbes(ctx context.Context, in *TellProbesRequest, opts ...grpc.CallOption) (*TellProbesResponse, error)
 	// ReadState answers which state this node has, and the state itself to a caller whose log is behind.
 	ReadState(ctx context.Context, in *ReadStateRequest, opts ...grpc.CallOption) (*ReadStateResponse, error)
+	// RequestComparison asks for a comparison of the states, because the caller has just started. Leader only.
+	RequestComparison(ctx context.Context, in *RequestComparisonRequest, opts ...grpc.CallOption) (*RequestComparisonResponse, error)
+	// ReadDigest returns the digest of this node's state at a log index.
+	ReadDigest(ctx context.Context, in *ReadDigestRequest, opts ...grpc.CallOption) (*ReadDigestResponse, error)
+	// ReportComparison delivers the confirmed result of a comparison to a node that took part in it.
+	ReportComparison(ctx context.Context, in *ReportComparisonRequest, opts ...grpc.CallOption) (*ReportComparisonResponse, error)
+	// BeginRepair removes the caller from the cluster, so that it can join again without its data. Leader only.
+	BeginRepair(ctx context.Context, in *BeginRepairRequest, opts ...grpc.CallOption) (*BeginRepairResponse, error)
 }
 
 type peerServiceClient struct {
@@ -143,6 +155,46 @@ func (c *peerServiceClient) ReadState(ctx context.Context, in *ReadStateRequest,
 	return out, nil
 }
 
+func (c *peerServiceClient) RequestComparison(ctx context.Context, in *RequestComparisonRequest, opts ...grpc.CallOption) (*RequestComparisonResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RequestComparisonResponse)
+	err := c.cc.Invoke(ctx, PeerService_RequestComparison_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerServiceClient) ReadDigest(ctx context.Context, in *ReadDigestRequest, opts ...grpc.CallOption) (*ReadDigestResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadDigestResponse)
+	err := c.cc.Invoke(ctx, PeerService_ReadDigest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerServiceClient) ReportComparison(ctx context.Context, in *ReportComparisonRequest, opts ...grpc.CallOption) (*ReportComparisonResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportComparisonResponse)
+	err := c.cc.Invoke(ctx, PeerService_ReportComparison_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerServiceClient) BeginRepair(ctx context.Context, in *BeginRepairRequest, opts ...grpc.CallOption) (*BeginRepairResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BeginRepairResponse)
+	err := c.cc.Invoke(ctx, PeerService_BeginRepair_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServiceServer is the server API for PeerService service.
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
@@ -165,6 +217,14 @@ type PeerServiceServer interface {
 	TellProbes(context.Context, *TellProbesRequest) (*TellProbesResponse, error)
 	// ReadState answers which state this node has, and the state itself to a caller whose log is behind.
 	ReadState(context.Context, *ReadStateRequest) (*ReadStateResponse, error)
+	// RequestComparison asks for a comparison of the states, because the caller has just started. Leader only.
+	RequestComparison(context.Context, *RequestComparisonRequest) (*RequestComparisonResponse, error)
+	// ReadDigest returns the digest of this node's state at a log index.
+	ReadDigest(context.Context, *ReadDigestRequest) (*ReadDigestResponse, error)
+	// ReportComparison delivers the confirmed result of a comparison to a node that took part in it.
+	ReportComparison(context.Context, *ReportComparisonRequest) (*ReportComparisonResponse, error)
+	// BeginRepair removes the caller from the cluster, so that it can join again without its data. Leader only.
+	BeginRepair(context.Context, *BeginRepairRequest) (*BeginRepairResponse, error)
 	mustEmbedUnimplementedPeerServiceServer()
 }
 
@@ -198,6 +258,18 @@ func (UnimplementedPeerServiceServer) TellProbes(context.Context, *TellProbesReq
 }
 func (UnimplementedPeerServiceServer) ReadState(context.Context, *ReadStateRequest) (*ReadStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadState not implemented")
+}
+func (UnimplementedPeerServiceServer) RequestComparison(context.Context, *RequestComparisonRequest) (*RequestComparisonResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RequestComparison not implemented")
+}
+func (UnimplementedPeerServiceServer) ReadDigest(context.Context, *ReadDigestRequest) (*ReadDigestResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadDigest not implemented")
+}
+func (UnimplementedPeerServiceServer) ReportComparison(context.Context, *ReportComparisonRequest) (*ReportComparisonResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportComparison not implemented")
+}
+func (UnimplementedPeerServiceServer) BeginRepair(context.Context, *BeginRepairRequest) (*BeginRepairResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginRepair not implemented")
 }
 func (UnimplementedPeerServiceServer) mustEmbedUnimplementedPeerServiceServer() {}
 func (UnimplementedPeerServiceServer) testEmbeddedByValue()                     {}
@@ -364,6 +436,78 @@ func _PeerService_ReadState_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_RequestComparison_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RequestComparisonRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).RequestComparison(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_RequestComparison_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).RequestComparison(ctx, req.(*RequestComparisonRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PeerService_ReadDigest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadDigestRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).ReadDigest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_ReadDigest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).ReadDigest(ctx, req.(*ReadDigestRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PeerService_ReportComparison_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportComparisonRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).ReportComparison(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_ReportComparison_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).ReportComparison(ctx, req.(*ReportComparisonRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PeerService_BeginRepair_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BeginRepairRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).BeginRepair(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_BeginRepair_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).BeginRepair(ctx, req.(*BeginRepairRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // PeerService_ServiceDesc is the grpc.ServiceDesc for PeerService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -402,6 +546,22 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadState",
 			Handler:    _PeerService_ReadState_Handler,
+		},
+		{
+			MethodName: "RequestComparison",
+			Handler:    _PeerService_RequestComparison_Handler,
+		},
+		{
+			MethodName: "ReadDigest",
+			Handler:    _PeerService_ReadDigest_Handler,
+		},
+		{
+			MethodName: "ReportComparison",
+			Handler:    _PeerService_ReportComparison_Handler,
+		},
+		{
+			MethodName: "BeginRepair",
+			Handler:    _PeerService_BeginRepair_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1,0 +1,189 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+)
+
+const (
+	// repairRetryDelay is how often a node that needs a repair asks the leader for it.
+	repairRetryDelay = time.Second
+	// repairHoldOff is how long after a repair a node refuses another. If it needs one so soon, the
+	// cause is probably its hardware or a bug, and each repair would only set more data aside.
+	repairHoldOff = time.Hour
+)
+
+// repairObstacle explains why a repair has not begun.
+type repairObstacle struct {
+	reason string
+	// needsOperator is set if the obstacle does not go away automatically.
+	needsOperator bool
+}
+
+// repairer begins the repair of a node that has diverged or has damaged files, by asking the leader
+// to remove the node. The data stays in place until the removal is committed, so the cluster never
+// has a voter that has lost its log. [Node.Run] then sets the data aside.
+type repairer struct {
+	o      *Options
+	log    *slog.Logger
+	server *raftServer
+	client *peerClient
+
+	// salvagedPeers lists the gRPC addresses of the members in the intact part of damaged files. It is
+	// set before run is called.
+	salvagedPeers []string
+}
+
+// salvagePeers finds the other members in the intact part of damaged stores.
+func (rp *repairer) salvagePeers(st *stores) {
+	s, _ := st.replay(math.MaxUint64) // The error is the damage, or the end of the log.
+	for n := range s.Nodes() {
+		if n.RaftID != string(rp.server.self) {
+			rp.salvagedPeers = append(rp.salvagedPeers, n.GRPC.String())
+		}
+	}
+}
+
+// run tries to begin a repair whenever the node needs one, until the node is removed or ctx is done.
+func (rp *repairer) run(ctx context.Context) {
+	log, in := sparselog.New(rp.log), rp.server.integrity
+	for !rp.server.isRemoved() {
+		changed := in.changed.next()
+		if in.isTrusted() && !in.isRepairPending() {
+			select {
+			case <-changed:
+				continue
+			case <-ctx.Done():
+				return
+			}
+		}
+		obstacle := rp.attempt(ctx)
+		if obstacle == nil || ctx.Err() != nil {
+			return
+		}
+		in.obstacle.Store(obstacle)
+		log.Warn(sparselog.Key(obstacle.reason), "this node cannot repair itself now", "reason", obstacle.reason)
+		if !sleep(ctx, repairRetryDelay) {
+			return
+		}
+	}
+}
+
+// attempt asks the leader to remove this node. It returns nil if the node is no longer a member.
+func (rp *repairer) attempt(ctx context.Context) *repairObstacle {
+	peers := slices.Concat(rp.salvagedPeers, rp.client.peerAddresses(ctx))
+	switch {
+	case rp.o.Dir == "":
+		return &repairObstacle{"it has no data directory; a restart makes it join as a new member", true}
+	case rp.isHeldOff():
+		return &repairObstacle{"it was repaired less than an hour before", true}
+	case len(peers) == 0:
+		return &repairObstacle{"it knows no other node", true}
+	}
+	if err := rp.requestRemoval(ctx, peers); err != nil {
+		return &repairObstacle{reason: err.Error()}
+	}
+	rp.server.markRemoved()
+	return nil
+}
+
+// isHeldOff reports whether the node has needed another repair within repairHoldOff. It records that,
+// so that the node still waits for an operator after the hour has passed.
+func (rp *repairer) isHeldOff() bool {
+	file := rp.server.integrity.file
+	file.update(func(r *integrityRecord) {
+		r.HeldOff = r.HeldOff || r.Repair != nil && time.Since(r.Repair.At) < repairHoldOff
+	})
+	_ = file.flush() // The next attempt tries again.
+	return file.get().HeldOff
+}
+
+// requestRemoval returns nil once the leader confirms that this node is no longer a member.
+//
+// The repair is recorded between the leader's consent and the removal. After a crash or a lost
+// response, the record distinguishes this removal from one by an operator, which must not be undone.
+// Writing it also shows that the disk has room for a new member.
+func (rp *repairer) requestRemoval(ctx context.Context, peers []string) error {
+	leader, err := rp.findLeader(ctx, peers)
+	if err != nil {
+		return err
+	}
+	consent, err := rp.call(ctx, leader, true)
+	if err != nil || consent.GetRemoved() {
+		return err
+	}
+	if err := rp.recordPending(consent); err != nil {
+		return fmt.Errorf("it cannot write to its data directory: %w", err)
+	}
+	_, err = rp.call(ctx, leader, false)
+	return err
+}
+
+// findLeader connects to the leader that one of the peers reports. A node with damaged files does not
+// run Raft, and knows no leader itself.
+func (rp *repairer) findLeader(ctx context.Context, peers []string) (peerv1.PeerServiceClient, error) {
+	for _, address := range peers {
+		d, err := rp.client.describe(ctx, address)
+		if err != nil || d.GetClusterId() != rp.server.id.Get().ClusterID || d.GetLeaderGrpc() == nil ||
+			d.GetLeaderId() == string(rp.server.self) {
+			continue
+		}
+		if leader, err := rp.client.conns.Client(ctx, raftfsm.AddrOf(d.GetLeaderGrpc()).String()); err == nil {
+			return leader, nil
+		}
+	}
+	return nil, errors.New("the other voters have no leader, or are unreachable")
+}
+
+// call sends one BeginRepair request. It returns the leader's obstacle as an error.
+func (rp *repairer) call(
+	ctx context.Context, leader peerv1.PeerServiceClient, validateOnly bool,
+) (*peerv1.BeginRepairResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, defaultCallTimeout)
+	defer cancel()
+	resp, err := leader.BeginRepair(ctx,
+		&peerv1.BeginRepairRequest{Member: rp.server.member(rp.server.self), ValidateOnly: validateOnly})
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		return nil, errors.New("the leader runs a release without repairs; upgrade it")
+	case err != nil:
+		return nil, fmt.Errorf("the request to the leader failed: %s", status.Convert(err).Message())
+	case resp.GetObstacle() != "":
+		return nil, errors.New(resp.GetObstacle())
+	}
+	return resp, nil
+}
+
+// recordPending writes to disk that the node repairs itself once it is removed.
+func (rp *repairer) recordPending(consent *peerv1.BeginRepairResponse) error {
+	in := rp.server.integrity
+	repair := &repairRecord{
+		Cause: "had another state than the majority", SetAside: setAsideName(time.Now()),
+		Drained: consent.GetDrain() != nil, DrainReason: consent.GetDrain().GetReason(),
+	}
+	if damage := in.damage.Load(); damage != nil {
+		repair.Cause = fmt.Sprintf("had a damaged file, %s (%s)", damage.Path, damage.Detail)
+	}
+	for _, peer := range consent.GetPeers() {
+		repair.Peers = append(repair.Peers, raftfsm.AddrOf(peer).String())
+	}
+	earlier := in.file.get().Pending
+	in.file.update(func(r *integrityRecord) { r.Pending = repair })
+	err := in.file.flush()
+	if err != nil {
+		in.file.update(func(r *integrityRecord) { r.Pending = earlier })
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+)
+
+// rejoinTime is how long a node that has left the cluster counts as being repaired, unless it is a
+// member again.
+const rejoinTime = 30 * time.Second
+
+// beginRepair handles a member's request to be removed so that it can repair itself. It must be
+// called on the leader. A refusal is a response with an obstacle, not an error.
+func (ms *membership) beginRepair(
+	ctx context.Context, id raft.ServerID, validateOnly bool,
+) (*peerv1.BeginRepairResponse, error) {
+	l, err := ms.leader.awaitLeadership(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// A deposed leader must not report a removal.
+	if _, err := ms.leader.readIndexAsLeader(ctx); err != nil {
+		return nil, err
+	}
+	s := ms.server.state()
+	if !isMember(s, id) {
+		return &peerv1.BeginRepairResponse{Removed: true}, nil
+	}
+	check := func(s *raftfsm.State) error { return ms.checkRepair(s, l, id) }
+	if err = check(s); err == nil && !validateOnly {
+		err = ms.removeNode(ctx, string(id), check)
+	}
+	if err != nil {
+		return &peerv1.BeginRepairResponse{Obstacle: err.Error()}, nil //nolint:nilerr // a refusal is a response
+	}
+	resp := &peerv1.BeginRepairResponse{Removed: !validateOnly}
+	for n := range s.Nodes() {
+		switch {
+		case n.RaftID != string(id):
+			resp.Peers = append(resp.Peers, n.GRPC.Proto())
+		case n.Drain != nil:
+			resp.Drain = &raftlogv1.DrainNode{Node: n.RaftID, Reason: n.Drain.Reason}
+		}
+	}
+	if resp.GetRemoved() {
+		ms.log.Warn("removed a node so that it can repair itself", "node", s.NodeName(string(id)), "raft_id", id)
+	}
+	return resp, nil
+}
+
+// checkRepair returns an error unless the other voters are a majority without the given member, and
+// no other node is being repaired.
+func (ms *membership) checkRepair(s *raftfsm.State, l *leadership, id raft.ServerID) error {
+	r := ms.server.raft.Load()
+	if r == nil || ms.leader.slot.get() != l {
+		return ErrNotLeader
+	}
+	others := 0
+	for _, v := range s.Servers() {
+		member := raft.ServerID(v.ID)
+		isUp := member == ms.server.self || ms.server.isReachable(member, r)
+		switch {
+		case member == id || !isUp:
+		case v.Voter:
+			others++
+		case ms.isJoining(member):
+			return fmt.Errorf("node %s is joining the cluster, and must become a voter first", s.NodeName(v.ID))
+		}
+	}
+	if others <= s.Voters()/2 {
+		return errors.New("the other voters that are running are not a majority without it")
+	}
+	if name, ok := leftRecently(s, time.Now()); ok {
+		return fmt.Errorf("node %s has just left the cluster, and may be repairing itself", name)
+	}
+	return nil
+}
+
+// leftRecently returns the name of a node that has left the cluster within rejoinTime, and is not a
+// member again. It reads the events, so that a new leader knows of a repair that its predecessor began.
+func leftRecently(s *raftfsm.State, now time.Time) (name string, ok bool) {
+	members := map[string]bool{}
+	for _, v := range s.Servers() {
+		members[identity.NodeID(raft.ServerID(v.ID))] = true
+	}
+	events, _ := s.EventsSince(raftfsm.Cursor{})
+	for e := range events {
+		name := identity.NodeID(raft.ServerID(e.Node))
+		if e.Kind == raftfsm.EventNodeGone && !members[name] && now.Sub(time.UnixMilli(e.AtMs)).Abs() < rejoinTime {
+			return name, true
+		}
+	}
+	return "", false
+}
