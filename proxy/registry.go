@@ -26,8 +26,12 @@ func (a target) acceptsNew(g Group) bool {
 
 // isObsolete reports whether established connections to the target must be closed. That is the case
 // for a master that has been or is being replaced, and for a replica that has been promoted. If the
-// master is unknown, no target is obsolete. In synchronous mode, the gate drains a leaving master.
+// master is unknown, no target is obsolete, unless the source is untrusted. In synchronous mode, the
+// gate drains a leaving master.
 func (a target) isObsolete(g Group) bool {
+	if g.Untrusted {
+		return true
+	}
 	if a.isMaster {
 		return a.isReplaced(g) || g.Master.Addr != "" && g.Leaving && g.Sync == nil
 	}

@@ -19,6 +19,9 @@ type Group struct {
 	// Leaving is set if the master is about to be replaced. New connections wait for the successor.
 	// Established connections are drained, because the master may now reject or lose writes.
 	Leaving bool
+	// Untrusted is set if the source's earlier groups may have been wrong. Master is then unknown, and
+	// established connections are drained.
+	Untrusted bool
 	// Replicas are the replicas that can serve reads.
 	Replicas []Backend
 	// Unresponsive holds the addresses of unresponsive replicas. Their connections are closed if

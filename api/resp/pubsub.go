@@ -220,6 +220,19 @@ func (s *subscribers) publish(channel, payload string) {
 	}
 }
 
+// disconnectAll closes the connection of every subscriber.
+func (s *subscribers) disconnectAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, index := range s.indexes {
+		for _, listeners := range index {
+			for c := range listeners {
+				c.kill()
+			}
+		}
+	}
+}
+
 // count returns the numbers of distinct channels and patterns that have a subscriber.
 func (s *subscribers) count() (channels, patterns int) {
 	s.mu.Lock()
@@ -255,6 +268,8 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 			announcer.update(last, st, portsMoved || sentinelAddr(last, self) != sentinelAddr(st, self))
 			s.publishBetween(last, st, self)
 			last, portsMoved = st, false
+		} else if in := s.o.Node.Status().Integrity; in.Diverged || in.DamagedFile != "" {
+			s.subscribers.disconnectAll() // They would miss every failover until the node is repaired.
 		}
 		started()
 		select {

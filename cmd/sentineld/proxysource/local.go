@@ -2,6 +2,7 @@ package proxysource
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
 // pollInterval is how often a source checks for changes that are not signaled, such as the loss of
@@ -36,17 +38,17 @@ type Local struct {
 // NewLocal returns a source for the proxies of a node. fleet is nil on an observer. fleetChanged
 // returns a channel that signals changed observations, and live returns the configuration in
 // effect. Changes are signaled only while [Local.Run] runs.
-func NewLocal(node Node, fleet api.Fleet, fleetChanged func() <-chan struct{}, live func() *config.Config) *Local {
-	return &Local{node: node, fleet: fleet, fleetChanged: fleetChanged, config: live, changed: make(chan struct{})}
+func NewLocal(n Node, fleet api.Fleet, fleetChanged func() <-chan struct{}, live func() *config.Config) *Local {
+	return &Local{node: n, fleet: fleet, fleetChanged: fleetChanged, config: live, changed: make(chan struct{})}
 }
 
-// Group implements [proxy.Source]. It returns the zero Group if the name is unknown, or if the node
-// is loading or was removed. An observer has no probes, so it lists no replicas and never reports
-// the master as unavailable.
+// Group implements [proxy.Source]. It returns no master if the name is unknown, or if the node is
+// loading, needs a repair or was removed. An observer has no probes, so it lists no replicas and never
+// reports the master as unavailable.
 func (s *Local) Group(name string) proxy.Group {
 	st, age, err := s.node.Local()
 	if err != nil {
-		return proxy.Group{} // the state is not loaded yet, or the node was removed
+		return proxy.Group{Untrusted: errors.Is(err, node.ErrUntrusted)}
 	}
 	m, ok := st.Master(name)
 	if !ok {
