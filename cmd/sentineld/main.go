@@ -173,22 +173,35 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 		fmt.Fprintln(o.Stderr, "sentineld: service manager watchdog:", err)
 		return exitFailed
 	}
-	d, err := newNode(o)
-	if err != nil {
+	// A node handles SIGHUP only while it runs. During a repair, the signal must not terminate the process.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	for {
+		err := runNode(ctx, o)
+		if restart, ok := errors.AsType[*daemon.RestartError](err); ok {
+			o.Config = restart.Config
+			continue
+		}
+		if err == nil {
+			return exitDone
+		}
 		fmt.Fprintln(o.Stderr, "sentineld:", err)
 		if errors.Is(err, setup.ErrConfig) {
 			return exitUsage
 		}
 		return exitFailed
 	}
+}
+
+// runNode builds a node and runs it until it stops.
+func runNode(ctx context.Context, o daemon.Options) error {
+	d, err := newNode(o)
+	if err != nil {
+		return err
+	}
 	if o.Config.Dev {
 		fmt.Fprint(o.Stderr, devInstructions(os.Args[0], o.Config))
 	}
-	if err := d.Run(ctx); err != nil {
-		fmt.Fprintln(o.Stderr, "sentineld:", err)
-		return exitFailed
-	}
-	return exitDone
+	return d.Run(ctx)
 }
 
 // newNode builds a node. In a pod of the Helm chart, the node also tracks changes of its release.

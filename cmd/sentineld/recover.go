@@ -69,16 +69,23 @@ func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, st
 			r.RaftID(), before.Cluster().PublicID)
 		return err
 	}
+	if warning := r.Warning(); warning != "" {
+		fmt.Fprintf(stderr, "warning: %s.\n", warning)
+	}
 	what := fmt.Sprintf(
-		"make node %s the only member of a new cluster, starting from this node's copy of the state of cluster %s (%s): %s at revision %d. "+
-			"Any later changes known only to nodes %s will be lost. Never start those nodes again with their existing data",
+		"make node %s the only member of a new cluster, starting from this node's copy of the state of cluster %s (%s): %s at revision %d",
 		r.RaftID(),
 		before.Cluster().Name,
 		before.Cluster().PublicID,
 		text.Count(before.MasterCount(), "master"),
 		before.Index(),
-		strings.Join(r.LostMembers(), ", "),
 	)
+	if lost := r.LostMembers(); len(lost) > 0 {
+		what += fmt.Sprintf(
+			". Any later changes known only to nodes %s will be lost. Never start those nodes again with their existing data",
+			strings.Join(lost, ", "),
+		)
+	}
 	switch {
 	case yes:
 		fmt.Fprintf(stderr, "This will %s.\n", what)
@@ -112,8 +119,9 @@ func confirmAndRecover(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, st
 
 const recoverUsage = `usage: sentineld recover --force-new-cluster [CONFIG-FILE] [--directive value ...] [--yes]
 
-Recover a cluster that has permanently lost a majority of its nodes. Do not use this command for anything else. If a majority
-of the nodes can be restarted, restart them instead. To replace a minority of the nodes, start empty nodes with the same names.
+Recover a cluster that has permanently lost a majority of its nodes, or in which a majority has damaged files. Do not use this
+command for anything else. If a majority of the nodes can be restarted, restart them instead. To replace a minority of the
+nodes, start empty nodes with the same names.
 
 Stop one surviving node and run this command there, with that node's configuration. The node becomes the only member of a new
 cluster and keeps its copy of the state: masters, options, epochs and failover history. Changes known only to the lost nodes

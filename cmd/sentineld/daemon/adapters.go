@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/notify"
 	"github.com/raftsentinel/raftsentinel/api/resp"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
@@ -39,7 +40,7 @@ func (m nodeAdapter) Status() api.NodeStatus {
 		Loading: st.Loading, FsyncP50: st.FsyncP50, FsyncSamples: st.FsyncSamples,
 		Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
 		SkewedClocks: m.SkewedClocks(),
-		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting,
+		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting, Integrity: doctor.Integrity(st.Integrity),
 	}
 }
 

@@ -39,6 +39,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/dnscache"
 	"github.com/raftsentinel/raftsentinel/internal/version"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
@@ -60,6 +61,8 @@ type Options struct {
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
 	// WrapStores lets a test make Raft's stores slow or faulty. It may be nil.
 	WrapStores node.WrapStores
+	// AlterCommand is [node.Options.AlterCommand].
+	AlterCommand func(*raftlogv1.Command)
 	// LookupHost resolves host names. It defaults to the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Exit terminates the process immediately. If it is nil, SENTINEL SIMULATE-FAILURE is
@@ -211,7 +214,7 @@ func New(o Options) (_ *Daemon, err error) {
 	options := nodeOptions(o.Config, d.log, host, secret, raftListener)
 	options.SecondarySecret = secondarySecret
 	options.DialContext = d.nodeDialer(o.DialContext)
-	options.WrapStores = o.WrapStores
+	options.WrapStores, options.AlterCommand = o.WrapStores, o.AlterCommand
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
 	if o.Config.NodeRole != config.RoleObserver {
 		options.Probes = func(st *raftfsm.State) node.Probes {

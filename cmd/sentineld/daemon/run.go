@@ -6,19 +6,32 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
 // grpcStopTimeout is how long in-flight gRPC calls may continue after the server starts to stop.
 const grpcStopTimeout = 500 * time.Millisecond
+
+// RestartError is returned by [Daemon.Run] after the node has set its data aside in order to repair
+// itself. The caller must build and run a new Daemon, which joins the cluster as a new member.
+type RestartError struct {
+	// Config is the configuration that was in effect. The file may have been edited since, and a repair
+	// must not apply such changes.
+	Config *config.Config
+}
+
+func (*RestartError) Error() string { return node.ErrRejoin.Error() }
 
 // Run serves until ctx is done, a client requests a shutdown or a component fails. It returns after
 // all components have exited. The servers stop last, after the node has transferred its leadership,
@@ -28,7 +41,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 		d.grpcListener.Addr(), "dir", d.config.Dir)
 	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.Limit, "for_clients",
 		d.fds.Limit*3/4)
-	fresh := d.node.Status().ClusterID == ""
+	status := d.node.Status()
+	fresh := status.ClusterID == "" && status.Integrity.RepairedAt.IsZero()
 
 	hup := make(chan os.Signal, 1)
 	// Register the handler before the node reports readiness. Without a handler, SIGHUP would
@@ -92,14 +106,23 @@ func (d *Daemon) Run(ctx context.Context) error {
 	case <-d.halt:
 		stopWorking(nil)
 	}
+	// The service manager would wait for a process that has announced its stop to exit.
+	restart := errors.Is(context.Cause(working), node.ErrRejoin)
 	d.log.Info("stopping")
-	d.notifier.Stopping()
+	if !restart {
+		d.notifier.Stopping()
+	}
 	workers.Wait()
 	stopServing()
 	servers.Wait()
 	stopWorking(nil)
 	d.log.Info("stopped")
-	return errors.Join(append(errs, d.logSink.Close())...)
+	errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, node.ErrRejoin) })
+	err := errors.Join(append(errs, d.logSink.Close())...)
+	if restart && err == nil && ctx.Err() == nil {
+		return &RestartError{Config: d.live.Load()}
+	}
+	return err
 }
 
 // serveGRPC serves the gRPC port until ctx is done, and then stops gracefully within
