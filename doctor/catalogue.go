@@ -63,9 +63,12 @@ func run(commands ...string) []string { return commands }
 // if one of those is reported for the same subject or for the cluster, so that each cause is
 // reported once.
 var supersededBy = map[string][]string{
-	"node_silent":          {"node_certificate_expired", "cluster_secret_differs"},
-	"node_unheard":         {"node_silent", "node_certificate_expired", "disk_full"},
-	"node_lagging":         {"node_silent", "disk_full"},
+	"node_silent": {"node_certificate_expired", "cluster_secret_differs"},
+	"node_unheard": {
+		"node_silent", "node_certificate_expired", "disk_full", "node_damaged", "node_not_repaired",
+	},
+	"node_lagging":         {"node_silent", "disk_full", "node_damaged", "node_not_repaired"},
+	"node_joining":         {"node_damaged", "node_not_repaired"},
 	"node_no_leader":       {"no_leader", "no_majority"},
 	"name_unresolved":      {"dns_unavailable"},
 	"quorum_all":           {"quorum_unheard"},
@@ -89,7 +92,7 @@ var supersededBy = map[string][]string{
 // change.
 var Catalogue = mergeEntries(
 	clusterEntries, nodeEntries, masterEntries, settingsEntries, clientEntries, instanceEntries, syncEntries,
-	zoneEntries, userEntries,
+	zoneEntries, userEntries, integrityEntries,
 )
 
 // mergeEntries returns the entries of all subjects in one map.

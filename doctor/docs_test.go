@@ -44,6 +44,7 @@ var placeholders = map[string][]string{
 	"PORT":          {"max_clients", "replica_max_clients"},
 	"HOST":          {"name_unresolved", "dns_unavailable"},
 	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
+	"SET_ASIDE_DIR": {"node_repaired"},
 	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all", "zone_quorum_lost", "zone_quorum_alone"},
 	"ZONE":          {"zone_majority", "zone_no_replica", "zone_strict_no_member", "zone_drained"},
 	"BYTES":         {"maxmemory_smaller", "master_full"},
@@ -87,7 +88,8 @@ var guides = map[string][]string{
 	"[Configuration drift](../guides/config-drift.md)": {
 		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing", "users_missing",
 	},
-	"[Zones](../guides/zones.md)": slices.Collect(maps.Keys(zoneEntries)),
+	"[Zones](../guides/zones.md)":                              slices.Collect(maps.Keys(zoneEntries)),
+	"[Diverged or damaged nodes](../guides/diverged-nodes.md)": slices.Collect(maps.Keys(integrityEntries)),
 	"[ACL permissions](acl-permissions.md)": {
 		"command_denied", "switchover_limited", "settings_unknown",
 	},
@@ -150,6 +152,7 @@ var subjects = []struct {
 	{"Zones", zoneEntries},
 	{"The cluster", clusterEntries},
 	{"Nodes", nodeEntries},
+	{"Diverged or damaged nodes", integrityEntries},
 }
 
 var severityNames = map[Severity]string{Problem: "problem", Warning: "warning"}

@@ -427,7 +427,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 			t.Errorf("%s, %q: got %v; want only %s", c.code, c.what, codes, c.code)
 		}
 	}
-	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases()) {
+	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases(), integrityCases()) {
 		for _, x := range c.found {
 			covered[x.Code] = true
 		}

@@ -55,10 +55,12 @@ type Node struct {
 	// Role is the node's Raft role. Leader is the leader according to this node, or "" if it knows
 	// of none.
 	Role, Leader string
-	Clock        Clock
-	Config       Config
-	Disk         Disk
-	Ports        []Port
+	// Damaged is set if the node does not run Raft, because its log or snapshot is damaged.
+	Damaged bool
+	Clock   Clock
+	Config  Config
+	Disk    Disk
+	Ports   []Port
 	// Unresolved lists the host names that the node cannot resolve.
 	Unresolved []UnresolvedHost
 	// Probes is set if the node probes instances. Unreached lists the instances that it cannot

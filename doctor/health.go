@@ -19,6 +19,10 @@ var problemCodes = map[string]string{
 	"leader_unanswered": "leader_unanswered",
 	"node_unregistered": "node_unregistered",
 	"node_silent":       "node_silent",
+	"node_diverged":     "node_diverged",
+	"node_damaged":      "node_damaged",
+	"node_not_repaired": "node_not_repaired",
+	"state_disputed":    "state_disputed",
 
 	"master_unseen":      "master_unseen",
 	"master_silent":      "master_silent",

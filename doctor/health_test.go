@@ -58,6 +58,10 @@ var releasedCodePairs = map[string]string{
 	"leader_unanswered/leader_unanswered": "the leader does not respond to the status request",
 	"node_unregistered/node_unregistered": "a member has not registered",
 	"node_silent/node_silent":             "a member that the leader reaches does not respond",
+	"node_diverged/node_diverged":         "the node's state differs from the majority's",
+	"node_damaged/node_damaged":           "the node's log or snapshot is damaged",
+	"node_not_repaired/node_not_repaired": "a diverged or damaged node will not repair itself",
+	"state_disputed/state_disputed":       "no state has a majority",
 
 	"master_unseen/master_unseen":          "the master has never been reached",
 	"master_silent/master_silent":          "the master is unresponsive, but not down yet",
@@ -87,7 +91,8 @@ var releasedCodePairs = map[string]string{
 
 func TestOnlyReleasedCodesMakeTheClusterUnhealthy(t *testing.T) {
 	missing := maps.Clone(releasedCodePairs)
-	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases(), healthCases()) {
+	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases(), integrityCases(),
+		healthCases()) {
 		for _, f := range c.found {
 			pair := codePair(f)
 			if _, released := releasedCodePairs[pair]; !released && problemCodeOf(f) != "" {

@@ -1,5 +1,7 @@
 package doctor
 
+import "slices"
+
 // Relation describes how a finding belongs to the incident of another finding, its cause.
 type Relation uint8
 
@@ -53,6 +55,8 @@ func Relate(cause, f Finding) Relation {
 	switch {
 	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):
 		return Related // an unreachable node affects the quorum of every master
+	case f.Code == "quorum_unheard" && slices.Contains(damageCodes, cause.Code):
+		return Related
 	case f.Subject != cause.Subject, !f.Instance.IsZero() && f.Instance != cause.Instance:
 		return Unrelated
 	}

@@ -1,6 +1,14 @@
 package doctor
 
-import "time"
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
 
 // Integrity is what a node knows about the correctness of its own copy of the replicated state.
 type Integrity struct {
@@ -32,4 +40,97 @@ type Integrity struct {
 	// Disputed is set if the nodes have different states and none of them has a majority. It has the
 	// names of the nodes with each state.
 	Disputed [][]string
+}
+
+// IsDamaged reports whether the node's log or snapshot is damaged. Such a node does not run Raft.
+func (in Integrity) IsDamaged() bool { return in.DamagedFile != "" }
+
+// NeedsRepair reports whether the node is diverged or damaged. No finding about a master may be
+// derived from the state of such a node.
+func (in Integrity) NeedsRepair() bool { return in.Diverged || in.IsDamaged() }
+
+// damageCodes are the findings that explain why a node may take no part in Raft, and
+// damageSymptoms are the findings that the leader then reports about that node.
+var (
+	damageCodes    = []string{"node_damaged", "node_not_repaired"}
+	damageSymptoms = []string{"node_unheard", "node_lagging", "node_joining"}
+)
+
+// reportPendingRepair adds the one finding about a node that is diverged or damaged.
+func reportPendingRepair(r *report, node string, in Integrity) {
+	code, fact := "node_diverged", fmt.Sprintf("the state of node %s differs from that of the majority", node)
+	if in.IsDamaged() {
+		code, fact = "node_damaged", fmt.Sprintf("node %s has a damaged file, %s", node, in.DamagedFile)
+		if in.Damage != "" {
+			fact += " (" + in.Damage + ")"
+		}
+	}
+	switch {
+	case in.RepairNeedsOperator:
+		fact += "; the node will not repair itself"
+		if in.RepairObstacle != "" {
+			fact += ": " + in.RepairObstacle
+		}
+		f := r.addForNode(node, "node_not_repaired", "%s", fact)
+		if in.Dir == "" {
+			f.setAdvice(fmt.Sprintf("restart node %s. It has no data directory, so it discards its copy of the "+
+				"cluster state and joins as a new member", node))
+		}
+	case in.RepairObstacle != "":
+		r.addForNode(node, code, "%s; the node cannot repair itself yet: %s", fact, in.RepairObstacle)
+	default:
+		r.addForNode(node, code, "%s", fact).Settling = true
+	}
+}
+
+// checkDispute reports that no state has a majority. The names are sorted, so that all nodes report
+// the same text.
+func checkDispute(r *report, disputed [][]string) {
+	if len(disputed) == 0 {
+		return
+	}
+	var groups []string
+	for _, nodes := range disputed {
+		groups = append(groups, strings.Join(slices.Sorted(slices.Values(nodes)), ", "))
+	}
+	slices.Sort(groups)
+	r.addForCluster("state_disputed", "the nodes have different states, and no state has a majority: one state on %s",
+		strings.Join(groups, "; another on "))
+}
+
+// checkSetAside reports the data that a repair has set aside.
+func checkSetAside(r *report, node string, in Integrity) {
+	if in.SetAside == "" {
+		return
+	}
+	when := ""
+	if !in.RepairedAt.IsZero() {
+		when = " at " + in.RepairedAt.UTC().Format(time.RFC3339)
+	}
+	rep := reporter{report: r, subject: Subject{Node: node}, value: []string{in.SetAside}}
+	f := rep.addVerbatim(raftfsm.Addr{}, "node_repaired", "node %s repaired itself%s; its previous data is in %s",
+		node, when, in.SetAside)
+	if !path.IsAbs(in.SetAside) { // The operator's shell has another working directory.
+		f.Commands = nil
+	}
+}
+
+// WithoutIntegrityDuplicates returns the result of [List.HealthFindings] without the symptoms of
+// damaged nodes, and with at most one report of a dispute. Their causes remain, so the health of
+// the cluster is the same.
+func WithoutIntegrityDuplicates(found []Finding) []Finding {
+	damaged := map[Subject]bool{}
+	for _, f := range found {
+		if slices.Contains(damageCodes, f.Code) {
+			damaged[f.Subject] = true
+		}
+	}
+	disputes := 0
+	return slices.DeleteFunc(slices.Clone(found), func(f Finding) bool {
+		if f.Code == "state_disputed" {
+			disputes++
+			return disputes > 1
+		}
+		return damaged[f.Subject] && slices.Contains(damageSymptoms, f.Code)
+	})
 }

@@ -24,7 +24,7 @@ type findingCase struct {
 }
 
 func TestFindingCodesAndAdvice(t *testing.T) {
-	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases()) {
+	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases(), integrityCases()) {
 		if got := codePairs(c.found); got != c.want {
 			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
 		} else if c.wantText != "" {

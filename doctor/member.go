@@ -78,6 +78,8 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	switch {
 	case status.Role == "removed":
 		r.addForNode(self, "node_removed", "node %s was removed from its cluster", self)
+	case status.Integrity.NeedsRepair():
+		reportPendingRepair(&r, self, status.Integrity)
 	case status.Waiting != "":
 		r.addForNode(self, "node_no_cluster", "no cluster yet: %s", status.Waiting)
 	case status.Loading:
@@ -88,6 +90,8 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 		r.addForNode(self, "node_no_leader", "node %s has had no recent contact with the leader %s",
 			self, st.NodeName(status.LeaderID)).Exception = leaderKnown
 	}
+	checkDispute(&r, status.Integrity.Disputed)
+	checkSetAside(&r, self, status.Integrity)
 	if status.Role == "leader" {
 		checkFollowers(&r, st, status)
 	}
@@ -211,10 +215,10 @@ type Responses struct {
 
 // CheckLeader returns a finding about the cluster if the node knows of no leader. It returns nil
 // for a node that was removed or has no cluster yet, because restarting other nodes would not help
-// that node.
+// that node. It also returns nil for a damaged node, which cannot know whether there is a leader.
 func CheckLeader(status NodeStatus) []Finding {
 	var r report
-	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" {
+	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" && !status.Integrity.IsDamaged() {
 		r.addForCluster("no_leader", "node %s cannot reach a leader", status.NodeID)
 	}
 	return r.findings

@@ -46,6 +46,7 @@ func checkNode(r *report, f Facts, n Node) {
 			switch {
 			case cutOff[f.node(p.Node).Zone]:
 			case f.isDead(f.node(p.Node)): // The dead node has a finding of its own.
+			case p.Kind == "raft" && f.node(p.Node).Damaged: // So has the damaged node.
 			case p.DialError == "":
 				rep.skipped = false
 			default:
@@ -108,7 +109,7 @@ func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 // cluster's feature level.
 func checkMembership(rep *reporter, f Facts, n Node) {
 	rep.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging",
-		"verdicts_withheld")
+		"verdicts_withheld", "node_diverged", "node_damaged", "node_not_repaired")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
 		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader,
 			f.QueriedNode, f.Leader)

@@ -160,6 +160,8 @@ func (d Deployment) adaptCommand(st *raftfsm.State, f *Finding, node pod, comman
 		return podAt(d.Host).exec(command)
 	case f.Code == "dns_unavailable" && d.Platform == InKubernetes:
 		return "kubectl get pods -n kube-system -l k8s-app=kube-dns"
+	case program == "rm":
+		return ""
 	case program == "journalctl":
 		return node.kubectl("logs --tail 50")
 	case program == "ss" && f.Subject.Master != "": // the advice is to run it on the Redis host
@@ -221,6 +223,10 @@ var containerAdvice = map[string]string{
 		"new member",
 	"config_fault": "fix the configuration of node {node}, then validate it in the node's container",
 	"disk_full":    "expand the volume of node {node} now. Do not delete files in the data directory",
+	"node_not_repaired": checkHardwareAdvice + "Then start its container again with an empty volume" +
+		replacementAdvice + recoveryAdvice,
+	"node_repaired": checkHardwareAdvice + setAsideAdvice + ". The image has no shell, so use the host or another " +
+		"container that mounts the volume",
 }
 
 // kubernetesAdvice takes precedence over containerAdvice in Kubernetes.
@@ -233,6 +239,8 @@ var kubernetesAdvice = map[string]string{
 	"reload_pending":           "restart the pod of node {node}, or revert the change",
 	"restart_pending":          "restart the pod of node {node} at a convenient time, or revert the change",
 	"bootstrap_expect_differs": "if you have scaled the StatefulSet, restart its older pods, one at a time",
+	"node_not_repaired": checkHardwareAdvice + "Then delete its PersistentVolumeClaim and its pod" +
+		replacementAdvice + recoveryAdvice,
 }
 
 // secretCodes are the findings that a changed Secret causes. secretAdvice precedes their advice.

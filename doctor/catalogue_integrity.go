@@ -1,0 +1,65 @@
+package doctor
+
+// These parts of the advice are the same on every platform.
+const (
+	checkHardwareAdvice = "check the disk and memory of node {node}. "
+	// replacementAdvice follows the steps that replace a node.
+	replacementAdvice = ". This deletes the node's copy of the cluster state and its saved lost writes, and the " +
+		"node joins as a new member. Do this only if the other voters have a leader. "
+	recoveryAdvice = "If the node is the only voter, keep its data, and follow the disaster recovery guide"
+	setAsideAdvice = "Then delete the directory, which clears this warning. It has only the node's data from " +
+		"before the repair, including passwords"
+)
+
+// integrityEntries describes the findings about the nodes' copies of the replicated state.
+var integrityEntries = map[string]Entry{
+	"node_diverged": {
+		Severity: Problem, Effect: effectSomeClients,
+		Condition: "A node's copy of the cluster state differs from the copy that a majority of the voters has.",
+		Why: "the node serves no master lookups or proxy clients, and does not lead, until it is repaired. " +
+			"It still votes in Raft",
+		Advice: "wait. Node {node} repairs itself when the other voters have a leader and a majority without it, " +
+			"so start any node that is down",
+		Commands: run("sentinelctl nodes"),
+	},
+	"node_damaged": {
+		Severity: Problem, Effect: effectSomeClients,
+		Condition: "A node's Raft log, term, vote or snapshot is damaged. The finding names the file.",
+		Why: "the node serves no master lookups or proxy clients, and cannot vote, until it is repaired. " +
+			"It cannot report the status of the other nodes either",
+		Advice: "do not delete the file. Node {node} repairs itself when the other voters have a leader and a " +
+			"majority without it, so start any node that is down. If a majority of the voters is damaged or " +
+			"permanently lost, follow the disaster recovery guide",
+		Commands: run("journalctl -u sentineld -n 50"),
+	},
+	"node_not_repaired": {
+		Severity: Problem, Effect: effectSomeClients,
+		Condition: "A diverged or damaged node does not repair itself, because it was already repaired within " +
+			"the previous hour, has no data directory, or is the only voter.",
+		Why: "the node serves no master lookups or proxy clients until an operator acts. Repeated damage " +
+			"suggests faulty hardware",
+		Advice: checkHardwareAdvice + "Then stop the node, empty its data directory (dir), and start it again" +
+			replacementAdvice + recoveryAdvice,
+		Commands: run("journalctl -u sentineld -n 50"),
+	},
+	"state_disputed": {
+		Severity: Problem, Effect: effectSomeClients,
+		Condition: "The nodes have different copies of the cluster state, and no copy has a majority of the voters. " +
+			"The finding lists the nodes that have each copy.",
+		Why: "all nodes keep serving, so clients may get different master addresses from different nodes. A leader " +
+			"with a wrong state may reconfigure the wrong Redis instances",
+		Advice: "run sentinelctl --local masters against each node, and compare the output with the actual roles " +
+			"of the Redis instances. Transfer leadership to a node with the correct state. Then replace the other " +
+			"nodes one at a time, which deletes their copies of the state. After each replacement, wait until " +
+			"the node is a voter and no other problem is reported",
+		Commands: run("sentinelctl nodes", "sentinelctl --local masters"),
+	},
+	"node_repaired": {
+		Severity: Warning, Effect: effectNone,
+		Condition: "A diverged or damaged node has repaired itself, and the directory with its previous data " +
+			"still exists.",
+		Why:      "the cause may be faulty hardware or a bug, and the directory contains passwords",
+		Advice:   checkHardwareAdvice + setAsideAdvice,
+		Commands: run("rm -r {value}"),
+	},
+}
