@@ -60,6 +60,7 @@ func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1
 		n.Role, n.Term, n.AppliedIndex = new(a.GetRole()), new(a.GetTerm()), new(a.GetAppliedIndex())
 		n.LagEntries = new(committed - a.GetAppliedIndex())
 		n.UptimeMs, n.InstancesProbed = new(a.GetUptimeMs()), new(a.GetInstancesProbed())
+		n.LastVerifiedMs, n.Diverged, n.Damaged = a.LastVerifiedMs, a.GetDiverged(), a.GetDamaged()
 	}
 }
 

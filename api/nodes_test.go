@@ -229,3 +229,26 @@ func (r *harness) monitorAt(t *testing.T, name string, quorum int32) {
 		t.Fatal(err)
 	}
 }
+
+func TestListNodesReportsTheIntegrityOfEachMember(t *testing.T) {
+	damaged := newHarness(t)
+	damaged.node.Set(func(b *fakenode.Behavior) {
+		b.Status.RaftID, b.Status.Integrity.DamagedFile = "b-1", "/d/raft.db"
+	})
+	queried := newHarness(t)
+	queried.at(t, "b", 2)
+	queried.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Integrity.VerifiedAt, b.Status.Integrity.Diverged = time.Now().Add(-time.Minute), true
+		b.Peers = map[string]*grpc.ClientConn{"b-1": damaged.conn}
+	})
+	resp, err := queried.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a := resp.GetNodes()[0]; a.GetLastVerifiedMs() < 60_000 || !a.GetDiverged() || a.GetDamaged() {
+		t.Errorf("a: got %v, want a diverged node that was verified a minute ago", a)
+	}
+	if b := resp.GetNodes()[1]; b.LastVerifiedMs != nil || b.GetDiverged() || !b.GetDamaged() {
+		t.Errorf("b: got %v, want a damaged node that was never verified", b)
+	}
+}

@@ -85,6 +85,9 @@ func (s *Service) diagnose(
 	names []string,
 	masters []*raftfsm.Master,
 ) ([]doctor.Finding, *sentinelv1.DiagnosisSummary) {
+	if s.node.Status().Integrity.NeedsRepair() {
+		masters = nil // The instances would be compared with a wrong state.
+	}
 	facts := s.baseFacts(st)
 	facts.SyncErrors = s.syncErrorsFor(masters...)
 	var wg sync.WaitGroup
@@ -115,6 +118,9 @@ func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 // examineAllNodes asks every member, and this node, to examine itself, in parallel.
 func (s *Service) examineAllNodes(ctx context.Context, st *raftfsm.State, names []string) []doctor.Node {
 	self, members := s.node.Status(), st.Servers()
+	if self.Integrity.IsDamaged() {
+		members = nil // This node does not know the current members.
+	}
 	if !slices.ContainsFunc(members, func(v raftfsm.Server) bool { return v.ID == self.RaftID }) {
 		// This node has no cluster, or was removed from it.
 		members = append(slices.Clone(members), raftfsm.Server{ID: self.RaftID})
@@ -183,7 +189,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 	out := doctor.Node{
 		ID: r.GetNodeId(), RaftID: r.GetRaftId(), Version: r.GetVersion(), MaxLevel: r.GetMaxLevel(),
 		Role:   strings.ToLower(strings.TrimPrefix(r.GetRole().String(), "NODE_ROLE_")),
-		Leader: r.GetLeaderNodeId(), Clock: clock, Zone: st.NodeZone(r.GetRaftId()),
+		Leader: r.GetLeaderNodeId(), Clock: clock, Zone: st.NodeZone(r.GetRaftId()), Damaged: r.GetDamaged(),
 		Config: doctor.Config{
 			File: c.GetFile(), Faults: c.GetFaults(), Warnings: c.GetWarnings(), ReloadPending: c.GetReloadPending(),
 			RestartPending: c.GetRestartPending(), ClusterName: c.GetClusterName(), RaftTiming: c.GetRaftTiming(),

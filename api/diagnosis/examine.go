@@ -51,18 +51,25 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	out := &sentinelv1.ExamineNodeResponse{
 		NodeId: self.NodeID, RaftId: self.RaftID, Version: s.version, MaxLevel: raftfsm.Level,
 		Role:    status.RoleMessage(self),
-		Loading: self.Loading, Waiting: self.Waiting, Probes: s.fleet != nil, AskedAt: askedAt,
+		Loading: self.Loading, Waiting: self.Waiting, AskedAt: askedAt, Damaged: self.Integrity.IsDamaged(),
+		// A node with a wrong state may not probe the instances that the other nodes know.
+		Probes: s.fleet != nil && !self.Integrity.NeedsRepair(),
 	}
 	if self.LeaderID != "" {
 		out.LeaderNodeId = st.NodeName(self.LeaderID)
 	}
 	// The error is ignored: this node may not know a new master yet.
 	masters, _ := api.MastersNamed(st, names)
+	if self.Integrity.NeedsRepair() {
+		masters = nil
+	}
 	var wg sync.WaitGroup
 	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.ownFiles(self).Disk)
-	wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID) })
+	if !self.Integrity.IsDamaged() {
+		wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID) })
+	}
 	wg.Go(func() { out.Unresolved = s.unresolvedHosts(ctx, out.GetConfig().GetClusterPeers(), masters) })
-	if s.fleet != nil {
+	if out.GetProbes() {
 		out.Braked = s.fleet.WithholdReason()
 		out.Unreached, out.MoreUnreached = s.unreachableInstances(masters)
 		for _, m := range masters {

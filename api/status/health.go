@@ -17,7 +17,7 @@ const maxProblems = 50
 func setHealth(out *sentinelv1.GetStatusResponse, st *raftfsm.State, list *doctor.List) {
 	var problems []*sentinelv1.Problem
 	var warnings []string
-	for _, f := range list.HealthFindings() {
+	for _, f := range doctor.WithoutIntegrityDuplicates(list.HealthFindings()) {
 		if code, unhealthy := f.ProblemCode(); unhealthy {
 			problems = append(problems, &sentinelv1.Problem{
 				Code: code, Master: f.Subject.Master, Node: f.Subject.Node, Text: f.Text,

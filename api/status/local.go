@@ -42,6 +42,10 @@ func (r *Reporter) localStatus(
 		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard,
 		UptimeMs: time.Since(r.StartedAt).Milliseconds(),
 		Drained:  st.DrainedNodes(), Versions: runningVersions(st),
+		Diverged: status.Integrity.Diverged, Damaged: status.Integrity.IsDamaged(),
+	}
+	if at := status.Integrity.VerifiedAt; !at.IsZero() {
+		out.LastVerifiedMs = new(max(0, time.Since(at).Milliseconds()))
 	}
 	if r.Fleet != nil {
 		out.InstancesProbed = uint32(r.Fleet.Probed())
@@ -51,11 +55,17 @@ func (r *Reporter) localStatus(
 	}
 	now, unjudged := time.Now(), 0
 	found := doctor.CheckRaftStatus(st, status)
-	if checkReadiness {
+	for _, m := range masters {
+		countMaster(out, m, OfMaster(st, m, r.observe(m.Address)))
+	}
+	trusted := !status.Integrity.NeedsRepair()
+	if !trusted {
+		masters = nil // Findings from a wrong state would contradict those of the other nodes.
+	}
+	if checkReadiness && trusted {
 		found = append(found, doctor.CheckZones(st, r.Deployment.Platform)...)
 	}
 	for _, m := range masters {
-		countMaster(out, m, OfMaster(st, m, r.observe(m.Address)))
 		w := doctor.MasterView{
 			Now: now, State: st, Master: m, Node: status.NodeID, IsLeader: status.Role == roleLeader, Seen: r.observe,
 			Platform:  r.Deployment.Platform,
@@ -72,7 +82,7 @@ func (r *Reporter) localStatus(
 			unjudged++
 		}
 	}
-	if r.Fleet != nil {
+	if r.Fleet != nil && trusted {
 		found = append(found, doctor.CheckProbes(status.NodeID, unjudged, len(masters), r.Fleet.WithholdReason())...)
 	}
 	for i := range found {

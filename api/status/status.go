@@ -107,7 +107,7 @@ func (r *Reporter) Findings(
 	if !forwarded {
 		list.Add(doctor.CheckLeader(here))
 	}
-	if local {
+	if local || here.Integrity.IsDamaged() { // A damaged node does not know the current members.
 		out.Local, list.Partial = !leads, !leads
 		return out, list
 	}

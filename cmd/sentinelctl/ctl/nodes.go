@@ -19,7 +19,10 @@ func nodesCmd(a *app) *cobra.Command {
 REACHABLE shows whether the leader has had recent contact with the node, and LAST CONTACT shows the
 time since that contact. LAG is the number of Raft log entries that the node is behind. PROBES is
 the number of Redis instances that the node probes, and SEES DOWN is the number of instances that
-the node considers down.`,
+the node considers down.
+
+VERIFIED shows when a comparison last found that the node has the same state as a majority of the
+voters, or "-" if none has since the node started. ROLE marks a node that is diverged or damaged.`,
 		Example: "  sentinelctl nodes",
 		Args:    argsBetween(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,7 +40,7 @@ the node considers down.`,
 // Unknown values, such as the progress of an unresponsive node, are shown as "?".
 func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 	t := render.NewTable("NODE", "ZONE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME",
-		"PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL", "RAFT", "RAFT ID")
+		"PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL", "RAFT", "RAFT ID", "VERIFIED")
 	for _, n := range nodes {
 		reachable := "?"
 		if n.Heard != nil {
@@ -55,9 +58,20 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 				n.GetInstancesProbed())
 		}
 		t.Add(append(row, n.GetVotes(), n.GetVersion(), client.HostPort(n.GetGrpc()), client.HostPort(n.GetResp()),
-			client.HostPort(n.GetRaft()), n.GetRaftId())...)
+			client.HostPort(n.GetRaft()), n.GetRaftId(), formatVerified(n))...)
 	}
 	return t.OmitIfEmpty("ZONE")
+}
+
+// formatVerified returns how long ago the state of a node was last verified.
+func formatVerified(n *sentinelv1.Node) string {
+	switch {
+	case n.Role == nil: // The node did not respond.
+		return "?"
+	case n.LastVerifiedMs == nil:
+		return "-"
+	}
+	return render.Ago(n.GetLastVerifiedMs())
 }
 
 // nodeCmd returns "node", the parent of remove, drain, undrain and transfer-leadership.

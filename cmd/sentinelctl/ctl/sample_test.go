@@ -113,7 +113,8 @@ func sample() *cluster {
 				AppliedIndex: new(uint64(42)),
 				LagEntries:   new(uint64(1)),
 				UptimeMs:     new(int64(90_061_000)), InstancesProbed: new(uint32(5)),
-				Drain: &sentinelv1.Pause{Actor: "ada", Reason: "slow disk", Since: at(0)},
+				LastVerifiedMs: new(int64(12_000)),
+				Drain:          &sentinelv1.Pause{Actor: "ada", Reason: "slow disk", Since: at(0)},
 			},
 			{
 				NodeId: "n2", RaftId: "n2-bb", Voter: true, Leader: true, Grpc: addr("10.0.1.2", 26479),

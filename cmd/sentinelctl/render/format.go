@@ -64,7 +64,7 @@ func Time(t *timestamppb.Timestamp) string {
 }
 
 // Member returns a sentineld node's role in the Raft cluster, such as "leader" or "voter". It
-// appends ", drained" for a drained node.
+// appends ", drained", ", diverged" or ", damaged" if they apply.
 func Member(n *sentinelv1.Node) string {
 	word := "non-voter"
 	switch {
@@ -72,11 +72,17 @@ func Member(n *sentinelv1.Node) string {
 		word = "leader"
 	case n.GetVoter():
 		word = "voter"
-	case n.Role != nil:
+	case n.Role != nil && !n.GetDamaged():
 		word = Enum(n.GetRole()) // The node is joining or is an observer.
 	}
 	if n.GetDrain() != nil {
 		word += ", drained"
+	}
+	switch {
+	case n.GetDamaged():
+		word += ", damaged"
+	case n.GetDiverged():
+		word += ", diverged"
 	}
 	return word
 }

@@ -169,6 +169,9 @@ func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 		out.Status, err = sentinelv1.StatusWithAllProblems(ctx, members, &sentinelv1.GetStatusRequest{Consistency: how})
 		return err
 	})
+	if cause := sentinelv1.PendingRepair(out.Status); cause != "" {
+		return &PollResult{Err: cause}
+	}
 	if err == nil && out.Status.GetLocal() {
 		how = sentinelv1.Consistency_CONSISTENCY_LOCAL // No leader is available.
 	}

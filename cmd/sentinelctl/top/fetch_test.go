@@ -1,6 +1,7 @@
 package top
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -18,11 +19,12 @@ import (
 type pausedMasters struct {
 	sentinelv1.UnimplementedAdminServiceServer
 	sentinelv1.UnimplementedClusterServiceServer
-	many int
+	many   int
+	status *sentinelv1.GetStatusResponse
 }
 
 func (p pausedMasters) GetStatus(context.Context, *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
-	return &sentinelv1.GetStatusResponse{}, nil
+	return cmp.Or(p.status, &sentinelv1.GetStatusResponse{}), nil
 }
 
 func (p pausedMasters) ListNodes(context.Context, *sentinelv1.ListNodesRequest) (*sentinelv1.ListNodesResponse, error) {
@@ -43,13 +45,14 @@ func (p pausedMasters) CheckFailovers(
 	return out, nil
 }
 
-// The blockers of many paused masters exceed gRPC's default message size.
-func TestPollAcceptsResponsesAboveTheDefaultGRPCLimit(t *testing.T) {
+// pollOf serves the node, and returns the result of one poll.
+func pollOf(t *testing.T, node pausedMasters) *PollResult {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	node, server := pausedMasters{many: 10_000}, grpc.NewServer()
+	server := grpc.NewServer()
 	sentinelv1.RegisterAdminServiceServer(server, node)
 	sentinelv1.RegisterClusterServiceServer(server, node)
 	go func() { _ = server.Serve(l) }()
@@ -60,7 +63,23 @@ func TestPollAcceptsResponsesAboveTheDefaultGRPCLimit(t *testing.T) {
 	}
 	defer func() { _ = c.Close() }()
 	a := fetcher{cluster: c, timeout: time.Minute, formatError: error.Error}
-	if got := a.pollOnce(t.Context()); got.Err != "" || len(got.Checks) != node.many {
+	return a.pollOnce(t.Context())
+}
+
+func TestPollOfADamagedNodeReportsTheCause(t *testing.T) {
+	got := pollOf(t, pausedMasters{status: &sentinelv1.GetStatusResponse{
+		NodeId: "a", Damaged: true,
+		ProblemDetails: []*sentinelv1.Problem{{Code: "node_damaged", Node: "a", Text: "the cause"}},
+	}})
+	if got.Err != "the cause" {
+		t.Errorf("got %q, want the text of the node's problem", got.Err)
+	}
+}
+
+// The blockers of many paused masters exceed gRPC's default message size.
+func TestPollAcceptsResponsesAboveTheDefaultGRPCLimit(t *testing.T) {
+	node := pausedMasters{many: 10_000}
+	if got := pollOf(t, node); got.Err != "" || len(got.Checks) != node.many {
 		t.Errorf("got %d masters, %q; want %d", len(got.Checks), got.Err, node.many)
 	}
 }

@@ -130,8 +130,10 @@ func (m *Model) clusterSummary() []line {
 	rows, styles := [][]string{{"NODE", "ZONE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}},
 		[]style{head}
 	nodes := slices.Clone(m.lastPoll.Nodes)
-	missing := func(n *sentinelv1.Node) bool { return n.Role == nil || n.Heard != nil && !n.GetHeard() }
-	// List unreachable nodes first, because not all nodes may fit.
+	missing := func(n *sentinelv1.Node) bool {
+		return n.Role == nil || n.Heard != nil && !n.GetHeard() || n.GetDiverged() || n.GetDamaged()
+	}
+	// List unreachable, diverged and damaged nodes first, because not all nodes may fit.
 	slices.SortStableFunc(nodes, func(a, b *sentinelv1.Node) int {
 		switch {
 		case missing(a) == missing(b):

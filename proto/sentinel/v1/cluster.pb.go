@@ -29,7 +29,7 @@ const (
 	NodeRole_NODE_ROLE_LEADER      NodeRole = 1
 	NodeRole_NODE_ROLE_FOLLOWER    NodeRole = 2
 	NodeRole_NODE_ROLE_CANDIDATE   NodeRole = 3
-	// The node has neither formed nor joined a cluster.
+	// The node has neither formed nor joined a cluster, or is damaged.
 	NodeRole_NODE_ROLE_NONE     NodeRole = 4
 	NodeRole_NODE_ROLE_JOINING  NodeRole = 5
 	NodeRole_NODE_ROLE_OBSERVER NodeRole = 6
@@ -171,7 +171,7 @@ type GetStatusResponse struct {
 	AppliedIndex uint64   `protobuf:"varint,12,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	Members      uint32   `protobuf:"varint,13,opt,name=members,proto3" json:"members,omitempty"`
 	Voters       uint32   `protobuf:"varint,14,opt,name=voters,proto3" json:"voters,omitempty"`
-	// The node has not caught up since it started.
+	// The node has not caught up since it started, or is diverged or damaged.
 	Loading       bool    `protobuf:"varint,15,opt,name=loading,proto3" json:"loading,omitempty"`
 	Version       string  `protobuf:"bytes,16,opt,name=version,proto3" json:"version,omitempty"`
 	FeatureLevel  uint32  `protobuf:"varint,17,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
@@ -216,7 +216,14 @@ type GetStatusResponse struct {
 	ProblemDetails []*Problem `protobuf:"bytes,39,rep,name=problem_details,json=problemDetails,proto3" json:"problem_details,omitempty"`
 	// All findings with suggested commands, including findings that do not affect healthy. Unset on nodes running v0.10.0
 	// or older.
-	Verdict       *Verdict `protobuf:"bytes,40,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Verdict *Verdict `protobuf:"bytes,40,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// Milliseconds since a comparison last showed that the node has the same state as a majority of the voters; unset if
+	// none has since the node started.
+	LastVerifiedMs *int64 `protobuf:"varint,41,opt,name=last_verified_ms,json=lastVerifiedMs,proto3,oneof" json:"last_verified_ms,omitempty"`
+	// The node's state differs from that of a majority of the voters.
+	Diverged bool `protobuf:"varint,42,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	// The node's Raft log or snapshot is damaged.
+	Damaged       bool `protobuf:"varint,43,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -531,6 +538,27 @@ func (x *GetStatusResponse) GetVerdict() *Verdict {
 	return nil
 }
 
+func (x *GetStatusResponse) GetLastVerifiedMs() int64 {
+	if x != nil && x.LastVerifiedMs != nil {
+		return *x.LastVerifiedMs
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetDiverged() bool {
+	if x != nil {
+		return x.Diverged
+	}
+	return false
+}
+
+func (x *GetStatusResponse) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
+	}
+	return false
+}
+
 // Problem is a problem found in the cluster.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -827,9 +855,13 @@ type Node struct {
 	// Who drained the node or its zone, why and when. Unset if neither is drained.
 	Drain *Pause `protobuf:"bytes,22,opt,name=drain,proto3" json:"drain,omitempty"`
 	// Empty if the node has no zone.
-	Zone          string `protobuf:"bytes,23,opt,name=zone,proto3" json:"zone,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Zone string `protobuf:"bytes,23,opt,name=zone,proto3" json:"zone,omitempty"`
+	// These values are those of the node's GetStatusResponse; unset or false if it does not respond.
+	LastVerifiedMs *int64 `protobuf:"varint,24,opt,name=last_verified_ms,json=lastVerifiedMs,proto3,oneof" json:"last_verified_ms,omitempty"`
+	Diverged       bool   `protobuf:"varint,25,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	Damaged        bool   `protobuf:"varint,26,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -1021,6 +1053,27 @@ func (x *Node) GetZone() string {
 		return x.Zone
 	}
 	return ""
+}
+
+func (x *Node) GetLastVerifiedMs() int64 {
+	if x != nil && x.LastVerifiedMs != nil {
+		return *x.LastVerifiedMs
+	}
+	return 0
+}
+
+func (x *Node) GetDiverged() bool {
+	if x != nil {
+		return x.Diverged
+	}
+	return false
+}
+
+func (x *Node) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
+	}
+	return false
 }
 
 // RemoveNodeRequest names a member by its node ID or Raft ID.
@@ -1525,8 +1578,7 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\x10GetStatusRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12!\n" +
-	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\xe1\n" +
-	"\n" +
+	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\xdb\v\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1571,7 +1623,11 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\bwarnings\x18% \x03(\tR\bwarnings\x126\n" +
 	"\x17masters_without_replica\x18& \x01(\rR\x15mastersWithoutReplica\x12=\n" +
 	"\x0fproblem_details\x18' \x03(\v2\x14.sentinel.v1.ProblemR\x0eproblemDetails\x12.\n" +
-	"\averdict\x18( \x01(\v2\x14.sentinel.v1.VerdictR\averdict\"y\n" +
+	"\averdict\x18( \x01(\v2\x14.sentinel.v1.VerdictR\averdict\x12-\n" +
+	"\x10last_verified_ms\x18) \x01(\x03H\x00R\x0elastVerifiedMs\x88\x01\x01\x12\x1a\n" +
+	"\bdiverged\x18* \x01(\bR\bdiverged\x12\x18\n" +
+	"\adamaged\x18+ \x01(\bR\adamagedB\x13\n" +
+	"\x11_last_verified_ms\"y\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -1589,7 +1645,7 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12'\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x11.sentinel.v1.NodeR\x05nodes\"\xfd\x06\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x11.sentinel.v1.NodeR\x05nodes\"\xf7\a\n" +
 	"\x04Node\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x14\n" +
@@ -1617,7 +1673,10 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\tuptime_ms\x18\x14 \x01(\x03H\x06R\buptimeMs\x88\x01\x01\x12.\n" +
 	"\x10instances_probed\x18\x15 \x01(\rH\aR\x0finstancesProbed\x88\x01\x01\x12(\n" +
 	"\x05drain\x18\x16 \x01(\v2\x12.sentinel.v1.PauseR\x05drain\x12\x12\n" +
-	"\x04zone\x18\x17 \x01(\tR\x04zoneB\b\n" +
+	"\x04zone\x18\x17 \x01(\tR\x04zone\x12-\n" +
+	"\x10last_verified_ms\x18\x18 \x01(\x03H\bR\x0elastVerifiedMs\x88\x01\x01\x12\x1a\n" +
+	"\bdiverged\x18\x19 \x01(\bR\bdiverged\x12\x18\n" +
+	"\adamaged\x18\x1a \x01(\bR\adamagedB\b\n" +
 	"\x06_heardB\x12\n" +
 	"\x10_last_contact_msB\a\n" +
 	"\x05_roleB\a\n" +
@@ -1626,7 +1685,8 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\f_lag_entriesB\f\n" +
 	"\n" +
 	"_uptime_msB\x13\n" +
-	"\x11_instances_probed\"\x87\x01\n" +
+	"\x11_instances_probedB\x13\n" +
+	"\x11_last_verified_ms\"\x87\x01\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12#\n" +
@@ -1768,6 +1828,7 @@ func file_proto_sentinel_v1_cluster_proto_init() {
 	file_proto_sentinel_v1_backup_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_finding_proto_init()
+	file_proto_sentinel_v1_cluster_proto_msgTypes[1].OneofWrappers = []any{}
 	file_proto_sentinel_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

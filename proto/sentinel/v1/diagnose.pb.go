@@ -425,8 +425,10 @@ type ExamineNodeResponse struct {
 	MoreUnreached bool `protobuf:"varint,18,opt,name=more_unreached,json=moreUnreached,proto3" json:"more_unreached,omitempty"`
 	// The number of masters that have not responded to the node, but that it has not voted down either.
 	MastersUnjudged uint32 `protobuf:"varint,19,opt,name=masters_unjudged,json=mastersUnjudged,proto3" json:"masters_unjudged,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The node's Raft log or snapshot is damaged, so it does not run Raft.
+	Damaged       bool `protobuf:"varint,20,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExamineNodeResponse) Reset() {
@@ -590,6 +592,13 @@ func (x *ExamineNodeResponse) GetMastersUnjudged() uint32 {
 		return x.MastersUnjudged
 	}
 	return 0
+}
+
+func (x *ExamineNodeResponse) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
+	}
+	return false
 }
 
 // ConfigExamination describes a node's effective configuration and the current contents of its configuration file.
@@ -1627,7 +1636,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\tinstances\x18\a \x01(\rR\tinstances\x12\x1a\n" +
 	"\bheadline\x18\b \x01(\tR\bheadline\"*\n" +
 	"\x12ExamineNodeRequest\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\x95\x06\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xaf\x06\n" +
 	"\x13ExamineNodeResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x18\n" +
@@ -1651,7 +1660,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\tunreached\x18\x10 \x03(\v2 .sentinel.v1.InstanceExaminationR\tunreached\x12\x16\n" +
 	"\x06braked\x18\x11 \x01(\tR\x06braked\x12%\n" +
 	"\x0emore_unreached\x18\x12 \x01(\bR\rmoreUnreached\x12)\n" +
-	"\x10masters_unjudged\x18\x13 \x01(\rR\x0fmastersUnjudged\"\x88\x04\n" +
+	"\x10masters_unjudged\x18\x13 \x01(\rR\x0fmastersUnjudged\x12\x18\n" +
+	"\adamaged\x18\x14 \x01(\bR\adamaged\"\x88\x04\n" +
 	"\x11ConfigExamination\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x16\n" +
 	"\x06faults\x18\x02 \x03(\tR\x06faults\x12\x1a\n" +
