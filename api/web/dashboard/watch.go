@@ -153,8 +153,24 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	}
 	parts.Wait()
 	if r.Context().Err() == nil {
-		_ = w.send("refused", errorJSON(context.Cause(ctx)))
+		_ = w.send("refused", errorJSON(w.withPendingRepair(ctx, context.Cause(ctx))))
 	}
+}
+
+// withPendingRepair returns err, or an error with the cause if this node is unavailable because it
+// is diverged or damaged. ctx may be done.
+func (w *pageStream) withPendingRepair(ctx context.Context, err error) error {
+	if status.Code(err) != codes.Unavailable {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
+	defer cancel()
+	s, _ := w.cluster.GetStatus(ctx,
+		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	if cause := sentinelv1.PendingRepair(s); cause != "" {
+		return status.Error(codes.Unavailable, cause+". Use the dashboard of another node")
+	}
+	return err
 }
 
 // send writes and flushes one event, and blocks for at most sendTimeout doing so. It is safe for

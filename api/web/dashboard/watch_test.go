@@ -1,8 +1,14 @@
 package dashboard
 
 import (
+	"context"
 	"strconv"
+	"strings"
 	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -22,5 +28,33 @@ func TestTrimFindingsKeepsTheWorstProblemOfEachMaster(t *testing.T) {
 		kept[maxFindings].GetMaster() != "777" {
 		t.Errorf("got %d problems and %d findings; want 1000, and the first %d with that of the shown master",
 			len(worst), len(kept), maxFindings)
+	}
+}
+
+// divergedNode reports the status of a diverged node.
+type divergedNode struct {
+	sentinelv1.ClusterServiceClient
+}
+
+func (divergedNode) GetStatus(
+	ctx context.Context, _ *sentinelv1.GetStatusRequest, _ ...grpc.CallOption,
+) (*sentinelv1.GetStatusResponse, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return &sentinelv1.GetStatusResponse{
+		NodeId: "a", Diverged: true,
+		ProblemDetails: []*sentinelv1.Problem{{Code: "node_diverged", Node: "a", Text: "the cause"}},
+	}, nil
+}
+
+func TestPageOfADivergedNodeIsSentTheCause(t *testing.T) {
+	w := &pageStream{Dashboard: &Dashboard{cluster: divergedNode{}}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for code, want := range map[codes.Code]string{codes.Unavailable: "the cause", codes.Unauthenticated: "refused"} {
+		if got := w.withPendingRepair(ctx, status.Error(code, "refused")); !strings.Contains(got.Error(), want) {
+			t.Errorf("%v: got %v, want %q in it", code, got, want)
+		}
 	}
 }

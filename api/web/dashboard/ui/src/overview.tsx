@@ -31,10 +31,12 @@ function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {
     <h2>Nodes</h2>
     <ul class="nodes">{nodes.map(n => {
       const lost = isLost(n)
-      const [kind, state] = lost ? ["bad", n.heard === false ? "unreachable" : "no response"] : !led ? ["busy", "no leader"]
+      const fault = n.damaged ? "damaged" : n.diverged ? "diverged" : ""
+      const [kind, state] = fault ? ["bad", fault]
+        : lost ? ["bad", n.heard === false ? "unreachable" : "no response"] : !led ? ["busy", "no leader"]
         : ["good", n.leader ? "leader" : n.voter ? "follower" : "observer"]
       const name = n.node_id || n.raft_id
-      return <li key={n.raft_id} class={lost ? "bad" : ""}>
+      return <li key={n.raft_id} class={lost || fault ? "bad" : ""}>
         <b>{n.http && !n.self ? <a href={`${location.protocol}//${n.http.host.includes(":") ? `[${n.http.host}]` : n.http.host}:${n.http.port}/`}>{name}</a> : name}</b>
         <span class={"badge " + kind}>{state}</span>
         <small>{n.zone && <>zone {n.zone}<br /></>}{lost ? (n.last_contact_ms === null ? "" : `last contact ${span(n.last_contact_ms)} ago`)

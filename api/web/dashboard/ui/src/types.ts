@@ -65,6 +65,8 @@ export interface ClusterNode {
   lag_entries: number | null
   uptime_ms: number | null
   instances_probed: number | null
+  diverged: boolean
+  damaged: boolean
   drain: Pause | null
   zone: string
 }
