@@ -30,6 +30,13 @@ var nodeFamilies = []*family{
 	nodeMetric("sentineld_loading",
 		"1 until the node has caught up after startup. A loading node exports no master metrics.",
 		func(s *scrape, add addSample) { add(boolValue(s.status.Loading)) }),
+	nodeMetric("sentineld_state_verified_timestamp_seconds",
+		"When this node's state last matched that of a majority, in Unix time. Absent until the first match.",
+		func(s *scrape, add addSample) {
+			if at := s.status.Integrity.VerifiedAt; !at.IsZero() {
+				add(float64(at.Unix()))
+			}
+		}),
 	stateMetric("sentineld_feature_level", "The feature level that all members support.",
 		func(s *scrape) float64 { return float64(s.st.FeatureLevel()) }),
 

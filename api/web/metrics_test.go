@@ -30,6 +30,7 @@ func exposed(t *testing.T) (*testNode, Options) {
 	n := newTestNode(t)
 	n.monitor(t, "m", one, two, three, four)
 	n.maintain(t, four)
+	n.Set(func(b *fakenode.Behavior) { b.Status.Integrity.VerifiedAt = time.Unix(1700000000, 0) })
 	fleet := fakeFleet{
 		one: alive(raftfsm.RoleMaster, 1000), two: alive(raftfsm.RoleReplica, 900),
 		three: alive(raftfsm.RoleReplica, 400, func(o *api.Observation) { o.Info.MasterLinkUp = false }),
@@ -282,7 +283,7 @@ func TestUnknownMetricsAreAbsentRatherThanZero(t *testing.T) {
 		"sentineld_raft_last_contact_seconds", "sentineld_raft_log_write_p50_seconds", "sentineld_raft_members_heard",
 		`sentineld_master_ping_seconds{master="m"}`, `sentineld_master_failover_ready{master="m"}`,
 		`sentineld_master_replica_lag_max_bytes{master="m"}`, "sentineld_resp_connections",
-		"sentineld_script_runs_total",
+		"sentineld_script_runs_total", "sentineld_state_verified_timestamp_seconds",
 	} {
 		if v, there := got[name]; there {
 			t.Errorf("%s is %s, want it absent", name, v)
@@ -371,5 +372,21 @@ func BenchmarkScrape(b *testing.B) {
 				b.ReportMetric(float64(w.Body.Len()), "bytes/scrape")
 			}
 		})
+	}
+}
+
+func TestNodeWithoutStateExportsItsDamageAndLastVerification(t *testing.T) {
+	n, o := exposed(t)
+	n.Set(func(b *fakenode.Behavior) {
+		b.LocalErr, b.ReadErr = errLoading, errLoading
+		b.Status.Role, b.Status.NodeID, b.Status.LeaderID, b.Status.LastContact = "none", "a", "", -1
+		b.Status.Loading, b.Status.Integrity.DamagedFile = true, "/d/raft.db"
+		b.Status.Integrity.RepairNeedsOperator = true
+	})
+	got, _ := scrapeText(t, newServer(t, o))
+	const finding = `sentineld_finding{code="node_not_repaired",master="",node="a",settling="false",severity="problem"}`
+	if got[finding] != "1" || got[`sentineld_findings{severity="problem"}`] != "1" ||
+		got["sentineld_state_verified_timestamp_seconds"] != "1.7e+09" {
+		t.Errorf("got %v, want only the problem node_not_repaired, and the time of the verification", got)
 	}
 }

@@ -8,8 +8,13 @@ groups:
   - name: sentineld
     rules:
       # The findings of sentinelctl status, except those that the cluster is resolving automatically.
+      # A damaged node has no leader, but its report about itself is current.
       - record: job:sentineld_finding:max
-        expr: max by (job, severity, code, master, node) (sentineld_finding{settling="false"} unless on (job, instance) sentineld_raft_has_leader == 0)
+        expr: |
+          max by (job, severity, code, master, node) (
+            (sentineld_finding{settling="false"} unless on (job, instance) sentineld_raft_has_leader == 0)
+            or sentineld_finding{settling="false", code=~"node_damaged|node_not_repaired"}
+          )
 
       - alert: RedisMasterDown
         expr: max by (job, master) (sentineld_master_odown unless on (job, instance) sentineld_raft_has_leader == 0) == 1

@@ -375,3 +375,53 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing", job="t"})
         eval_time: 15m
         exp_samples: [{labels: '{alertname="SentineldNoLeader"}', value: 1}]
+
+  - name: a dispute and a node that is not repaired page once, even if only that node reports it
+    interval: 1m
+    input_series:
+      - {series: 'sentineld_node_info{job="s", instance="a"}', values: '1x90'}
+      - {series: 'sentineld_raft_has_leader{job="s", instance="a"}', values: '1x30'}
+      - {series: 'sentineld_raft_has_leader{job="s", instance="b"}', values: '1x30'}
+      - {series: 'sentineld_raft_has_leader{job="s", instance="c"}', values: '0x30'}
+      - series: >-
+          sentineld_finding{job="s", instance="a", severity="problem", settling="false",
+          code="state_disputed"}
+        values: '1x30'
+      - series: >-
+          sentineld_finding{job="s", instance="b", severity="problem", settling="false",
+          code="state_disputed"}
+        values: '1x30'
+      - series: >-
+          sentineld_finding{job="s", instance="c", severity="problem", settling="false",
+          code="node_not_repaired", node="n3"}
+        values: '1x30'
+      - series: >-
+          sentineld_finding{job="s", instance="c", severity="problem", settling="false",
+          code="node_no_leader", node="n3"}
+        values: '1x30'
+    promql_expr_test:
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SentineldProblem", code="state_disputed"}', value: 1}
+          - {labels: '{alertname="SentineldProblem", code="node_not_repaired"}', value: 1}
+
+  - name: an automatic repair pages no one
+    interval: 1m
+    input_series:
+      - {series: 'sentineld_node_info{job="s", instance="a"}', values: '1x90'}
+      - {series: 'sentineld_raft_has_leader{job="s", instance="a"}', values: '1x90'}
+      - {series: 'sentineld_raft_has_leader{job="s", instance="c"}', values: '1x4 0 1x85'}
+      - series: >-
+          sentineld_finding{job="s", instance="c", severity="problem", settling="false",
+          code="node_damaged", node="n3"}
+        values: '_x5 1 stale'
+      - series: >-
+          sentineld_finding{job="s", instance="a", severity="warning", settling="false",
+          code="node_repaired", node="n3"}
+        values: '_x6 1x84'
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing", severity="page"}[80m])', eval_time: 80m, exp_samples: []}
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{labels: '{alertname="SentineldWarning", code="node_repaired"}', value: 1}]
