@@ -1,13 +1,13 @@
 package sim
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -20,7 +20,8 @@ var invariants = []struct {
 }{
 	{"acknowledged changes lost", (*harness).checkAcknowledgedChanges},
 	{"two masters for one epoch", (*harness).checkOneMasterPerEpoch},
-	{"two states at one index", (*harness).checkSnapshotsMatch},
+	{"served states that differ from the committed log", (*harness).checkServedStates},
+	{"false integrity alarms", (*harness).checkNoFalseAlarm},
 	{"commands of a former leader accepted", (*harness).checkTermOrder},
 	{"switchovers that lost writes", (*harness).checkSwitchoversLossless},
 	{"responsive masters replaced despite having more data", (*harness).checkHealthyMasterKept},
@@ -30,13 +31,11 @@ var invariants = []struct {
 type checker struct {
 	// masters is the recorded master of each epoch of each group.
 	masters map[groupEpoch]raftfsm.Addr
-	// epochs is the highest epoch that each node has had for each group.
-	epochs map[nodeGroup]uint64
-	// states holds the snapshot hash for each log index, from any node. hashed is the state that
-	// was last hashed for each node.
-	states   map[uint64][sha256.Size]byte
-	hashed   map[*simNode]*raftfsm.State
-	compared time.Time
+	// epochs holds the epochs that each node has had for each group, in increasing order.
+	epochs map[nodeGroup][]seenEpoch
+	oracle oracle
+	// statuses holds the status of each running node during a check.
+	statuses map[*simNode]api.NodeStatus
 	// commands holds the successful REPLICAOF commands since the previous check. logged is the
 	// number of entries of the Redis command log that have been read.
 	commands []fakeredis.Command
@@ -61,11 +60,17 @@ type nodeGroup struct {
 	group string
 }
 
+// seenEpoch is an epoch and the time of the first check at which a node had it.
+type seenEpoch struct {
+	epoch uint64
+	at    time.Time
+}
+
 func newChecker() checker {
 	return checker{
-		masters: map[groupEpoch]raftfsm.Addr{}, epochs: map[nodeGroup]uint64{}, states: map[uint64][sha256.Size]byte{},
-		hashed: map[*simNode]*raftfsm.State{},
-		terms:  map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{},
+		masters: map[groupEpoch]raftfsm.Addr{}, epochs: map[nodeGroup][]seenEpoch{}, oracle: newOracle(),
+		statuses: map[*simNode]api.NodeStatus{},
+		terms:    map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{},
 		reachableSince: map[direction]time.Time{},
 	}
 }
@@ -80,6 +85,10 @@ func (w *harness) checkInvariants() {
 	c.commands = w.redis.LogFrom(c.logged)
 	c.logged += len(c.commands)
 	c.commands = slices.DeleteFunc(c.commands, func(cmd fakeredis.Command) bool { return !changesRole(cmd) })
+	clear(c.statuses)
+	for _, n := range w.alive() {
+		c.statuses[n] = n.Status()
+	}
 	for _, i := range invariants {
 		if wrong := i.check(w); wrong != "" {
 			c.broken = i.breach
@@ -129,11 +138,13 @@ func (w *harness) checkOneMasterPerEpoch() string {
 func (c *checker) checkEpochs(n *simNode, m *raftfsm.Master) string {
 	// A loading node serves no requests. After a restart, its log may be behind the leader's state
 	// that it served earlier.
-	was := c.epochs[nodeGroup{n, m.Name}]
-	if m.Epoch < was && !n.Status().Loading {
-		return fmt.Sprintf("epoch fell from %d to %d", was, m.Epoch)
+	key := nodeGroup{n, m.Name}
+	switch had := c.epochs[key]; {
+	case len(had) == 0 || m.Epoch > had[len(had)-1].epoch:
+		c.epochs[key] = append(had, seenEpoch{m.Epoch, time.Now()})
+	case m.Epoch < had[len(had)-1].epoch && !c.statuses[n].Loading:
+		return fmt.Sprintf("epoch fell from %d to %d", had[len(had)-1].epoch, m.Epoch)
 	}
-	c.epochs[nodeGroup{n, m.Name}] = max(was, m.Epoch)
 	seen := func(epoch uint64, at raftfsm.Addr) string {
 		if was, ok := c.masters[groupEpoch{m.Name, epoch}]; ok && was != at {
 			return fmt.Sprintf("epoch %d has master %s, and had %s", epoch, at, was)
@@ -159,31 +170,13 @@ func (c *checker) checkEpochs(n *simNode, m *raftfsm.Master) string {
 	return ""
 }
 
-// checkSnapshotsMatch checks that all snapshots at the same log index are identical, including
-// those from earlier checks. It runs at most once a second.
-func (w *harness) checkSnapshotsMatch() string {
-	c := &w.checker
-	if time.Since(c.compared) < time.Second {
-		return ""
+// forgetEpochsSince allows a node to return to the epochs that it had just before a time.
+func (c *checker) forgetEpochsSince(n *simNode, since time.Time) {
+	for key, had := range c.epochs {
+		if key.node == n {
+			c.epochs[key] = slices.DeleteFunc(had, func(e seenEpoch) bool { return !e.at.Before(since) })
+		}
 	}
-	c.compared = time.Now()
-	for _, n := range w.alive() {
-		s := n.State()
-		if c.hashed[n] == s {
-			continue
-		}
-		c.hashed[n] = s
-		h := sha256.New()
-		if err := raftfsm.WriteSnapshot(h, s); err != nil {
-			return fmt.Sprintf("%v: %v", n, err)
-		}
-		sum := [sha256.Size]byte(h.Sum(nil))
-		if was, ok := c.states[s.Index()]; ok && was != sum {
-			return fmt.Sprintf("the state of %v differs from that of another node at index %d", n, s.Index())
-		}
-		c.states[s.Index()] = sum
-	}
-	return ""
 }
 
 // checkTermOrder checks that an instance never accepts a role change from an earlier Raft term

@@ -79,7 +79,7 @@ func (w *harness) submit(o *command, via *simNode) {
 	s := &w.commands
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !via.up || slices.ContainsFunc(s.all, func(p *command) bool {
+	if !via.running() || slices.ContainsFunc(s.all, func(p *command) bool {
 		return p.subject == o.subject && p.outcome == pending
 	}) {
 		return

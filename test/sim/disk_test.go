@@ -1,87 +1,73 @@
 package sim
 
 import (
-	"errors"
 	"sync/atomic"
-	"syscall"
 	"time"
-
-	"github.com/hashicorp/raft"
-
-	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
-// disk is the simulated storage for a node's Raft log, term and vote. A disk fault persists across
-// restarts.
-type disk struct{ fault atomic.Pointer[diskFault] }
+// disk is the simulated storage of a node. Its faults persist across restarts.
+type disk struct {
+	fault     atomic.Pointer[diskFault]
+	killPoint atomic.Pointer[killPoint]
+	// log is a copy of the entries that the node has stored.
+	log storedLog
+	// applied tracks the part of the applied index that a power failure loses.
+	applied unsyncedFile
+}
 
-// diskFault delays each write by wait, or fails it with err. ended is closed when the fault ends.
+// diskFault delays each write of the log, term and vote, or fails it with err.
 type diskFault struct {
-	wait  time.Duration
-	err   error
+	// before and after are the delays before and after a write becomes durable. A kill during the
+	// first loses the write. A real slow disk has both, because bolt syncs twice for each write.
+	before, after time.Duration
+	err           error
+	// ended is closed when the fault ends.
 	ended chan struct{}
 	hits  atomic.Int64
+	// delayedSince is when the latest write began, or nil if that write has returned.
+	delayedSince atomic.Pointer[time.Time]
 }
 
-// wrapStores returns a hook that subjects the Raft stores of process p to the disk's faults.
-func (d *disk) wrapStores(p *process) node.WrapStores {
-	return func(stores node.Disk) node.Disk {
-		s := faultyStores{stores.Logs, stores.Stable, d, p}
-		stores.Logs, stores.Stable = s, s
-		return stores
+// delay blocks a write of process p until d has passed, the fault ends or p is killed.
+func (f *diskFault) delay(p *process, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-f.ended:
+	case <-p.dead:
 	}
 }
 
-type faultyStores struct {
-	raft.LogStore
-	raft.StableStore
-	disk    *disk
-	process *process
+// randomDelay returns a fault that delays each write by a duration in [least, most). The write
+// becomes durable at the start, in the middle or at the end of the delay.
+func randomDelay(r rng, least, most time.Duration) *diskFault {
+	total := least + r.Duration(most-least)
+	before := pick(r, 0, total/2, total)
+	return &diskFault{before: before, after: total - before}
 }
 
-// write calls do after any pause or disk delay. It returns an error instead if the disk fails
-// writes or the process has been killed.
-func (s faultyStores) write(do func() error) error {
-	s.process.waitWhilePaused(nil)
-	if f := s.disk.fault.Load(); f != nil {
-		f.hits.Add(1)
-		if f.err != nil && !isClosed(s.process.dead) {
-			return f.err
-		}
-		if f.wait > 0 {
-			select {
-			case <-time.After(f.wait):
-			case <-f.ended:
-			case <-s.process.dead:
-			}
-		}
+func slowWrites(r rng) *diskFault     { return randomDelay(r, 20*time.Millisecond, 800*time.Millisecond) }
+func verySlowWrites(r rng) *diskFault { return randomDelay(r, time.Second, 6*time.Second) }
+func hungWrites(r rng) *diskFault     { return randomDelay(r, time.Hour, 2*time.Hour) }
+
+// delayDisk returns a fault that delays the writes of a node.
+func delayDisk(writes func(rng) *diskFault) func(*harness, target) func() bool {
+	return func(_ *harness, at target) func() bool { return breakDisk(at.node, writes(at.rng)) }
+}
+
+// failDisk returns a fault that fails the writes of a node with err.
+func failDisk(err error) func(*harness, target) func() bool {
+	return func(_ *harness, at target) func() bool { return breakDisk(at.node, &diskFault{err: err}) }
+}
+
+// breakDisk injects a disk fault. It returns nil if the disk already has one.
+func breakDisk(n *simNode, f *diskFault) func() bool {
+	f.ended = make(chan struct{})
+	if !n.disk.fault.CompareAndSwap(nil, f) {
+		return nil
 	}
-	if isClosed(s.process.dead) {
-		return syscall.ENOSPC // This is the only error after which a node can still shut down.
+	return func() bool {
+		n.disk.fault.Store(nil)
+		close(f.ended)
+		return f.hits.Load() > 0
 	}
-	return do()
-}
-
-func (s faultyStores) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
-
-func (s faultyStores) StoreLogs(logs []*raft.Log) error {
-	return s.write(func() error { return s.LogStore.StoreLogs(logs) })
-}
-
-func (s faultyStores) DeleteRange(first, last uint64) error {
-	return s.write(func() error { return s.LogStore.DeleteRange(first, last) })
-}
-
-func (s faultyStores) Set(key, value []byte) error {
-	return s.write(func() error { return s.StableStore.Set(key, value) })
-}
-
-// SetUint64 never returns EIO. hashicorp/raft panics if it cannot write its term, which would crash
-// the whole test instead of one node.
-func (s faultyStores) SetUint64(key []byte, value uint64) error {
-	do := func() error { return s.StableStore.SetUint64(key, value) }
-	if err := s.write(do); !errors.Is(err, syscall.EIO) {
-		return err
-	}
-	return do()
 }

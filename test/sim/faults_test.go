@@ -42,7 +42,8 @@ type target struct {
 type soloMode int
 
 const (
-	// notSolo excludes a fault, because it may leave no majority that can reach a replica.
+	// notSolo excludes a fault, because it may leave no majority that can reach a replica, or
+	// because it needs a snapshot.
 	notSolo soloMode = iota
 	// atMaster aims the fault at a master.
 	atMaster
@@ -69,18 +70,39 @@ var faults = []fault{
 	{"random links are cut one way", cutAtRandom, notSolo},
 	{"links are slow", slowLinks, atLeader},
 	{lossyLinksName, lossyLinks, atLeader},
-	{"disk is slow", slowDisk, atLeader},
-	{"disk hangs", hangDisk, atLeader},
+	{"disk is slow", delayDisk(slowWrites), atLeader},
+	{"disk is very slow", delayDisk(verySlowWrites), atLeader},
+	{"disk hangs", delayDisk(hungWrites), atLeader},
 	{"disk is full", failDisk(syscall.ENOSPC), atLeader},
 	{"disk fails writes", failDisk(syscall.EIO), atLeader},
+	{"node is killed at a log call", killAtLogCall, atLeader},
+	{"node is killed at a term or vote call", killAtStableCall, notSolo},
+	snapshotKill,
+	{"node is killed at an applied index call", killAtAppliedCall, atLeader},
+	{"node is killed while its disk is slow", killWhileSlow, atLeader},
+	adoptionKill,
+	{"node loses power", failPower, atLeader},
+	{"all nodes lose power", failPowerEverywhere, notSolo},
+	{"bit flips in a log entry", damage(flipLogEntry), atLeader},
+	snapshotDamage,
+	{"bit flips in the applied index", damageApplied, atLeader},
+	{"bit flips in the term", damage(flipStable(termKey)), atLeader},
+	{"bit flips in the vote", damage(flipStable(voteKeys)), atLeader},
 }
+
+// These faults rarely take effect at a random time, so plan also adds them separately.
+var (
+	adoptionKill   = fault{"node is killed while it adopts a state", killWhileAdopting, atLeader}
+	snapshotKill   = fault{"node is killed at a snapshot call", killAtSnapshotCall, notSolo}
+	snapshotDamage = fault{"bit flips in a snapshot", damageSnapshot, notSolo}
+)
 
 // nodesLeaderFirst returns the nodes, starting with the leader that has the highest term. Faults
 // select their target by this order, because a seed does not determine which node is elected.
 func (w *harness) nodesLeaderFirst() []*simNode {
 	first, term := 0, uint64(0)
 	for i, n := range w.nodes {
-		if st := n.Status(); n.up && st.Role == api.RoleLeader && st.Term > term {
+		if st := n.Status(); n.running() && st.Role == api.RoleLeader && st.Term > term {
 			first, term = i, st.Term
 		}
 	}
@@ -149,7 +171,7 @@ func isolateRedis(w *harness, at target) func() bool {
 }
 
 func crashNode(w *harness, at target) func() bool {
-	if !at.node.up {
+	if !at.node.running() {
 		return nil
 	}
 	at.node.crash()
@@ -188,7 +210,7 @@ func (w *harness) revive(nodes ...*simNode) {
 }
 
 func pauseNode(_ *harness, at target) func() bool {
-	if !at.node.up || at.node.process.isPaused() {
+	if !at.node.running() || at.node.process.isPaused() {
 		return nil
 	}
 	return at.node.process.pause()
@@ -257,30 +279,4 @@ func lossyLinks(w *harness, at target) func() bool {
 		directions: directionsBetween([]string{at.node.host}, w.allHosts()),
 		loss:       0.05 + 0.35*at.rng.Float64(), rng: at.rng,
 	})
-}
-
-// slowDisk delays each write by 20 to 800 ms.
-func slowDisk(_ *harness, at target) func() bool {
-	return breakDisk(at.node, &diskFault{wait: 20*time.Millisecond + at.rng.Duration(780*time.Millisecond)})
-}
-
-func hangDisk(_ *harness, at target) func() bool {
-	return breakDisk(at.node, &diskFault{wait: time.Hour})
-}
-
-func failDisk(err error) func(*harness, target) func() bool {
-	return func(_ *harness, at target) func() bool { return breakDisk(at.node, &diskFault{err: err}) }
-}
-
-// breakDisk injects a disk fault. It returns nil if the disk already has one.
-func breakDisk(n *simNode, f *diskFault) func() bool {
-	f.ended = make(chan struct{})
-	if !n.disk.fault.CompareAndSwap(nil, f) {
-		return nil
-	}
-	return func() bool {
-		n.disk.fault.Store(nil)
-		close(f.ended)
-		return f.hits.Load() > 0
-	}
 }

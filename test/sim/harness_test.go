@@ -51,6 +51,8 @@ type harness struct {
 	// have removed.
 	leaving *simNode
 	removed []*simNode
+	// created holds all nodes, including those that have been replaced.
+	created []*simNode
 	// hosts counts the host addresses assigned to nodes.
 	hosts  int
 	groups []*group
@@ -66,6 +68,8 @@ type harness struct {
 	// connections that reached an instance.
 	useProxies bool
 	proxyHits  atomic.Int64
+	// longLog is set if the log is long enough for the nodes to take snapshots.
+	longLog bool
 	// brief omits the cluster dump from failure messages.
 	brief bool
 }
@@ -357,7 +361,7 @@ func (w *harness) until(what string, limit time.Duration, cond func() bool) {
 // alive returns the running nodes.
 func (w *harness) alive() (out []*simNode) {
 	for _, n := range w.nodes {
-		if n.up {
+		if n.running() {
 			out = append(out, n)
 		}
 	}
@@ -374,7 +378,7 @@ func (w *harness) leader(among ...*simNode) (leader *simNode) {
 	w.until("a leader", time.Minute, func() bool {
 		term := uint64(0)
 		for _, n := range among {
-			if st := n.Status(); n.up && st.Role == api.RoleLeader && st.Term > term {
+			if st := n.Status(); n.running() && st.Role == api.RoleLeader && st.Term > term {
 				leader, term = n, st.Term
 			}
 		}
@@ -412,10 +416,10 @@ func (w *harness) freshest() (best *simNode) {
 	return best
 }
 
-// state returns the newest state that has been observed on any node.
+// state returns the newest state that has been observed on any node before it was killed.
 func (w *harness) state() *raftfsm.State {
 	for _, n := range w.nodes {
-		if s := n.State(); w.newest == nil || s.Index() > w.newest.Index() {
+		if s := n.State(); w.newest == nil || !n.process.isKilled() && s.Index() > w.newest.Index() {
 			w.newest = s
 		}
 	}
@@ -545,7 +549,7 @@ func (w *harness) describe() string {
 	}
 	var b strings.Builder
 	for _, n := range w.nodes {
-		if !n.up {
+		if !n.running() {
 			fmt.Fprintf(&b, "n%d is down\n", n.number)
 			continue
 		}

@@ -55,12 +55,12 @@ func (w *harness) isVoter(n *simNode) bool {
 	return n.done != nil && w.state().IsVoter(n.Status().RaftID)
 }
 
-// membershipProblem returns "" if all nodes are voters and there are no other members, and
+// membershipProblem returns "" if all nodes are intact voters and there are no other members, and
 // otherwise describes what is pending. It also moves the leaving node to removed once that node is
 // no longer a voter.
 //
-// Each membership fault waits for the previous one, because a majority that has lost its data needs
-// `sentineld recover`.
+// Each membership fault or damage waits for the previous one, because a majority that has lost its
+// data needs `sentineld recover`.
 func (w *harness) membershipProblem() string {
 	if n := w.leaving; n != nil {
 		if w.isVoter(n) {
@@ -71,6 +71,9 @@ func (w *harness) membershipProblem() string {
 	for _, n := range w.nodes {
 		if !w.isVoter(n) {
 			return fmt.Sprint(n, " is not a voter")
+		}
+		if n.mayNeedRepair() {
+			return fmt.Sprint(n, " is damaged")
 		}
 	}
 	if members := w.state().Servers(); len(members) != len(w.nodes) {

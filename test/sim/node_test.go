@@ -25,6 +25,9 @@ type simNode struct {
 	// expect is the node's bootstrap-expect setting.
 	expect int
 	disk   disk
+	// damaged is set once a bit of the node's log, snapshot, term or vote has been flipped. repaired
+	// is set once the node has reported a repair.
+	damaged, repaired bool
 	// Daemon and process belong to the latest start.
 	*daemon.Daemon
 	process *process
@@ -49,7 +52,9 @@ func (w *harness) newNode(number int, host string) *simNode {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return &simNode{w: w, number: number, host: host, dir: dir, expect: w.size/2 + 1}
+	n := &simNode{w: w, number: number, host: host, dir: dir, expect: w.size/2 + 1}
+	w.created = append(w.created, n)
+	return n
 }
 
 func (n *simNode) String() string { return fmt.Sprint("n", n.number) }
@@ -90,7 +95,7 @@ func (n *simNode) start() {
 	d, err := daemon.New(daemon.Options{
 		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "},
 		Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
-		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.disk.wrapStores(p),
+		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.wrapStores(p),
 	})
 	if err != nil {
 		n.w.t.Fatalf("%v: %v", n, err)
@@ -103,10 +108,13 @@ func (n *simNode) start() {
 	}
 }
 
-// impaired reports whether the node is paused or has a disk fault. Such a node cannot shut down in
-// time.
+// running reports whether the node has been started, and neither halted nor killed since.
+func (n *simNode) running() bool { return n.up && !n.process.isKilled() }
+
+// impaired reports whether the node is killed, is paused or has a disk fault. Such a node cannot
+// shut down cleanly in time.
 func (n *simNode) impaired() bool {
-	return n.process.isPaused() || n.disk.fault.Load() != nil
+	return n.process.isKilled() || n.process.isPaused() || n.disk.fault.Load() != nil
 }
 
 // halt stops a node as SIGTERM does, and checks that it exits cleanly within 3 s and closes its
@@ -129,7 +137,7 @@ func (n *simNode) halt() {
 }
 
 // kill resets a node's connections without notifying the node. The daemon keeps running until halt,
-// but can no longer reach other hosts or write its Raft log.
+// but can no longer reach other hosts or write to its stores.
 func (n *simNode) kill() {
 	n.w.net.Crash(n.host)
 	n.process.kill()
@@ -148,6 +156,16 @@ func (n *simNode) restart() {
 		n.crash()
 	}
 	n.start()
+}
+
+// glob returns the paths in the node's directory that match a pattern, given as path elements.
+func (n *simNode) glob(pattern ...string) []string {
+	n.w.t.Helper()
+	paths, err := filepath.Glob(filepath.Join(n.dir, filepath.Join(pattern...)))
+	if err != nil {
+		n.w.t.Fatal(err)
+	}
+	return paths
 }
 
 // dirSize returns the total size in bytes of the files in the node's directory.

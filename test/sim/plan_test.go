@@ -18,6 +18,11 @@ const (
 	// healLimit is how long a cluster may take to converge after the last fault. After a cut, TCP
 	// can take as long to retransmit as the cut lasted.
 	healLimit = 2 * time.Minute
+	// A node takes a snapshot within snapshotDelay once its log has entriesForSnapshot entries. With
+	// entriesForCompaction entries, it then deletes the oldest ones.
+	snapshotDelay        = 20 * time.Second
+	entriesForSnapshot   = 1050
+	entriesForCompaction = 2250
 )
 
 // nodesFor returns the cluster size for a seed.
@@ -42,21 +47,30 @@ func (w *harness) setUp(r rng) {
 		w.monitor(g, 2+r.IntN(w.size/2), "failover-timeout", strconv.Itoa(int(failoverTimeout.Milliseconds())),
 			"fence", []string{"on", "off"}[r.IntN(2)], "crash-after-milliseconds", []string{"200", "0"}[r.IntN(2)])
 	}
-	if r.IntN(10) == 0 {
-		w.fillLog()
+	switch r.IntN(10) {
+	case 0: // Nodes restart from a snapshot, and new members receive one.
+		w.fillLog(entriesForCompaction)
+		// Together with awaitGroups, this gives each node time to write its snapshot.
+		w.advanceCoarsely(8 * time.Second)
+		w.awaitGroups()
+	case 1: // Nodes write their first snapshot during the faults.
+		w.awaitGroups()
+		w.fillLog(entriesForSnapshot)
+	default:
+		w.awaitGroups()
 	}
-	w.awaitGroups()
 }
 
-// fillLog writes more log entries than Raft retains, so that nodes restart from a snapshot and new
-// members receive one.
-func (w *harness) fillLog() {
+// fillLog writes the given number of log entries.
+func (w *harness) fillLog(entries int) {
+	const clients = 50
+	w.longLog = true
 	var each sync.WaitGroup
-	for i := range 50 {
+	for i := range clients {
 		each.Go(func() {
-			for k := range 45 {
+			for k := range entries / clients {
 				if _, err := w.sendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs",
-					strconv.Itoa(2+45*i+k)); err != nil {
+					strconv.Itoa(2+clients*k+i)); err != nil {
 					w.t.Error(err)
 					return
 				}
@@ -65,8 +79,6 @@ func (w *harness) fillLog() {
 	}
 	each.Wait()
 	w.mustSendCommand(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", "1")
-	// Together with awaitGroups, this gives each node time to write its snapshot.
-	w.advanceCoarsely(8 * time.Second)
 }
 
 // step is an action of a plan, at an offset from the plan's start.
@@ -76,8 +88,8 @@ type step struct {
 }
 
 // plan returns the steps that begin faults, end faults and submit commands, sorted by time. The
-// plan depends only on r. Each step has its own generator, so a step that cannot run does not
-// affect the others.
+// plan depends only on r and the setup. Each step has its own generator, so a step that cannot run
+// does not affect the others.
 func (w *harness) plan(r rng) (steps []step) {
 	add := func(f fault, at, lasts time.Duration, aim func(rng) target) {
 		own, stop := r.fork(), func() {}
@@ -89,6 +101,13 @@ func (w *harness) plan(r rng) (steps []step) {
 	add(faults[r.IntN(3)], r.Duration(faultPhaseDuration*2/3), 3*downAfter+r.Duration(7*time.Second), w.masterTarget)
 	for at := r.Duration(time.Second); at < faultPhaseDuration-time.Second; at += r.gap(5 * time.Second) {
 		add(faults[r.IntN(len(faults))], at, 100*time.Millisecond+r.Duration(8*time.Second), w.randomTarget)
+	}
+	if r.IntN(4) == 0 { // A former leader adopts a state only after several slow writes.
+		add(adoptionKill, r.Duration(10*time.Second), 20*time.Second, w.masterTarget)
+	}
+	if w.longLog {
+		add(snapshotKill, 0, snapshotDelay/2+r.Duration(snapshotDelay/2), w.randomTarget)
+		add(snapshotDamage, snapshotDelay+r.Duration(5*time.Second), r.Duration(5*time.Second), w.randomTarget)
 	}
 	// Commands are submitted at random times, and also just before faults.
 	times := []time.Duration{}
@@ -256,8 +275,9 @@ func (w *harness) checkFinalState() {
 			return n.State().Index() != index
 		})
 	})
-	w.checker.compared = time.Time{}
-	w.checkInvariants()
+	w.until("the oracle has verified every served state", 10*time.Second, func() bool {
+		return len(w.checker.oracle.pending) == 0 || w.checker.broken != ""
+	})
 }
 
 // measureOutage injects one fault into a healthy cluster and measures how long a group has no

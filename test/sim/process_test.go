@@ -23,6 +23,7 @@ type process struct {
 	resumed  chan struct{}
 	held     int
 	deferred []func()
+	killedAt time.Time
 }
 
 func newProcess(host string, links *links) *process {
@@ -74,7 +75,7 @@ func (p *process) waitWhilePaused(done <-chan struct{}) {
 func (p *process) deferIfPaused(do func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.resumed == nil || isClosed(p.dead) {
+	if p.resumed == nil || p.isKilled() {
 		return false
 	}
 	p.held++
@@ -91,21 +92,38 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// kill closes all connections, and then releases the calls that a pause is blocking.
+// kill closes all connections, and then releases the calls that a pause is blocking. It does
+// nothing if the process has already been killed.
 func (p *process) kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.isKilled() {
+		return
+	}
 	for c := range p.open {
 		_ = c.Close()
 	}
+	p.killedAt = time.Now()
 	close(p.dead)
+}
+
+func (p *process) isKilled() bool { return isClosed(p.dead) }
+
+// killTime returns when the process was killed. If it exited cleanly, the result is the current time.
+func (p *process) killTime() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.isKilled() {
+		return time.Now()
+	}
+	return p.killedAt
 }
 
 // track wraps a connection so that pausing or killing the process affects it.
 func (p *process) track(c net.Conn) net.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.open[c] = true; isClosed(p.dead) {
+	if p.open[c] = true; p.isKilled() {
 		_ = c.Close()
 	}
 	return &processConn{Conn: c, process: p, closed: make(chan struct{})}
@@ -128,7 +146,7 @@ func (p *process) dialer(dial dialFunc) dialFunc {
 		switch {
 		case ctx.Err() != nil:
 			return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
-		case isClosed(p.dead):
+		case p.isKilled():
 			return nil, syscall.ENETUNREACH
 		}
 		c, err := dial(ctx, network, address)

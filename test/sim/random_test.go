@@ -19,6 +19,9 @@ func (d rng) fork() rng { return newRNG(d.Uint64()) }
 // Duration returns a random duration in [0, most).
 func (d rng) Duration(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
 
+// pick returns one of the choices.
+func pick[T any](r rng, choices ...T) T { return choices[r.IntN(len(choices))] }
+
 // gap returns the time until the next event. A third of the gaps are about down-after, so that the
 // next event coincides with the failover that the previous event caused.
 func (d rng) gap(most time.Duration) time.Duration {

@@ -28,6 +28,9 @@ type stats struct {
 	aborted  int
 	// holds counts the holds that an operator resolved.
 	holds int
+	// damaged counts the nodes with a flipped bit in their log, snapshot, term or vote. repaired
+	// counts the nodes that repaired themselves.
+	damaged, repaired int
 	// commands counts the operator commands by kind and outcome. changes counts the acknowledged
 	// commands whose effect is checked in the state.
 	commands map[commandKey]int
@@ -74,6 +77,14 @@ func (f *stats) addSchedule(w *harness, virtual time.Duration, counts bool) {
 	count(&f.sizes, w.size, 1)
 	f.virtual += virtual
 	f.holds += len(w.holds)
+	for _, n := range w.created {
+		if n.damaged {
+			f.damaged++
+		}
+		if n.repaired {
+			f.repaired++
+		}
+	}
 	for name, n := range w.stats.faults {
 		count(&f.faults, name, n)
 	}
@@ -114,6 +125,7 @@ func (f *stats) print(to io.Writer) {
 	fmt.Fprintf(out, "failovers\t%d automatic, %d forced, %d switchovers; %d more were aborted\n",
 		f.switched[raftfsm.KindAutomatic], f.switched[raftfsm.KindForced], f.switched[raftfsm.KindPlanned], f.aborted)
 	fmt.Fprintf(out, "holds resolved by an operator\t%d\n", f.holds)
+	fmt.Fprintf(out, "damaged nodes\t%d, of which %d repaired themselves\n", f.damaged, f.repaired)
 	fmt.Fprintf(out, "operator commands\t%d\n", total(f.commands))
 	fmt.Fprintf(out, "acknowledged changes\t%d\n", f.changes)
 	for _, i := range invariants {
