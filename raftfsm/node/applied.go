@@ -101,7 +101,10 @@ func decodeProgress(b []byte) progress {
 func newAppliedFile(f File) (*appliedFile, error) {
 	var b [firstRecordSize + secondRecordSize]byte
 	n, err := f.ReadAt(b[:], 0)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err == nil || errors.Is(err, io.EOF) {
+		err = f.Sync() // A process that was killed may not have synced its last write.
+	}
+	if err != nil {
 		_ = f.Close()
 		return nil, fmt.Errorf("applied index: %w", err)
 	}
