@@ -6,6 +6,9 @@ import "fmt"
 // damaged file or a repair. A flipped bit must be detected before it changes a state. The check also
 // records which nodes have repaired themselves.
 func (w *harness) checkNoFalseAlarm() string {
+	if w.expectsDivergence {
+		return ""
+	}
 	for _, n := range w.alive() {
 		in := w.checker.statuses[n].Integrity
 		n.repaired = n.repaired || !in.RepairedAt.IsZero()

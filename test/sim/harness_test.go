@@ -70,6 +70,8 @@ type harness struct {
 	proxyHits  atomic.Int64
 	// longLog is set if the log is long enough for the nodes to take snapshots.
 	longLog bool
+	// expectsDivergence suspends the invariants that a deliberate fault in Apply violates.
+	expectsDivergence bool
 	// brief omits the cluster dump from failure messages.
 	brief bool
 }

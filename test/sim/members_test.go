@@ -32,7 +32,9 @@ func (w *harness) replaceWithEmpty(old *simNode, host string) (stop func() bool)
 		old.crash()
 	}
 	n := w.newNode(old.number, host)
-	n.Daemon, n.process = old.Daemon, old.process // These are placeholders until the node starts.
+	// These are placeholders until the node starts.
+	n.daemon.Store(old.daemon.Load())
+	n.process = old.process
 	w.nodes[slices.Index(w.nodes, old)] = n
 	return alwaysEffective(n.start)
 }

@@ -2,16 +2,22 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // simNode is a node with its host and data directory. A node that has lost its data is represented
@@ -28,8 +34,11 @@ type simNode struct {
 	// damaged is set once a bit of the node's log, snapshot, term or vote has been flipped. repaired
 	// is set once the node has reported a repair.
 	damaged, repaired bool
-	// Daemon and process belong to the latest start.
-	*daemon.Daemon
+	// misapplies makes the node apply parallel-syncs with this value, whatever the log says. 0 means
+	// that the node is correct.
+	misapplies atomic.Int64
+	// daemon and process belong to the latest start. A repair replaces the daemon.
+	daemon  atomic.Pointer[daemon.Daemon]
 	process *process
 	up      bool
 	stop    context.CancelFunc
@@ -92,21 +101,49 @@ func (n *simNode) start() {
 	n.w.t.Helper()
 	p := newProcess(n.host, &n.w.links)
 	n.w.net.Revive(n.host)
-	d, err := daemon.New(daemon.Options{
+	o := daemon.Options{
 		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "},
 		Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
 		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.wrapStores(p),
-	})
+		AlterCommand: n.alterCommand,
+	}
+	d, err := daemon.New(o)
 	if err != nil {
 		n.w.t.Fatalf("%v: %v", n, err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	n.Daemon, n.process, n.stop, n.done, n.up = d, p, stop, make(chan error, 1), true
-	go func() { n.done <- d.Run(ctx) }()
+	done := make(chan error, 1)
+	n.daemon.Store(d)
+	n.process, n.stop, n.done, n.up = p, stop, done, true
+	go func() { done <- n.run(ctx, p, o) }()
 	if n.w.useProxies {
-		go n.w.runProxyClient(ctx, n.host, d)
+		go n.w.runProxyClient(ctx, n)
 	}
 }
+
+// run runs the node's daemon. Like the program, it starts a new one when the node repairs itself.
+func (n *simNode) run(ctx context.Context, p *process, o daemon.Options) error {
+	for {
+		err := n.daemon.Load().Run(ctx)
+		if _, restart := errors.AsType[*daemon.RestartError](err); !restart {
+			return err
+		}
+		if p.isKilled() {
+			return nil
+		}
+		d, err := daemon.New(o)
+		if err != nil {
+			return err
+		}
+		n.daemon.Store(d)
+	}
+}
+
+func (n *simNode) State() *raftfsm.State { return n.daemon.Load().State() }
+
+func (n *simNode) Status() api.NodeStatus { return n.daemon.Load().Status() }
+
+func (n *simNode) API() grpc.ClientConnInterface { return n.daemon.Load().API() }
 
 // running reports whether the node has been started, and neither halted nor killed since.
 func (n *simNode) running() bool { return n.up && !n.process.isKilled() }

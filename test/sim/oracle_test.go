@@ -46,7 +46,7 @@ func (w *harness) checkServedStates() string {
 		if err := o.advance(&n.disk.log, st.CommitIndex); err != nil {
 			return fmt.Sprintf("the log of %v: %v", n, err)
 		}
-		if s := n.State(); !st.Loading && o.lastServed[n] != s {
+		if s := n.State(); !st.Loading && !w.expectsDivergence && o.lastServed[n] != s {
 			o.lastServed[n], o.pending = s, append(o.pending, servedState{n, s})
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -15,15 +14,15 @@ const proxyPort = 6390
 // runProxyClient repeatedly connects to a node's proxy until ctx is done. Each connection must
 // reach the instance that the node's state had as the master just before or just after the
 // connection. Connections that reach an instance are counted in proxyHits.
-func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Daemon) {
+func (w *harness) runProxyClient(ctx context.Context, n *simNode) {
 	client := redisconn.Dialer{DialContext: w.net.From("10.2.0.1")}
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
-		before, known := d.State().Master("m")
+		before, known := n.State().Master("m")
 		if !known {
 			continue
 		}
-		reached, err := askRunID(ctx, &client, raftfsm.Addr{Host: host, Port: proxyPort})
-		after, known := d.State().Master("m")
+		reached, err := askRunID(ctx, &client, raftfsm.Addr{Host: n.host, Port: proxyPort})
+		after, known := n.State().Master("m")
 		if err != nil || !known || after.Epoch > before.Epoch+1 {
 			// The proxy found no master in time, the connection broke, or the result is ambiguous.
 			continue
@@ -32,7 +31,7 @@ func (w *harness) runProxyClient(ctx context.Context, host string, d *daemon.Dae
 		for _, in := range after.Instances {
 			if in.Addr != before.Address && in.Addr != after.Address &&
 				w.redis.Instance(in.Addr).State().RunID == reached {
-				w.t.Errorf("the proxy of %s routed to %s, but the master was %s before and %s after", host, in.Addr,
+				w.t.Errorf("the proxy of %s routed to %s, but the master was %s before and %s after", n.host, in.Addr,
 					before.Address, after.Address)
 			}
 		}
