@@ -77,7 +77,12 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 	if err != nil {
 		return ignoreIfCanceled(ctx, err)
 	}
-	defer func() { err = errors.Join(err, n.storage.closeStores(st)) }()
+	defer func() {
+		if err == nil || isDamage(err) { // Unless ctx is done, the process keeps running.
+			n.storage.awaitStallEnd(ctx)
+		}
+		err = errors.Join(err, n.storage.closeStores(st))
+	}()
 	founded, err := n.loadState(ctx, st)
 	switch {
 	case errors.Is(err, ErrRemoved):

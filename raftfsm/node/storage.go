@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"sync/atomic"
@@ -21,6 +22,15 @@ type storage struct {
 	diskFullReason atomic.Pointer[string]
 	// lowOnDisk is set while less than logReserve bytes are free.
 	lowOnDisk atomic.Bool
+}
+
+// awaitStallEnd returns when the log store is not stalled, or ctx is done.
+func (sto *storage) awaitStallEnd(ctx context.Context) {
+	for sto.disk.stalled() {
+		if !sleep(ctx, sto.o.StallLimit) {
+			return
+		}
+	}
 }
 
 // closeStores closes the stores with a timeout. If the log store is stalled, it leaves them open
