@@ -195,20 +195,6 @@ func (in *integrity) status() Integrity {
 // setAsidePath returns the directory with the data from before a repair.
 func (in *integrity) setAsidePath(r *repairRecord) string { return filepath.Join(in.o.Dir, r.SetAside) }
 
-// screen inspects a Raft request from another node before Raft handles it, and returns an error if
-// Raft must not.
-func (in *integrity) screen(request any) error {
-	switch req := request.(type) {
-	case *raft.InstallSnapshotRequest:
-		in.recordSource(string(req.ID), req.LastLogIndex)
-	case *raft.TimeoutNowRequest:
-		if !in.isTrusted() {
-			return ErrUntrusted
-		}
-	}
-	return nil
-}
-
 // integrityTransport keeps a leader from sending a state that cannot be trusted.
 type integrityTransport struct {
 	raftTransport

@@ -226,7 +226,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
-		n.server.integrity.screen)
+		n.server.screen)
 	trans = heartbeatTransport{livenessTransport: liveness, server: n.server}
 	trans = candidacyTransport{raftTransport: trans, server: n.server, started: time.Now()}
 	conf := n.raftConfig()

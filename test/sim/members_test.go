@@ -3,6 +3,8 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"testing"
+	"time"
 )
 
 // spareHosts is the number of hosts available for nodes beyond the initial ones.
@@ -82,4 +84,23 @@ func (w *harness) membershipProblem() string {
 		return fmt.Sprint("the members are ", members)
 	}
 	return ""
+}
+
+// A voter that was down during a change of members must vote for the new member. Its own log is too old
+// to win, so the two could otherwise never elect a leader.
+func TestVoterElectsAMemberThatItDoesNotKnow(t *testing.T) {
+	threeNodes(t, func(_ *testing.T, w *harness) {
+		leader := w.leader()
+		behind, leaving := w.others(leader)[0], w.others(leader)[1]
+		behind.halt()
+		addNode(w, target{node: leaving})
+		added := w.nodes[len(w.nodes)-1]
+		w.until("the new node votes", 10*time.Second, func() bool { return w.isVoter(added) })
+		w.submit(removeMember(leaving.Status().RaftID), leader)
+		w.until("the old node is removed", 10*time.Second, func() bool { return w.membershipProblem() == "" })
+		w.advance(time.Second)
+		leader.crash()
+		behind.start()
+		w.until("the new node leads", 10*time.Second, func() bool { return added.Status().Role == "leader" })
+	})
 }

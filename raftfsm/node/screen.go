@@ -1,0 +1,49 @@
+package node
+
+import (
+	"github.com/hashicorp/raft"
+)
+
+// screen inspects a Raft request from another node before Raft handles it, and returns an error if
+// Raft must not.
+func (rs *raftServer) screen(request any) error {
+	switch req := request.(type) {
+	case *raft.InstallSnapshotRequest:
+		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
+	case *raft.TimeoutNowRequest:
+		if !rs.integrity.isTrusted() {
+			return ErrUntrusted
+		}
+	case *raft.RequestPreVoteRequest:
+		rs.admitCandidate(&req.RPCHeader)
+	case *raft.RequestVoteRequest:
+		rs.admitCandidate(&req.RPCHeader)
+	}
+	return nil
+}
+
+// admitCandidate makes Raft consider a vote request from a node that is not a voter in the local
+// configuration. hashicorp/raft rejects such a request, although the local log may only be missing the
+// candidate's promotion. If the two nodes are the only majority, neither could ever be elected: this
+// node's log is too old, and the candidate does not get its vote. The Raft algorithm therefore grants
+// votes without consulting the configuration (Ongaro's thesis, section 4.1).
+//
+// Raft uses the ID in the header only for this check, and records a vote under the candidate's address.
+// A removed node still cannot win: it stands for election only while its log is missing its removal.
+func (rs *raftServer) admitCandidate(header *raft.RPCHeader) {
+	r := rs.raft.Load()
+	if r == nil {
+		return
+	}
+	var standIn raft.ServerID
+	for _, v := range r.GetConfiguration().Configuration().Servers {
+		switch {
+		case v.Suffrage != raft.Voter:
+		case v.ID == raft.ServerID(header.ID):
+			return
+		case standIn == "" || v.ID == rs.self:
+			standIn = v.ID
+		}
+	}
+	header.ID = []byte(standIn)
+}
