@@ -230,15 +230,19 @@ func (w *harness) discardOldMaster(old *fakeredis.Instance, replicas ...*fakered
 	}
 }
 
-// mayBeHeld reports whether the candidate of an aborted failover is a master and has been written
-// to since its promotion. Both masters then have their own writes, and the cluster leaves the
-// choice to an operator.
+// mayBeHeld reports whether a second master has writes of its own, and the cluster cannot tell that it
+// was meant to lose them. The cluster then leaves the choice to an operator. That instance is either
+// the candidate of an aborted failover, or has restarted after a forced failover replaced it.
 func (g *group) mayBeHeld(m *raftfsm.Master) bool {
 	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
 		is := in.State()
-		return in.Addr() != m.Address && is.Master && is.Offset >= is.Second &&
+		return in.Addr() != m.Address && is.Master &&
 			slices.ContainsFunc(failoversOf(m), func(f *raftfsm.Failover) bool {
-				return !f.Switched && f.To == in.Addr()
+				if !f.Switched {
+					return f.To == in.Addr() && is.Offset >= is.Second
+				}
+				return f.Kind == raftfsm.KindForced && f.From == in.Addr() && is.ReplID2 == f.OldReplID &&
+					is.Offset > f.PromotedOffset
 			})
 	})
 }
