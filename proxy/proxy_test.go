@@ -47,6 +47,22 @@ func TestMasterChangeClosesConnectionsToTheOldMaster(t *testing.T) {
 	})
 }
 
+func TestUntrustedSourceClosesConnections(t *testing.T) {
+	withProxy(t, Master, func(s *stage) {
+		s.instance(one)
+		s.source.set(group(one))
+		c := s.client()
+		s.wants(c.ask(), one)
+		s.source.set(Group{})
+		s.wants(c.ask(), one)
+		s.source.set(Group{Untrusted: true})
+		if !c.closed() {
+			t.Error("the connection is still open; want it closed")
+		}
+		_ = c.Close()
+	})
+}
+
 // A client waits for a master, but no longer than Settings.Wait.
 func TestClientWaitsForAMasterUpToTheLimit(t *testing.T) {
 	for _, c := range []struct {

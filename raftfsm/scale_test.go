@@ -2,6 +2,7 @@ package raftfsm_test
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"runtime"
@@ -45,6 +46,16 @@ func BenchmarkWriteSnapshot(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(size)/(1<<20), "MiB")
+}
+
+// BenchmarkDigest measures the work that each node does for one comparison of the states.
+func BenchmarkDigest(b *testing.B) {
+	s := stateWithMasters(b, maxMasters)
+	for b.Loop() {
+		if err := raftfsm.WriteSnapshot(sha256.New(), s); err != nil {
+			b.Fatal(err)
+		}
+	}
 }
 
 // BenchmarkReadSnapshot reads a snapshot with the maximum number of masters, and one with few

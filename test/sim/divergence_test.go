@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,9 +59,30 @@ func (w *harness) divergeTwice() *simNode {
 	id := n.Status().RaftID
 	w.diverge(n)
 	w.awaitRepair(n, id, detectionLimit)
+	disconnected := w.subscribe(n)
 	w.diverge(n)
 	w.until("no further repair", detectionLimit, func() bool { return n.Status().Integrity.RepairNeedsOperator })
+	w.until("the subscriber is disconnected", time.Second, func() bool { return isClosed(disconnected) })
 	return n
+}
+
+// subscribe waits for failovers on a node's Sentinel port. The channel is closed with the connection.
+func (w *harness) subscribe(n *simNode) chan struct{} {
+	w.t.Helper()
+	conn, err := w.net.From("10.2.0.1")(w.t.Context(), "tcp", n.host+":26379")
+	if err == nil {
+		_, err = io.WriteString(conn, "SUBSCRIBE +switch-master\r\n")
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	closed := make(chan struct{})
+	go func() {
+		_, _ = io.Copy(io.Discard, conn)
+		_ = conn.Close()
+		close(closed)
+	}()
+	return closed
 }
 
 // wantFindings checks the codes of the findings about the nodes' states in a node's status.
