@@ -43,6 +43,10 @@ func TestRepairedNodeIsNotDrainedIfNoOtherCanLead(t *testing.T) {
 	l.servers("a", "c2")
 	l.ok(registerRepaired("c2"))
 	if _, registered := l.state.Node("c2"); !registered || l.state.Drained("c2") {
-		t.Errorf("got registered %t, drained %t; want a registered node that can lead", registered, l.state.Drained("c2"))
+		t.Errorf(
+			"got registered %t, drained %t; want a registered node that can lead",
+			registered,
+			l.state.Drained("c2"),
+		)
 	}
 }

@@ -264,7 +264,10 @@ func (p peerService) RequestComparison(
 }
 
 // ReadDigest returns the digest of this node's state at an index. See [raftServer.readDigest].
-func (p peerService) ReadDigest(ctx context.Context, req *peerv1.ReadDigestRequest) (*peerv1.ReadDigestResponse, error) {
+func (p peerService) ReadDigest(
+	ctx context.Context,
+	req *peerv1.ReadDigestRequest,
+) (*peerv1.ReadDigestResponse, error) {
 	if err := p.checkMember(ctx, req.GetMember(), p.n.server.self); err != nil {
 		return nil, err
 	}

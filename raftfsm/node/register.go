@@ -47,8 +47,13 @@ func (rg *registrar) repair(s *raftfsm.State) *raftlogv1.NodeRepair {
 		return nil
 	}
 	return &raftlogv1.NodeRepair{
-		Cause: strings.ToValidUTF8(r.Cause, "?"), SetAside: strings.ToValidUTF8(rg.server.integrity.setAsidePath(r), "?"),
-		Drained: r.Drained, DrainReason: r.DrainReason,
+		Cause: strings.ToValidUTF8(
+			r.Cause,
+			"?",
+		),
+		SetAside:    strings.ToValidUTF8(rg.server.integrity.setAsidePath(r), "?"),
+		Drained:     r.Drained,
+		DrainReason: r.DrainReason,
 	}
 }
 

@@ -211,7 +211,10 @@ func (n *Node) raftConfig() *raft.Config {
 // opens the link to the other members. If the disk is too full to bootstrap, it waits for free
 // space until ctx is done.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
-	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{guardedLogStore{st.logs, n.server}, &n.storage.disk})
+	cached, err := raft.NewLogCache(
+		logCacheSize,
+		monitoredLogStore{guardedLogStore{st.logs, n.server}, &n.storage.disk},
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -165,7 +165,10 @@ func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error)
 	if err != nil {
 		return nil, err
 	}
-	s := fileSnapshotStore{checksum.SnapshotStore{FileSnapshotStore: inner, Dir: filepath.Join(dir, snapshotsName)}, log}
+	s := fileSnapshotStore{
+		checksum.SnapshotStore{FileSnapshotStore: inner, Dir: filepath.Join(dir, snapshotsName)},
+		log,
+	}
 	s.removeUnfinished("")
 	return s, s.CheckListing()
 }

@@ -36,7 +36,14 @@ func (w *harness) diverge(nodes ...*simNode) {
 		n.misapplies.Store(int64(100 + i))
 	}
 	leader := w.leader()
-	w.mustSendCommand(leader, "SENTINEL", "SET", "m", "parallel-syncs", strconv.Itoa(w.master(leader).Options.ParallelSyncs+1))
+	w.mustSendCommand(
+		leader,
+		"SENTINEL",
+		"SET",
+		"m",
+		"parallel-syncs",
+		strconv.Itoa(w.master(leader).Options.ParallelSyncs+1),
+	)
 	for _, n := range nodes {
 		w.until("the fault is applied", time.Second, func() bool { return w.master(n).Options.ParallelSyncs >= 100 })
 		n.misapplies.Store(0)
@@ -88,7 +95,8 @@ func (w *harness) subscribe(n *simNode) chan struct{} {
 // wantFindings checks the codes of the findings about the nodes' states in a node's status.
 func (w *harness) wantFindings(via *simNode, healthy bool, want ...string) {
 	w.t.Helper()
-	status, err := sentinelv1.NewClusterServiceClient(via.API()).GetStatus(w.t.Context(), &sentinelv1.GetStatusRequest{})
+	status, err := sentinelv1.NewClusterServiceClient(via.API()).
+		GetStatus(w.t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -232,7 +240,10 @@ func TestNodeServesAgainIfItsStateIsCorrectAfterARestart(t *testing.T) {
 func (w *harness) expectDispute(want int) {
 	w.t.Helper()
 	w.until("a dispute", detectionLimit, func() bool {
-		return !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return len(n.Status().Integrity.Disputed) != want })
+		return !slices.ContainsFunc(
+			w.nodes,
+			func(n *simNode) bool { return len(n.Status().Integrity.Disputed) != want },
+		)
 	})
 	index := w.state().Index()
 	w.advanceCoarsely(2 * time.Minute)
@@ -340,7 +351,11 @@ func TestIdleClusterIsVerifiedWithoutWriting(t *testing.T) {
 		w.advanceCoarsely(time.Minute)
 		index, n := w.state().Index(), w.others(w.leader())[0]
 		n.restart()
-		w.until("the node is verified", 5*time.Second, func() bool { return n.Status().Integrity.VerifiedIndex >= index })
+		w.until(
+			"the node is verified",
+			5*time.Second,
+			func() bool { return n.Status().Integrity.VerifiedIndex >= index },
+		)
 		w.advanceCoarsely(time.Minute)
 		index, began := w.state().Index(), time.Now()
 		w.advanceCoarsely(11 * time.Minute)

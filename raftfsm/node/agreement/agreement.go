@@ -44,7 +44,10 @@ func (v Verdict) SameDifference(other Verdict) bool {
 // Judge compares the digests of the nodes that responded. voters is the number of all voters,
 // including those without a digest.
 func Judge(digests []Digest, voters int) Verdict {
-	digests = slices.SortedFunc(slices.Values(digests), func(a, b Digest) int { return strings.Compare(a.Node, b.Node) })
+	digests = slices.SortedFunc(
+		slices.Values(digests),
+		func(a, b Digest) int { return strings.Compare(a.Node, b.Node) },
+	)
 	var disputed [][]string
 	for _, sameVersion := range groupBy(digests, func(d Digest) string { return d.Version }) {
 		// A node that is known to have diverged neither starts a dispute nor decides one. If the other

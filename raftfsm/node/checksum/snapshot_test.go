@@ -24,7 +24,9 @@ func newSnapshotStore(t *testing.T) SnapshotStore {
 func writeSnapshot(t *testing.T, s raft.SnapshotStore, index uint64) string {
 	t.Helper()
 	_, trans := raft.NewInmemTransport("a")
-	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "10.0.0.1:26579", Suffrage: raft.Nonvoter}}}
+	members := raft.Configuration{
+		Servers: []raft.Server{{ID: "n1", Address: "10.0.0.1:26579", Suffrage: raft.Nonvoter}},
+	}
 	sink, err := s.Create(raft.SnapshotVersionMax, index, 2, members, 5, trans)
 	check(t, err)
 	_, err = io.WriteString(sink, "state")
