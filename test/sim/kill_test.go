@@ -2,6 +2,7 @@ package sim
 
 import (
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 )
 
@@ -39,6 +40,7 @@ func (w *harness) setKillPoint(n *simNode, k *killPoint) func() bool {
 	}
 	return func() bool {
 		n.disk.killPoint.Store(nil)
+		synctest.Wait() // A call may have reached the kill point at this very moment.
 		victim := k.victim.Load()
 		if n.up && n.process == victim { // Otherwise, any restart is up to the fault that halted the node.
 			n.halt()
