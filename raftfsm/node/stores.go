@@ -124,7 +124,7 @@ func openLog(path string) (bolt *raftboltdb.BoltStore, err error) {
 		// fails, opening it fails too.
 		_ = os.Remove(path)
 	default:
-		err = checksum.CheckBoltFile(path, logLockTimeout)
+		err = checksum.CheckBoltFile(path)
 	}
 	if err == nil {
 		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{

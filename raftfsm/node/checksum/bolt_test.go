@@ -3,12 +3,13 @@ package checksum
 import (
 	"bytes"
 	"encoding/binary"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
+	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
@@ -20,7 +21,7 @@ func TestDamagedStructureIsReportedWithoutAPanic(t *testing.T) {
 			check(t, LogStore{LogStore: bolt}.StoreLog(testEntry(index+1)))
 		}
 	})
-	check(t, CheckBoltFile(path, time.Second))
+	check(t, CheckBoltFile(path))
 	intact, err := os.ReadFile(path)
 	check(t, err)
 	page := os.Getpagesize()
@@ -45,18 +46,69 @@ func TestDamagedStructureIsReportedWithoutAPanic(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "raft.db")
 			check(t, os.WriteFile(path, content, 0o600))
-			if err := CheckBoltFile(path, time.Second); !isDamage(err) {
+			if err := CheckBoltFile(path); !isDamage(err) {
 				t.Errorf("got %v; want damage", err)
 			}
 		})
 	}
 }
 
-func TestLockedFileIsNotDamaged(t *testing.T) {
+// bbolt would crash the process, or omit entries, after some of these flips.
+func TestNoFlippedBitInAPageHeaderGoesUnnoticed(t *testing.T) {
+	const entries, headerBytes = 100, pageHeaderSize + 2*elementSize
 	path := filepath.Join(t.TempDir(), "raft.db")
-	withStore(t, path, func(*raftboltdb.BoltStore) {
-		if err := CheckBoltFile(path, time.Millisecond); err == nil || isDamage(err) {
-			t.Errorf("got %v; want a timeout", err)
+	withStore(t, path, func(bolt *raftboltdb.BoltStore) {
+		for index := range uint64(entries) {
+			check(t, LogStore{LogStore: bolt}.StoreLog(testEntry(index+1)))
+		}
+	})
+	content, err := os.ReadFile(path)
+	check(t, err)
+	for page := 0; page < len(content); page += os.Getpagesize() {
+		for bit := range 8 * headerBytes {
+			content[page+bit/8] ^= 1 << (bit % 8)
+			if checkBolt(content) == nil {
+				check(t, os.WriteFile(path, content, 0o600))
+				withStore(t, path, func(bolt *raftboltdb.BoltStore) {
+					for index := range uint64(entries) {
+						if err := (LogStore{LogStore: bolt}).GetLog(index+1, &raft.Log{}); err != nil && !isDamage(err) {
+							t.Fatalf("bit %d of the page at %d: entry %d: %v", bit, page, index+1, err)
+						}
+					}
+				})
+			}
+			content[page+bit/8] ^= 1 << (bit % 8)
+		}
+	}
+}
+
+// A false alarm would set intact data aside.
+func TestEveryFileThatBoltWritesIsIntact(t *testing.T) {
+	seed := rand.Uint64()
+	r, path := rand.New(rand.NewPCG(seed, 0)), filepath.Join(t.TempDir(), "raft.db")
+	withStore(t, path, func(bolt *raftboltdb.BoltStore) {
+		first, next := uint64(1), uint64(1)
+		for step := range 300 {
+			switch cut := first + r.Uint64N(next-first+1); r.IntN(8) {
+			case 0: // compaction
+				check(t, bolt.DeleteRange(first, cut-1))
+				first = cut
+			case 1: // a conflict with the leader's log
+				check(t, bolt.DeleteRange(cut, next))
+				next = cut
+			case 2:
+				check(t, StableStore{StableStore: bolt}.SetUint64([]byte(TermKey), next))
+			default:
+				var logs []*raft.Log
+				for range 1 + r.IntN(1<<r.IntN(9)) {
+					logs = append(logs, &raft.Log{Index: next, Data: make([]byte, r.IntN(1<<r.IntN(15)))})
+					next++
+				}
+				check(t, bolt.StoreLogs(logs))
+			}
+			if err := CheckBoltFile(path); err != nil {
+				t.Fatalf("seed %d, step %d: %v", seed, step, err)
+			}
 		}
 	})
 }
