@@ -65,8 +65,8 @@ type draft struct {
 	// order of their first edit, so that map iteration order cannot affect the state.
 	edited    map[string]*Master
 	editOrder []string
-	// reannounced holds the names of masters whose announced addresses have changed. They get a new
-	// revision even if their records are unchanged.
+	// reannounced holds the names of masters that clients must receive again, usually because their
+	// announced addresses have changed. They get a new revision even if their records are unchanged.
 	reannounced map[string]bool
 	pending     pendingOutput
 	changed     bool

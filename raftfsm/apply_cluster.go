@@ -78,6 +78,13 @@ func (d *draft) recordRepair(n *Node, repair *raftlogv1.NodeRepair) {
 		Detail: fmt.Sprintf("%s %s; its former data is in %s",
 			n.NodeID, truncateText(repair.GetCause()), truncateText(repair.GetSetAside())),
 	})
+	if repair.GetDiverged() {
+		// A watch may have received a wrong value with the correct revision, and ignores that revision since.
+		for m := range d.s.Masters() {
+			d.edit(m.Name)
+			d.reannounced[m.Name] = true
+		}
+	}
 	if repair.GetDrained() {
 		// If no other voter may lead, the drain is refused, and the node is registered without it.
 		_ = d.drainNode(&raftlogv1.DrainNode{Node: n.RaftID, Reason: repair.GetDrainReason()})

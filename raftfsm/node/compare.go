@@ -161,6 +161,7 @@ func (c *comparer) collect(ctx context.Context, r *raft.Raft, index uint64) roun
 	defer cancel()
 	config := c.server.fsm.members.Load()
 	rd := round{index: index, complete: true}
+	upgrading := false
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, v := range c.reachableMembers(r) {
@@ -168,13 +169,17 @@ func (c *comparer) collect(ctx context.Context, r *raft.Raft, index uint64) roun
 			resp, err := c.readDigest(ctx, v.ID, index)
 			mu.Lock()
 			defer mu.Unlock()
+			hasNoDigests := status.Code(err) == codes.Unimplemented
+			if v.Suffrage == raft.Voter && (hasNoDigests || err == nil && resp.GetVersion() != c.server.o.Version) {
+				upgrading = true
+			}
 			switch {
 			case len(resp.GetDigest()) > 0:
 				rd.digests = append(rd.digests, agreement.Digest{
 					Node: string(v.ID), Voter: v.Suffrage == raft.Voter, Version: resp.GetVersion(),
 					Sum: string(resp.GetDigest()), Sources: resp.GetSources(), Diverged: resp.GetDiverged(),
 				})
-			case status.Code(err) != codes.Unimplemented:
+			case !hasNoDigests:
 				c.log.Debug("no digest", "raft_id", v.ID, "index", index, "error", err)
 				rd.complete = false
 			}
@@ -185,6 +190,12 @@ func (c *comparer) collect(ctx context.Context, r *raft.Raft, index uint64) roun
 		return round{index: index} // It is unclear which nodes are a majority.
 	}
 	rd.verdict = agreement.Judge(rd.digests, config.voters())
+	if upgrading && rd.verdict.Disputed != nil {
+		// A majority may agree once all voters are comparable. A problem would stop the upgrade before that.
+		c.log.Warn("the upgraded nodes have different states; finish the upgrade, so that a majority can decide",
+			"without_majority", rd.verdict.Disputed)
+		rd.verdict.Disputed = nil
+	}
 	return rd
 }
 

@@ -93,9 +93,10 @@ func TestInterruptedRepairIsFinished(t *testing.T) {
 	procs := clusterWithTwoMasters(t)
 	p := procs[0]
 	formerID := p.RaftID()
+	realTime.True(t, "the peers are recorded", func() bool { return len(p.Node.server.integrity.file.get().Peers) == 2 })
 	p.end()
-	p.peers = nil // The node finds the cluster through its damaged log, and then through the repair's record.
-	p.replaceInFiles(logName, "10.0.0.102", "10.0.0.103")
+	p.peers = nil // The first node of a cluster needs no cluster-peers.
+	p.replaceInFiles(logName, "CurrentTerm", "CurrentTern")
 	awaitRejoin := func() {
 		p.start()
 		if err := <-p.done; !errors.Is(err, ErrRejoin) {

@@ -32,6 +32,9 @@ type integrityRecord struct {
 	// Sources maps each node from which this node has received a state to the index of that state,
 	// until a state that is at least as new has been verified.
 	Sources map[string]uint64 `json:"sources,omitempty"`
+	// Peers lists the gRPC addresses of the other members. A repair needs them if the log is unreadable
+	// and cluster-peers does not have them, as on the first node of a cluster.
+	Peers []string `json:"peers,omitempty"`
 	// Pending is the repair that begins as soon as the cluster has removed this member.
 	Pending *repairRecord `json:"pending_repair,omitempty"`
 	// Repair is the repair that created this member.
@@ -43,12 +46,12 @@ type repairRecord struct {
 	// At is when the node got its new Raft ID. It is zero while the repair is pending.
 	At    time.Time `json:"at,omitzero"`
 	Cause string    `json:"cause"`
+	// Diverged is set if the node has served a wrong state.
+	Diverged bool `json:"diverged,omitzero"`
 	// SetAside is the subdirectory of the data directory with the former data.
-	SetAside string `json:"set_aside"`
-	// Peers lists the gRPC addresses of the other members, which cluster-peers may not have.
-	Peers       []string `json:"peers"`
-	Drained     bool     `json:"drained,omitzero"`
-	DrainReason string   `json:"drain_reason,omitzero"`
+	SetAside    string `json:"set_aside"`
+	Drained     bool   `json:"drained,omitzero"`
+	DrainReason string `json:"drain_reason,omitzero"`
 }
 
 // integrityFile keeps an integrityRecord in memory, and writes it to disk on request. The two are
@@ -79,11 +82,11 @@ func openIntegrityFile(dir string, self raft.ServerID, log *slog.Logger) (*integ
 		f.written, err = json.Marshal(f.record) // There is nothing to record yet.
 	case err != nil:
 	case json.Unmarshal(f.written, &stored) != nil:
-		log.Warn("ignoring a damaged file; the next comparison of the nodes' states replaces it", "path", f.path)
+		log.Warn("ignoring a damaged file; it is written again", "path", f.path)
 	case stored.RaftID == self:
 		f.record = stored
 	case stored.Pending != nil:
-		f.record.Repair = stored.Pending
+		f.record.Repair, f.record.Peers = stored.Pending, stored.Peers
 		f.record.Repair.At = time.Now()
 	}
 	return f, err

@@ -88,11 +88,11 @@ func newNode(o Options, h hooks) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, id.Close())
 	}
-	if repair := file.get().Repair; repair != nil {
+	if record := file.get(); record.Repair != nil {
 		// A repaired node must never found a cluster, and cluster-peers may be empty on a former founder.
 		n.o.BootstrapExpect = 0
 		if id.Get().ClusterID == "" {
-			n.o.Peers = slices.Concat(o.Peers, repair.Peers)
+			n.o.Peers = slices.Concat(o.Peers, record.Peers)
 		}
 	}
 	var creds *link.Credentials

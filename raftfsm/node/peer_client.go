@@ -162,15 +162,20 @@ func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.Des
 		&peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)})
 }
 
-// peerAddresses returns the gRPC addresses at which other nodes may be found: the addresses that
-// members have registered, and the addresses that cluster-peers currently resolves to.
-func (pc *peerClient) peerAddresses(ctx context.Context) []string {
-	var out []string
+// memberAddresses returns the gRPC addresses that the other members have registered.
+func (pc *peerClient) memberAddresses() (out []string) {
 	for v := range pc.server.state().Nodes() {
 		if v.RaftID != string(pc.server.self) {
 			out = append(out, v.GRPC.String())
 		}
 	}
+	return out
+}
+
+// peerAddresses returns the gRPC addresses at which other nodes may be found: the addresses that
+// members have registered, and the addresses that cluster-peers currently resolves to.
+func (pc *peerClient) peerAddresses(ctx context.Context) []string {
+	out := pc.memberAddresses()
 	found := make([][]netip.AddrPort, len(pc.o.Peers))
 	var wg sync.WaitGroup
 	for i, p := range pc.o.Peers {

@@ -50,6 +50,8 @@ type Recovery struct {
 	// damage is the first damage that was found in the files, or nil.
 	damage    error
 	integrity *integrityFile
+	// setAside is the directory for the copy of damaged files.
+	setAside string
 }
 
 // OpenRecovery locks a data directory and reads its state without changing the state. It returns
@@ -59,7 +61,7 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	r := &Recovery{o: o}
+	r := &Recovery{o: o, setAside: filepath.Join(o.Dir, setAsideName(time.Now()))}
 	if _, err := os.Stat(filepath.Join(o.Dir, identity.File)); err != nil {
 		return nil, fmt.Errorf("%w in %s: it is not the data directory of a node (%w)", ErrNothingToRecover, o.Dir, err)
 	}
@@ -132,8 +134,8 @@ func (r *Recovery) readState() error {
 func (r *Recovery) Warning() string {
 	switch {
 	case r.damage != nil:
-		return fmt.Sprintf("%v. The recovery uses the intact data up to revision %d, and keeps a copy of the files",
-			r.damage, r.state.Index())
+		return fmt.Sprintf("%v. The recovery uses the intact data up to revision %d. It keeps a copy of the files, "+
+			"which contain passwords, in %s", r.damage, r.state.Index(), r.setAside)
 	case r.integrity.get().Diverged:
 		return "this node had another state than the majority. If possible, recover from another node or from a backup"
 	}
@@ -221,7 +223,7 @@ func (r *Recovery) Run() (changed bool, err error) {
 
 // copyFiles copies the log and the snapshots into a new subdirectory of the data directory.
 func (r *Recovery) copyFiles() error {
-	aside := filepath.Join(r.o.Dir, setAsideName(time.Now()))
+	aside := r.setAside
 	if err := os.Mkdir(aside, 0o700); err != nil {
 		return err
 	}

@@ -51,8 +51,8 @@ func (rg *registrar) repair(s *raftfsm.State) *raftlogv1.NodeRepair {
 			r.Cause,
 			"?",
 		),
-		SetAside:    strings.ToValidUTF8(rg.server.integrity.setAsidePath(r), "?"),
-		Drained:     r.Drained,
+		SetAside: strings.ToValidUTF8(rg.server.integrity.setAsidePath(r), "?"),
+		Diverged: r.Diverged, Drained: r.Drained,
 		DrainReason: r.DrainReason,
 	}
 }

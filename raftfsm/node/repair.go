@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 const (
 	// repairRetryDelay is how often a node that needs a repair asks the leader for it.
 	repairRetryDelay = time.Second
+	// recordPeersInterval is how often a node checks whether the members' addresses have changed.
+	recordPeersInterval = time.Second
 	// repairHoldOff is how long after a repair a node refuses another. If it needs one so soon, the
 	// cause is probably its hardware or a bug, and each repair would only set more data aside.
 	repairHoldOff = time.Hour
@@ -40,20 +43,18 @@ type repairer struct {
 	log    *slog.Logger
 	server *raftServer
 	client *peerClient
-
-	// salvagedPeers lists the gRPC addresses of the members in the intact part of damaged files. It is
-	// set before run is called.
-	salvagedPeers []string
 }
 
-// salvagePeers finds the other members in the intact part of damaged stores.
-func (rp *repairer) salvagePeers(st *stores) {
-	s, _ := st.replay(math.MaxUint64) // The error is the damage, or the end of the log.
-	for n := range s.Nodes() {
-		if n.RaftID != string(rp.server.self) {
-			rp.salvagedPeers = append(rp.salvagedPeers, n.GRPC.String())
+// recordPeers keeps the addresses of the other members in the integrity record, until ctx is done.
+func (rp *repairer) recordPeers(ctx context.Context) {
+	file := rp.server.integrity.file
+	runEvery(ctx, recordPeersInterval, func() {
+		// The state of a node that is catching up may have only former members.
+		if s := rp.server.state(); isMember(s, rp.server.self) {
+			file.update(func(r *integrityRecord) { r.Peers = rp.client.memberAddresses() })
 		}
-	}
+		_ = file.flush() // The next call tries again.
+	})
 }
 
 // run tries to begin a repair whenever the node needs one, until the node is removed or ctx is done.
@@ -83,7 +84,9 @@ func (rp *repairer) run(ctx context.Context) {
 
 // attempt asks the leader to remove this node. It returns nil if the node is no longer a member.
 func (rp *repairer) attempt(ctx context.Context) *repairObstacle {
-	peers := slices.Concat(rp.salvagedPeers, rp.client.peerAddresses(ctx))
+	peers := slices.Concat(rp.server.integrity.file.get().Peers, rp.client.peerAddresses(ctx))
+	slices.Sort(peers)
+	peers = slices.Compact(peers)
 	switch {
 	case rp.o.Dir == "":
 		return &repairObstacle{"it has no data directory; a restart makes it join as a new member", true}
@@ -91,12 +94,26 @@ func (rp *repairer) attempt(ctx context.Context) *repairObstacle {
 		return &repairObstacle{"it was repaired less than an hour before", true}
 	case len(peers) == 0:
 		return &repairObstacle{"it knows no other node", true}
+	case hasLessFreeSpace(rp.o.Dir, rp.spaceNeeded()):
+		return &repairObstacle{reason: "its disk has no room for a second copy of its data; free disk space"}
 	}
 	if err := rp.requestRemoval(ctx, peers); err != nil {
 		return &repairObstacle{reason: err.Error()}
 	}
 	rp.server.markRemoved()
 	return nil
+}
+
+// spaceNeeded estimates the bytes that the new member needs beside the data that is set aside.
+func (rp *repairer) spaceNeeded() uint64 {
+	paths, _ := filepath.Glob(filepath.Join(rp.o.Dir, snapshotsName, "*", "*"))
+	bytes := uint64(logReserve)
+	for _, path := range append(paths, filepath.Join(rp.o.Dir, logName)) {
+		if info, err := os.Stat(path); err == nil {
+			bytes += uint64(info.Size())
+		}
+	}
+	return bytes
 }
 
 // isHeldOff reports whether the node has needed another repair within repairHoldOff. It records that,
@@ -114,7 +131,6 @@ func (rp *repairer) isHeldOff() bool {
 //
 // The repair is recorded between the leader's consent and the removal. After a crash or a lost
 // response, the record distinguishes this removal from one by an operator, which must not be undone.
-// Writing it also shows that the disk has room for a new member.
 func (rp *repairer) requestRemoval(ctx context.Context, peers []string) error {
 	leader, err := rp.findLeader(ctx, peers)
 	if err != nil {
@@ -124,7 +140,7 @@ func (rp *repairer) requestRemoval(ctx context.Context, peers []string) error {
 	if err != nil || consent.GetRemoved() {
 		return err
 	}
-	if err := rp.recordPending(consent); err != nil {
+	if err := rp.recordPending(consent, peers); err != nil {
 		return fmt.Errorf("it cannot write to its data directory: %w", err)
 	}
 	_, err = rp.call(ctx, leader, false)
@@ -134,17 +150,22 @@ func (rp *repairer) requestRemoval(ctx context.Context, peers []string) error {
 // findLeader connects to the leader that one of the peers reports. A node with damaged files does not
 // run Raft, and knows no leader itself.
 func (rp *repairer) findLeader(ctx context.Context, peers []string) (peerv1.PeerServiceClient, error) {
+	obstacle := errors.New("the other voters have no leader, or are unreachable")
 	for _, address := range peers {
 		d, err := rp.client.describe(ctx, address)
-		if err != nil || d.GetClusterId() != rp.server.id.Get().ClusterID || d.GetLeaderGrpc() == nil ||
-			d.GetLeaderId() == string(rp.server.self) {
+		if err != nil || d.GetLeaderGrpc() == nil || d.GetLeaderId() == string(rp.server.self) {
+			continue
+		}
+		if d.GetClusterId() != rp.server.id.Get().ClusterID {
+			obstacle = fmt.Errorf("node %s belongs to another cluster; if that cluster was recovered from this one, "+
+				"empty this node's data directory", d.GetNodeId())
 			continue
 		}
 		if leader, err := rp.client.conns.Client(ctx, raftfsm.AddrOf(d.GetLeaderGrpc()).String()); err == nil {
 			return leader, nil
 		}
 	}
-	return nil, errors.New("the other voters have no leader, or are unreachable")
+	return nil, obstacle
 }
 
 // call sends one BeginRepair request. It returns the leader's obstacle as an error.
@@ -167,20 +188,17 @@ func (rp *repairer) call(
 }
 
 // recordPending writes to disk that the node repairs itself once it is removed.
-func (rp *repairer) recordPending(consent *peerv1.BeginRepairResponse) error {
+func (rp *repairer) recordPending(consent *peerv1.BeginRepairResponse, peers []string) error {
 	in := rp.server.integrity
 	repair := &repairRecord{
-		Cause: "had another state than the majority", SetAside: setAsideName(time.Now()),
+		Cause: "had another state than the majority", SetAside: setAsideName(time.Now()), Diverged: in.diverged.Load(),
 		Drained: consent.GetDrain() != nil, DrainReason: consent.GetDrain().GetReason(),
 	}
 	if damage := in.damage.Load(); damage != nil {
 		repair.Cause = fmt.Sprintf("had a damaged file, %s (%s)", damage.Path, damage.Detail)
 	}
-	for _, peer := range consent.GetPeers() {
-		repair.Peers = append(repair.Peers, raftfsm.AddrOf(peer).String())
-	}
 	earlier := in.file.get().Pending
-	in.file.update(func(r *integrityRecord) { r.Pending = repair })
+	in.file.update(func(r *integrityRecord) { r.Pending, r.Peers = repair, peers })
 	err := in.file.flush()
 	if err != nil {
 		in.file.update(func(r *integrityRecord) { r.Pending = earlier })

@@ -43,13 +43,8 @@ func (ms *membership) beginRepair(
 		return &peerv1.BeginRepairResponse{Obstacle: err.Error()}, nil //nolint:nilerr // a refusal is a response
 	}
 	resp := &peerv1.BeginRepairResponse{Removed: !validateOnly}
-	for n := range s.Nodes() {
-		switch {
-		case n.RaftID != string(id):
-			resp.Peers = append(resp.Peers, n.GRPC.Proto())
-		case n.Drain != nil:
-			resp.Drain = &raftlogv1.DrainNode{Node: n.RaftID, Reason: n.Drain.Reason}
-		}
+	if n, registered := s.Node(string(id)); registered && n.Drain != nil {
+		resp.Drain = &raftlogv1.DrainNode{Node: n.RaftID, Reason: n.Drain.Reason}
 	}
 	if resp.GetRemoved() {
 		ms.log.Warn("removed a node so that it can repair itself", "node", s.NodeName(string(id)), "raft_id", id)

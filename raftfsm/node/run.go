@@ -70,6 +70,7 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 	var st *stores
 	err = n.storage.retryWhileDiskFull(ctx.Done(), func() (err error) {
 		if err = n.server.id.Flush(); err == nil {
+			_ = n.server.integrity.file.flush() // recordPeers tries again.
 			st, err = n.openStores()
 		}
 		return err
@@ -89,7 +90,6 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 		n.server.markRemoved()
 		return nil
 	case isDamage(err):
-		n.repairer.salvagePeers(st)
 		return err
 	case err != nil:
 		return ignoreIfCanceled(ctx, err)
@@ -288,6 +288,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.handover.stepDownWhenUntrusted(life, r) })
 	wg.Go(func() { n.comparer.requestAfterStart(life, r) })
 	wg.Go(func() { n.repairer.run(life) })
+	wg.Go(func() { n.repairer.recordPeers(life) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})

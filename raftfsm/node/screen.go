@@ -1,7 +1,11 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
 // screen inspects a Raft request from another node before Raft handles it, and returns an error if
@@ -10,6 +14,8 @@ func (rs *raftServer) screen(request any) error {
 	switch req := request.(type) {
 	case *raft.InstallSnapshotRequest:
 		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
+	case *raft.AppendEntriesRequest:
+		rs.recordUncheckedEntries(req)
 	case *raft.TimeoutNowRequest:
 		if !rs.integrity.isTrusted() {
 			return ErrUntrusted
@@ -20,6 +26,20 @@ func (rs *raftServer) screen(request any) error {
 		rs.admitCandidate(&req.RPCHeader)
 	}
 	return nil
+}
+
+// recordUncheckedEntries records the leader as a source of this node's state if it sends entries that
+// it has stored in an earlier term without a checksum. If those entries are wrong, both nodes get the
+// same wrong state.
+func (rs *raftServer) recordUncheckedEntries(req *raft.AppendEntriesRequest) {
+	for _, l := range slices.Backward(req.Entries) {
+		if l.Term < req.Term && !checksum.Covers(l) {
+			rs.integrity.recordSource(string(req.ID), l.Index)
+			// If the disk is full, the next write of the record includes the source.
+			_ = rs.integrity.file.flush()
+			return
+		}
+	}
 }
 
 // admitCandidate makes Raft consider a vote request from a node that is not a voter in the local

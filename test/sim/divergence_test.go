@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +12,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -127,6 +132,7 @@ func TestDivergedNodeRepairsItself(t *testing.T) {
 				}
 				id := n.Status().RaftID
 				w.diverge(n)
+				wrongAt := w.master(n).Revision
 				w.awaitRepair(n, id, detectionLimit)
 
 				if got := w.master(n).Options.ParallelSyncs; got != 2 {
@@ -134,6 +140,9 @@ func TestDivergedNodeRepairsItself(t *testing.T) {
 				}
 				if drained := n.State().Drained(n.Status().RaftID); drained != (role != "leader") {
 					t.Errorf("got drained %t after the repair; want it unchanged", drained)
+				}
+				if m := w.master(n); m.Revision <= wrongAt {
+					t.Errorf("the master still has revision %d; want a new one, so that watches are corrected", m.Revision)
 				}
 				aside := n.Status().Integrity.SetAside
 				if _, err := os.Stat(filepath.Join(aside, logFile)); err != nil {
@@ -237,12 +246,12 @@ func TestNodeServesAgainIfItsStateIsCorrectAfterARestart(t *testing.T) {
 }
 
 // expectDispute waits for a dispute, and checks that it costs no availability and writes nothing more.
-func (w *harness) expectDispute(want int) {
+func (w *harness) expectDispute(states int, warnings ...string) {
 	w.t.Helper()
 	w.until("a dispute", detectionLimit, func() bool {
 		return !slices.ContainsFunc(
 			w.nodes,
-			func(n *simNode) bool { return len(n.Status().Integrity.Disputed) != want },
+			func(n *simNode) bool { return len(n.Status().Integrity.Disputed) != states },
 		)
 	})
 	index := w.state().Index()
@@ -251,7 +260,7 @@ func (w *harness) expectDispute(want int) {
 		if _, err := w.lookup(n); err != nil || n.State().Index() != index {
 			w.t.Errorf("%v: got %v at index %d; want an address at index %d", n, err, n.State().Index(), index)
 		}
-		w.wantFindings(n, false, "state_disputed")
+		w.wantFindings(n, false, append([]string{"state_disputed"}, warnings...)...)
 	}
 }
 
@@ -297,6 +306,45 @@ func TestCopiedStateIsNoSecondVoice(t *testing.T) {
 			})
 		})
 	}
+}
+
+// rewriteLog replaces text in the log of a stopped node. The changed entries have no checksum, like
+// those of a release before v0.16.0.
+func (n *simNode) rewriteLog(old, wrong string) error {
+	store, err := raftboltdb.NewBoltStore(filepath.Join(n.dir, logFile))
+	if err != nil {
+		return err
+	}
+	last, err := store.LastIndex()
+	for index := uint64(1); index <= last && err == nil; index++ {
+		var entry raft.Log
+		if err = store.GetLog(index, &entry); err == nil {
+			entry.Data, entry.Extensions = bytes.ReplaceAll(entry.Data, []byte(old), []byte(wrong)), nil
+			err = store.StoreLog(&entry)
+		}
+	}
+	return errors.Join(err, store.Close())
+}
+
+// A new member replays the leader's log, and gets its wrong entries too if they have no checksum.
+func TestCopiedLogOfAnOlderReleaseIsNoSecondVoice(t *testing.T) {
+	threeNodes(t, func(t *testing.T, w *harness) {
+		w.expectsDivergence = true
+		wrong := w.leader()
+		correct, repaired := w.others(wrong)[0], w.others(wrong)[1]
+		correct.halt()
+		// The longer log makes the node with the wrong entry win the next election.
+		w.mustSendCommand(wrong, "SENTINEL", "SET", "m", "parallel-syncs", "2")
+		wrong.crash()
+		repaired.crash()
+		err := errors.Join(wrong.rewriteLog("60000", "70000"), os.Remove(filepath.Join(repaired.dir, logFile)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.revive(w.nodes...)
+		w.until("the repair", 15*time.Second, func() bool { return !repaired.Status().Integrity.RepairedAt.IsZero() })
+		w.expectDispute(2, "node_repaired")
+	})
 }
 
 func TestDamagedNodeWaitsForAMajority(t *testing.T) {

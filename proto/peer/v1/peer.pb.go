@@ -1555,10 +1555,8 @@ type BeginRepairResponse struct {
 	Obstacle string `protobuf:"bytes,1,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
 	// The caller is no longer a member, because of this request or an earlier removal.
 	Removed bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
-	// The gRPC addresses of the other members, through which the caller can join again.
-	Peers []*v1.Address `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
 	// The caller's drain. Unset if it is not drained.
-	Drain         *v1.DrainNode `protobuf:"bytes,4,opt,name=drain,proto3" json:"drain,omitempty"`
+	Drain         *v1.DrainNode `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1605,13 +1603,6 @@ func (x *BeginRepairResponse) GetRemoved() bool {
 		return x.Removed
 	}
 	return false
-}
-
-func (x *BeginRepairResponse) GetPeers() []*v1.Address {
-	if x != nil {
-		return x.Peers
-	}
-	return nil
 }
 
 func (x *BeginRepairResponse) GetDrain() *v1.DrainNode {
@@ -1780,12 +1771,11 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x18ReportComparisonResponse\"b\n" +
 	"\x12BeginRepairRequest\x12'\n" +
 	"\x06member\x18\x01 \x01(\v2\x0f.peer.v1.MemberR\x06member\x12#\n" +
-	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\xa3\x01\n" +
+	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"x\n" +
 	"\x13BeginRepairResponse\x12\x1a\n" +
 	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x18\n" +
-	"\aremoved\x18\x02 \x01(\bR\aremoved\x12)\n" +
-	"\x05peers\x18\x03 \x03(\v2\x13.raftlog.v1.AddressR\x05peers\x12+\n" +
-	"\x05drain\x18\x04 \x01(\v2\x15.raftlog.v1.DrainNodeR\x05drain2\xcc\x06\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved\x12+\n" +
+	"\x05drain\x18\x03 \x01(\v2\x15.raftlog.v1.DrainNodeR\x05drain2\xcc\x06\n" +
 	"\vPeerService\x12?\n" +
 	"\bDescribe\x12\x18.peer.v1.DescribeRequest\x1a\x19.peer.v1.DescribeResponse\x12<\n" +
 	"\aPromise\x12\x17.peer.v1.PromiseRequest\x1a\x18.peer.v1.PromiseResponse\x123\n" +
@@ -1861,37 +1851,36 @@ var file_proto_peer_v1_peer_proto_depIdxs = []int32{
 	0,  // 8: peer.v1.ReportComparisonRequest.outcome:type_name -> peer.v1.ReportComparisonRequest.Outcome
 	26, // 9: peer.v1.ReportComparisonRequest.disputed:type_name -> peer.v1.ReportComparisonRequest.Group
 	19, // 10: peer.v1.BeginRepairRequest.member:type_name -> peer.v1.Member
-	27, // 11: peer.v1.BeginRepairResponse.peers:type_name -> raftlog.v1.Address
-	30, // 12: peer.v1.BeginRepairResponse.drain:type_name -> raftlog.v1.DrainNode
-	1,  // 13: peer.v1.PeerService.Describe:input_type -> peer.v1.DescribeRequest
-	3,  // 14: peer.v1.PeerService.Promise:input_type -> peer.v1.PromiseRequest
-	5,  // 15: peer.v1.PeerService.Join:input_type -> peer.v1.JoinRequest
-	7,  // 16: peer.v1.PeerService.Propose:input_type -> peer.v1.ProposeRequest
-	9,  // 17: peer.v1.PeerService.ReadIndex:input_type -> peer.v1.ReadIndexRequest
-	11, // 18: peer.v1.PeerService.Renew:input_type -> peer.v1.RenewRequest
-	13, // 19: peer.v1.PeerService.TellProbes:input_type -> peer.v1.TellProbesRequest
-	15, // 20: peer.v1.PeerService.ReadState:input_type -> peer.v1.ReadStateRequest
-	17, // 21: peer.v1.PeerService.RequestComparison:input_type -> peer.v1.RequestComparisonRequest
-	20, // 22: peer.v1.PeerService.ReadDigest:input_type -> peer.v1.ReadDigestRequest
-	22, // 23: peer.v1.PeerService.ReportComparison:input_type -> peer.v1.ReportComparisonRequest
-	24, // 24: peer.v1.PeerService.BeginRepair:input_type -> peer.v1.BeginRepairRequest
-	2,  // 25: peer.v1.PeerService.Describe:output_type -> peer.v1.DescribeResponse
-	4,  // 26: peer.v1.PeerService.Promise:output_type -> peer.v1.PromiseResponse
-	6,  // 27: peer.v1.PeerService.Join:output_type -> peer.v1.JoinResponse
-	8,  // 28: peer.v1.PeerService.Propose:output_type -> peer.v1.ProposeResponse
-	10, // 29: peer.v1.PeerService.ReadIndex:output_type -> peer.v1.ReadIndexResponse
-	12, // 30: peer.v1.PeerService.Renew:output_type -> peer.v1.RenewResponse
-	14, // 31: peer.v1.PeerService.TellProbes:output_type -> peer.v1.TellProbesResponse
-	16, // 32: peer.v1.PeerService.ReadState:output_type -> peer.v1.ReadStateResponse
-	18, // 33: peer.v1.PeerService.RequestComparison:output_type -> peer.v1.RequestComparisonResponse
-	21, // 34: peer.v1.PeerService.ReadDigest:output_type -> peer.v1.ReadDigestResponse
-	23, // 35: peer.v1.PeerService.ReportComparison:output_type -> peer.v1.ReportComparisonResponse
-	25, // 36: peer.v1.PeerService.BeginRepair:output_type -> peer.v1.BeginRepairResponse
-	25, // [25:37] is the sub-list for method output_type
-	13, // [13:25] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	30, // 11: peer.v1.BeginRepairResponse.drain:type_name -> raftlog.v1.DrainNode
+	1,  // 12: peer.v1.PeerService.Describe:input_type -> peer.v1.DescribeRequest
+	3,  // 13: peer.v1.PeerService.Promise:input_type -> peer.v1.PromiseRequest
+	5,  // 14: peer.v1.PeerService.Join:input_type -> peer.v1.JoinRequest
+	7,  // 15: peer.v1.PeerService.Propose:input_type -> peer.v1.ProposeRequest
+	9,  // 16: peer.v1.PeerService.ReadIndex:input_type -> peer.v1.ReadIndexRequest
+	11, // 17: peer.v1.PeerService.Renew:input_type -> peer.v1.RenewRequest
+	13, // 18: peer.v1.PeerService.TellProbes:input_type -> peer.v1.TellProbesRequest
+	15, // 19: peer.v1.PeerService.ReadState:input_type -> peer.v1.ReadStateRequest
+	17, // 20: peer.v1.PeerService.RequestComparison:input_type -> peer.v1.RequestComparisonRequest
+	20, // 21: peer.v1.PeerService.ReadDigest:input_type -> peer.v1.ReadDigestRequest
+	22, // 22: peer.v1.PeerService.ReportComparison:input_type -> peer.v1.ReportComparisonRequest
+	24, // 23: peer.v1.PeerService.BeginRepair:input_type -> peer.v1.BeginRepairRequest
+	2,  // 24: peer.v1.PeerService.Describe:output_type -> peer.v1.DescribeResponse
+	4,  // 25: peer.v1.PeerService.Promise:output_type -> peer.v1.PromiseResponse
+	6,  // 26: peer.v1.PeerService.Join:output_type -> peer.v1.JoinResponse
+	8,  // 27: peer.v1.PeerService.Propose:output_type -> peer.v1.ProposeResponse
+	10, // 28: peer.v1.PeerService.ReadIndex:output_type -> peer.v1.ReadIndexResponse
+	12, // 29: peer.v1.PeerService.Renew:output_type -> peer.v1.RenewResponse
+	14, // 30: peer.v1.PeerService.TellProbes:output_type -> peer.v1.TellProbesResponse
+	16, // 31: peer.v1.PeerService.ReadState:output_type -> peer.v1.ReadStateResponse
+	18, // 32: peer.v1.PeerService.RequestComparison:output_type -> peer.v1.RequestComparisonResponse
+	21, // 33: peer.v1.PeerService.ReadDigest:output_type -> peer.v1.ReadDigestResponse
+	23, // 34: peer.v1.PeerService.ReportComparison:output_type -> peer.v1.ReportComparisonResponse
+	25, // 35: peer.v1.PeerService.BeginRepair:output_type -> peer.v1.BeginRepairResponse
+	24, // [24:36] is the sub-list for method output_type
+	12, // [12:24] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_proto_peer_v1_peer_proto_init() }

@@ -29,9 +29,12 @@ func entrySum(l *raft.Log) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, l.Data))
 }
 
+// Covers reports whether an entry has a checksum. Entries from older releases have none.
+func Covers(l *raft.Log) bool { return len(l.Extensions) > 0 }
+
 // isIntact reports whether an entry matches its checksum, or has none.
 func isIntact(l *raft.Log) bool {
-	return len(l.Extensions) == 0 || bytes.Equal(l.Extensions, entrySum(l))
+	return !Covers(l) || bytes.Equal(l.Extensions, entrySum(l))
 }
 
 // GetLog implements raft.LogStore. It returns a [DamageError] if the entry cannot be decoded or does
@@ -53,17 +56,17 @@ func (s LogStore) GetLog(index uint64, into *raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (s LogStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. It refuses an entry that arrives with a wrong checksum, because
-// a leader of an older release sends its entries without verifying them.
+// StoreLogs implements raft.LogStore. It adds the checksums to the caller's entries, so that Raft's
+// cache has them too, and the entries carry them to the followers. It refuses an entry that arrives
+// with a wrong checksum, because a leader of an older release sends entries without verifying them.
 func (s LogStore) StoreLogs(logs []*raft.Log) error {
-	// The entries are copied, because Raft shares them between goroutines.
-	summed := make([]*raft.Log, len(logs))
-	for i, l := range logs {
-		if !isIntact(l) {
+	for _, l := range logs {
+		switch {
+		case !Covers(l):
+			l.Extensions = entrySum(l)
+		case !isIntact(l):
 			return fmt.Errorf("the leader sent a damaged log entry, %d: replace the leader's node", l.Index)
 		}
-		summed[i] = new(*l)
-		summed[i].Extensions = entrySum(l)
 	}
-	return s.LogStore.StoreLogs(summed)
+	return s.LogStore.StoreLogs(logs)
 }
