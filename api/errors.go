@@ -89,7 +89,7 @@ func (em *errorMapper) noChangeError(err error, hint string) error {
 			"no leader with a majority was found; nothing was changed. Try again%s", hint)
 	case FailureLoading:
 		return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
-			"this node has not caught up with its cluster; try another node")
+			"this node has not caught up with its cluster, or needs a repair; try another node")
 	case FailureRemoved:
 		return nodeRemovedError()
 	case FailureRefused:

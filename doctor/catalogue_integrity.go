@@ -3,10 +3,11 @@ package doctor
 // These parts of the advice are the same on every platform.
 const (
 	checkHardwareAdvice = "check the disk and memory of node {node}. "
-	// replacementAdvice follows the steps that replace a node.
+	// beforeReplacementAdvice and replacementAdvice surround the steps that replace a node.
+	beforeReplacementAdvice = "If the node is the only voter, keep its data, and follow the disaster recovery guide. " +
+		"Otherwise, check that the other voters have a leader, and that the node's cluster-peers lists them. "
 	replacementAdvice = ". This deletes the node's copy of the cluster state and its saved lost writes, and the " +
-		"node joins as a new member. Do this only if the other voters have a leader. "
-	recoveryAdvice = "If the node is the only voter, keep its data, and follow the disaster recovery guide"
+		"node joins as a new member"
 	setAsideAdvice = "Then delete the directory, which clears this warning. It has only the node's data from " +
 		"before the repair, including passwords"
 )
@@ -35,11 +36,11 @@ var integrityEntries = map[string]Entry{
 	"node_not_repaired": {
 		Severity: Problem, Effect: effectSomeClients,
 		Condition: "A diverged or damaged node does not repair itself, because it was already repaired within " +
-			"the previous hour, has no data directory, or is the only voter.",
+			"the previous hour, has no data directory, or knows no other node.",
 		Why: "the node serves no master lookups or proxy clients until an operator acts. Repeated damage " +
 			"suggests faulty hardware",
-		Advice: checkHardwareAdvice + "Then stop the node, empty its data directory (dir), and start it again" +
-			replacementAdvice + recoveryAdvice,
+		Advice: checkHardwareAdvice + beforeReplacementAdvice +
+			"Then stop the node, empty its data directory (dir), and start it again" + replacementAdvice,
 		Commands: run("journalctl -u sentineld -n 50"),
 	},
 	"state_disputed": {
@@ -48,7 +49,8 @@ var integrityEntries = map[string]Entry{
 			"The finding lists the nodes that have each copy.",
 		Why: "all nodes keep serving, so clients may get different master addresses from different nodes. A leader " +
 			"with a wrong state may reconfigure the wrong Redis instances",
-		Advice: "run sentinelctl --local masters against each node, and compare the output with the actual roles " +
+		Advice: "if a voter is down, start it first, because it may complete a majority. Otherwise, " +
+			"run sentinelctl --local masters against each node, and compare the output with the actual roles " +
 			"of the Redis instances. Transfer leadership to a node with the correct state. Then replace the other " +
 			"nodes one at a time, which deletes their copies of the state. After each replacement, wait until " +
 			"the node is a voter and no other problem is reported",

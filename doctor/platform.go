@@ -223,8 +223,8 @@ var containerAdvice = map[string]string{
 		"new member",
 	"config_fault": "fix the configuration of node {node}, then validate it in the node's container",
 	"disk_full":    "expand the volume of node {node} now. Do not delete files in the data directory",
-	"node_not_repaired": checkHardwareAdvice + "Then start its container again with an empty volume" +
-		replacementAdvice + recoveryAdvice,
+	"node_not_repaired": checkHardwareAdvice + beforeReplacementAdvice +
+		"Then start its container again with an empty volume" + replacementAdvice,
 	"node_repaired": checkHardwareAdvice + setAsideAdvice + ". The image has no shell, so use the host or another " +
 		"container that mounts the volume",
 }
@@ -239,8 +239,8 @@ var kubernetesAdvice = map[string]string{
 	"reload_pending":           "restart the pod of node {node}, or revert the change",
 	"restart_pending":          "restart the pod of node {node} at a convenient time, or revert the change",
 	"bootstrap_expect_differs": "if you have scaled the StatefulSet, restart its older pods, one at a time",
-	"node_not_repaired": checkHardwareAdvice + "Then delete its PersistentVolumeClaim and its pod" +
-		replacementAdvice + recoveryAdvice,
+	"node_not_repaired": checkHardwareAdvice + beforeReplacementAdvice +
+		"Then delete its PersistentVolumeClaim and its pod" + replacementAdvice,
 }
 
 // secretCodes are the findings that a changed Secret causes. secretAdvice precedes their advice.

@@ -82,7 +82,8 @@ func (r *Reporter) Status(
 	if !req.GetAllFindings() {
 		list.Truncate()
 	}
-	if forwarded && r.Node.State().FeatureLevel() < raftfsm.TypedReasonsLevel {
+	// A node without a state, such as a damaged one, has level 0.
+	if level := r.Node.State().FeatureLevel(); forwarded && level > 0 && level < raftfsm.TypedReasonsLevel {
 		list.UseFrozenEffects()
 	}
 	if !forwarded {

@@ -190,7 +190,7 @@ func checkMember(status api.NodeStatus) error {
 		return errors.New("this node is not a voter yet")
 	case status.CommitIndex > status.AppliedIndex+maxApplyLag:
 		return fmt.Errorf("this node has %d log entries left to apply", status.CommitIndex-status.AppliedIndex)
-	case status.AppliedIndex > status.CommitIndex:
+	case status.AppliedIndex > status.CommitIndex && !status.Loading:
 		return errors.New(
 			"this node cannot append the leader's entries to its log; it serves requests from the leader's state",
 		)
