@@ -83,6 +83,8 @@ type recordWriter struct {
 	records uint64
 	crc     uint32
 	err     error
+	// scratch is reused for the encoding of each message.
+	scratch []byte
 }
 
 // writeRecord writes a message that counts towards the record count in the trailer.
@@ -97,14 +99,12 @@ func (o *recordWriter) writeMessage(m proto.Message) {
 	if o.err != nil {
 		return
 	}
-	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
-	if err != nil {
-		o.err = err
-		return
+	options := proto.MarshalOptions{Deterministic: true, UseCachedSize: true}
+	size := proto.Size(m)
+	if o.scratch, o.err = options.MarshalAppend(binary.AppendUvarint(o.scratch[:0], uint64(size)), m); o.err == nil {
+		o.crc = crc32.Update(o.crc, castagnoli, o.scratch)
+		_, o.err = o.w.Write(o.scratch)
 	}
-	framed := append(binary.AppendUvarint(nil, uint64(len(data))), data...)
-	o.crc = crc32.Update(o.crc, castagnoli, framed)
-	_, o.err = o.w.Write(framed)
 }
 
 // crcReader computes the checksum of the bytes that are read through it.
