@@ -21,8 +21,8 @@ import (
 const (
 	// repairRetryDelay is how often a node that needs a repair asks the leader for it.
 	repairRetryDelay = time.Second
-	// recordPeersInterval is how often a node checks whether the members' addresses have changed.
-	recordPeersInterval = time.Second
+	// recordPeersDelay limits how often a busy node checks whether the members' addresses have changed.
+	recordPeersDelay = time.Second
 	// repairHoldOff is how long after a repair a node refuses another. If it needs one so soon, the
 	// cause is probably its hardware or a bug, and each repair would only set more data aside.
 	repairHoldOff = time.Hour
@@ -48,13 +48,22 @@ type repairer struct {
 // recordPeers keeps the addresses of the other members in the integrity record, until ctx is done.
 func (rp *repairer) recordPeers(ctx context.Context) {
 	file := rp.server.integrity.file
-	runEvery(ctx, recordPeersInterval, func() {
+	for {
+		changed := rp.server.changed()
 		// The state of a node that is catching up may have only former members.
-		if s := rp.server.state(); isMember(s, rp.server.self) {
+		if isMember(rp.server.state(), rp.server.self) {
 			file.update(func(r *integrityRecord) { r.Peers = rp.client.memberAddresses() })
 		}
-		_ = file.flush() // The next call tries again.
-	})
+		_ = file.flush() // The next change tries again.
+		if ctx.Err() != nil {
+			return
+		}
+		select {
+		case <-changed:
+			sleep(ctx, recordPeersDelay)
+		case <-ctx.Done():
+		}
+	}
 }
 
 // run tries to begin a repair whenever the node needs one, until the node is removed or ctx is done.
