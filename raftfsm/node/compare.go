@@ -20,7 +20,7 @@ import (
 const (
 	// compareInterval is how often the leader compares the states if they have changed, and
 	// idleCompareInterval is how often it does so otherwise.
-	compareInterval     = 40 * time.Second
+	compareInterval     = 50 * time.Second
 	idleCompareInterval = 10 * time.Minute
 	// The log is quiet if nothing was applied for quietPeriod. A comparison waits for that up to
 	// quietAttempts times.
