@@ -268,7 +268,7 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 			announcer.update(last, st, portsMoved || sentinelAddr(last, self) != sentinelAddr(st, self))
 			s.publishBetween(last, st, self)
 			last, portsMoved = st, false
-		} else if in := s.o.Node.Status().Integrity; in.Diverged || in.DamagedFile != "" {
+		} else if s.o.Node.Status().Integrity.NeedsRepair() {
 			s.subscribers.disconnectAll() // They would miss every failover until the node is repaired.
 		}
 		started()

@@ -69,7 +69,7 @@ func (d *Daemon) statusLine(ctx context.Context) string {
 	switch {
 	case s.Role == "removed":
 		return "removed from the cluster; to rejoin, empty the data directory"
-	case s.Integrity.DamagedFile != "":
+	case s.Integrity.IsDamaged():
 		return s.Integrity.DamagedFile + " is damaged; serving nothing until this node is repaired"
 	case s.Integrity.Diverged:
 		return "the state differs from the majority's; serving nothing until this node is repaired"
