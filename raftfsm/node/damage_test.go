@@ -93,7 +93,11 @@ func TestInterruptedRepairIsFinished(t *testing.T) {
 	procs := clusterWithTwoMasters(t)
 	p := procs[0]
 	formerID := p.RaftID()
-	realTime.True(t, "the peers are recorded", func() bool { return len(p.Node.server.integrity.file.get().Peers) == 2 })
+	realTime.True(
+		t,
+		"the peers are recorded",
+		func() bool { return len(p.Node.server.integrity.file.get().Peers) == 2 },
+	)
 	p.end()
 	p.peers = nil // The first node of a cluster needs no cluster-peers.
 	p.replaceInFiles(logName, "CurrentTerm", "CurrentTern")

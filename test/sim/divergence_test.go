@@ -142,7 +142,10 @@ func TestDivergedNodeRepairsItself(t *testing.T) {
 					t.Errorf("got drained %t after the repair; want it unchanged", drained)
 				}
 				if m := w.master(n); m.Revision <= wrongAt {
-					t.Errorf("the master still has revision %d; want a new one, so that watches are corrected", m.Revision)
+					t.Errorf(
+						"the master still has revision %d; want a new one, so that watches are corrected",
+						m.Revision,
+					)
 				}
 				aside := n.Status().Integrity.SetAside
 				if _, err := os.Stat(filepath.Join(aside, logFile)); err != nil {

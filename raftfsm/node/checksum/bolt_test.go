@@ -71,7 +71,11 @@ func TestNoFlippedBitInAPageHeaderGoesUnnoticed(t *testing.T) {
 				check(t, os.WriteFile(path, content, 0o600))
 				withStore(t, path, func(bolt *raftboltdb.BoltStore) {
 					for index := range uint64(entries) {
-						if err := (LogStore{LogStore: bolt}).GetLog(index+1, &raft.Log{}); err != nil && !isDamage(err) {
+						if err := (LogStore{LogStore: bolt}).GetLog(
+							index+1,
+							&raft.Log{},
+						); err != nil &&
+							!isDamage(err) {
 							t.Fatalf("bit %d of the page at %d: entry %d: %v", bit, page, index+1, err)
 						}
 					}
