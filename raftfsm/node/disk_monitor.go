@@ -89,6 +89,13 @@ func (d *diskMonitor) medianLatency() (median time.Duration, samples int) {
 	return sorted[len(sorted)/2], len(sorted)
 }
 
+// isWriting reports whether a log write is in progress.
+func (d *diskMonitor) isWriting() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.writeStarts) > 0
+}
+
 // stalled reports whether a log write has been in progress for longer than stallLimit. Raft does
 // not detect this: its main loop is blocked in the store, so it still reports the leader state long
 // after the others have elected another node.

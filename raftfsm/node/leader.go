@@ -249,8 +249,12 @@ func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
 		errors.New("a majority of voters did not respond in time"))
 	defer cancel()
 	check := lr.server.acks.beginCheck()
-	// VerifyLeader is called only to make Raft send heartbeats immediately. Its result is not used.
-	r.VerifyLeader()
+	// VerifyLeader is called only to make Raft send heartbeats immediately. Its result is not used. During a
+	// log write, the entries that follow have the same effect, and the calls would pile up in Raft's queue
+	// until they block its heartbeats.
+	if !lr.server.storage.disk.isWriting() {
+		r.VerifyLeader()
+	}
 	config := func() raft.Configuration { return r.GetConfiguration().Configuration() }
 	if err := lr.server.acks.awaitConfirmation(ctx, lr.server.self, l.term, check, config); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
