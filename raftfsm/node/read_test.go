@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Calls during a round share the next round. A call whose context is done returns immediately.
@@ -80,6 +83,52 @@ func TestReadsOfAFollowerShareCalls(t *testing.T) {
 		wg.Wait()
 		if asked := l.asked.Load() - before; asked != 3 {
 			t.Errorf("the leader was asked %d times; want 3", asked)
+		}
+	})
+}
+
+// slowStore takes almost the stall limit for each write.
+type slowStore struct {
+	raft.LogStore
+	slow atomic.Bool
+}
+
+func (s *slowStore) StoreLogs(logs []*raft.Log) error {
+	if s.slow.Load() {
+		time.Sleep(900 * time.Millisecond)
+	}
+	return s.LogStore.StoreLogs(logs)
+}
+
+// Quorum checks must not pile up behind slow writes. They would fill Raft's queue, and block its heartbeats.
+func TestLeaderWithASlowDiskKeepsServingReads(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		disks := map[*member]*slowStore{}
+		for _, m := range h.members {
+			if err := m.halt(); err != nil {
+				t.Fatal(err)
+			}
+			disks[m] = &slowStore{LogStore: m.stores.logs}
+			m.stores.logs = disks[m]
+			m.restart()
+		}
+		h.converge()
+		l := h.leader()
+		disks[l].slow.Store(true)
+		defer disks[l].slow.Store(false)
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		defer stop()
+		writers.Go(func() { // A command is waiting whenever a write ends.
+			for sleep(ctx, 100*time.Millisecond) {
+				writers.Go(func() { _, _ = l.Propose(ctx, monitor("m", 100)) })
+			}
+		})
+		for term := l.Status().Term; sleep(ctx, time.Millisecond); {
+			if err := l.Verify(t.Context(), term); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }
