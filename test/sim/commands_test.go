@@ -231,9 +231,12 @@ func (w *harness) discardOldMaster(old *fakeredis.Instance, replicas ...*fakered
 }
 
 // mayBeHeld reports whether a second master has writes of its own, and the cluster cannot tell that it
-// was meant to lose them. The cluster then leaves the choice to an operator. That instance is either
-// the candidate of an aborted failover, or has restarted after a forced failover replaced it.
+// was meant to lose them. The cluster then leaves the choice to an operator. That instance is either:
+//   - the candidate of an aborted failover, or
+//   - a master that has restarted after a failover reappointed its predecessor. The predecessor keeps its
+//     replication ID, so the instance looks like a replica of the current master that was promoted manually.
 func (g *group) mayBeHeld(m *raftfsm.Master) bool {
+	master, _ := m.Instance(m.Address)
 	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
 		is := in.State()
 		return in.Addr() != m.Address && is.Master &&
@@ -241,8 +244,8 @@ func (g *group) mayBeHeld(m *raftfsm.Master) bool {
 				if !f.Switched {
 					return f.To == in.Addr() && is.Offset >= is.Second
 				}
-				return f.Kind == raftfsm.KindForced && f.From == in.Addr() && is.ReplID2 == f.OldReplID &&
-					is.Offset > f.PromotedOffset
+				record, _ := m.Instance(in.Addr())
+				return f.From == in.Addr() && is.ReplID2 == f.OldReplID && record.SyncedReplID == master.ReplID
 			})
 	})
 }
