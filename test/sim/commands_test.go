@@ -231,10 +231,11 @@ func (w *harness) discardOldMaster(old *fakeredis.Instance, replicas ...*fakered
 }
 
 // mayBeHeld reports whether a second master has writes of its own, and the cluster cannot tell that it
-// was meant to lose them. The cluster then leaves the choice to an operator. That instance is either:
-//   - the candidate of an aborted failover, or
-//   - a master that has restarted after a failover reappointed its predecessor. The predecessor keeps its
-//     replication ID, so the instance looks like a replica of the current master that was promoted manually.
+// was meant to lose them. The cluster then leaves the choice to an operator. That instance is one of:
+//   - The candidate of an aborted failover.
+//   - A replaced master that has restarted as a master, and has accepted writes since.
+//   - A replaced master that has restarted after a failover reappointed its predecessor. The predecessor
+//     keeps its replication ID, so the instance looks like a replica that was promoted manually.
 func (g *group) mayBeHeld(m *raftfsm.Master) bool {
 	master, _ := m.Instance(m.Address)
 	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
@@ -245,7 +246,8 @@ func (g *group) mayBeHeld(m *raftfsm.Master) bool {
 					return f.To == in.Addr() && is.Offset >= is.Second
 				}
 				record, _ := m.Instance(in.Addr())
-				return f.From == in.Addr() && is.ReplID2 == f.OldReplID && record.SyncedReplID == master.ReplID
+				reappointed := is.ReplID2 == f.OldReplID && record.SyncedReplID == master.ReplID
+				return f.From == in.Addr() && is.ReplID != f.OldReplID && (is.Offset >= is.Second || reappointed)
 			})
 	})
 }
