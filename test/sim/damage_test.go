@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -125,6 +126,9 @@ func (n *simNode) snapshotFiles() []string {
 
 func flipInFile(r rng, path string) (string, error) {
 	content, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) { // The node was stopped during its repair.
+		return "", nil
+	}
 	if err != nil || len(content) == 0 {
 		return "", err
 	}

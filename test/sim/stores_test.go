@@ -52,6 +52,9 @@ func (a diskAccess) beginCall(s store) (end func()) {
 		return func() {}
 	}
 	kill := func() {
+		if a.disk.killPoint.Load() != k {
+			return // The fault has ended during the call, so nothing would restart the node.
+		}
 		k.victim.Store(a.process)
 		a.net.Crash(a.process.host)
 		a.process.kill()
