@@ -197,7 +197,7 @@ func (ad *admission) admit(
 // term, and only their addresses distinguish them.
 func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.JoinRequest) error {
 	r, s, node := ad.server.raft.Load(), ad.server.state(), req.GetNode()
-	if r == nil || req.GetClusterId() != s.Cluster().ID {
+	if r == nil || req.GetClusterId() != ad.server.clusterOfLog() {
 		return nil
 	}
 	id, to := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())

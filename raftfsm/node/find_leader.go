@@ -123,7 +123,7 @@ func (lf *leaderFinder) askPeer(
 	}
 	resp, err := c.Join(call,
 		&peerv1.JoinRequest{
-			Node: lf.registrar.registration(), ClusterName: lf.o.ClusterName, ClusterId: lf.server.state().Cluster().ID,
+			Node: lf.registrar.registration(), ClusterName: lf.o.ClusterName, ClusterId: lf.server.clusterOfLog(),
 		})
 	if err != nil {
 		return false

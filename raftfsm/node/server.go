@@ -89,6 +89,16 @@ func isMember(s *raftfsm.State, id raft.ServerID) bool {
 	return slices.ContainsFunc(s.Servers(), func(v raftfsm.Server) bool { return v.ID == string(id) })
 }
 
+// clusterOfLog returns the ID of the cluster whose entries this node has applied, or "" if it has never
+// applied any. If the applied index was lost, the state is empty until a leader is found.
+func (rs *raftServer) clusterOfLog() string {
+	id := rs.state().Cluster().ID
+	if record := rs.id.Get(); id == "" && record.HasState {
+		return record.ClusterID
+	}
+	return id
+}
+
 // member returns the message that identifies a member of this node's cluster.
 func (rs *raftServer) member(id raft.ServerID) *peerv1.Member {
 	return &peerv1.Member{ClusterId: rs.id.Get().ClusterID, RaftId: string(id)}

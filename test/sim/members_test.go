@@ -104,3 +104,23 @@ func TestVoterElectsAMemberThatItDoesNotKnow(t *testing.T) {
 		w.until("the new node leads", 10*time.Second, func() bool { return added.Status().Role == "leader" })
 	})
 }
+
+// A node without its applied index starts with an empty state, but must not ask to join as a new node.
+func TestRemovedNodeStaysOutIfItsAppliedIndexIsLost(t *testing.T) {
+	threeNodes(t, func(t *testing.T, w *harness) {
+		leader := w.leader()
+		n := w.others(leader)[0]
+		id := n.Status().RaftID
+		n.halt()
+		if _, err := flipApplied(n, newRNG(1)); err != nil {
+			t.Fatal(err)
+		}
+		w.submit(removeMember(id), leader)
+		w.until("the node is removed", 5*time.Second, func() bool { return !leader.State().IsVoter(id) })
+		n.start()
+		w.until("the node learns of its removal", 10*time.Second, func() bool { return n.Status().Role == "removed" })
+		if members := leader.State().Servers(); len(members) != 2 {
+			t.Errorf("got the members %v; want two", members)
+		}
+	})
+}
