@@ -117,6 +117,8 @@ func TestRemovedNodeStaysOutIfItsAppliedIndexIsLost(t *testing.T) {
 		}
 		w.submit(removeMember(id), leader)
 		w.until("the node is removed", 5*time.Second, func() bool { return !leader.State().IsVoter(id) })
+		leader.restart() // It would otherwise keep sending the node its removal.
+		w.leader()
 		n.start()
 		w.until("the node learns of its removal", 10*time.Second, func() bool { return n.Status().Role == "removed" })
 		if members := leader.State().Servers(); len(members) != 2 {
