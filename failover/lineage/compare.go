@@ -108,8 +108,12 @@ func compareProcess(v observed.View, l branches, in raftfsm.Instance, i *detecto
 func compareWithAncestry(v observed.View, l branches, s *detector.Start, c Comparison) Comparison {
 	for end := len(l); ; {
 		if len(l) > 0 && c.Base.ReplID == l[len(l)-1].ReplID {
-			master, _ := v.Observe(v.Master.Address)
 			c.LaterWrites = false
+			if c.announcedWrites { // A failover has returned to a master that was never demoted.
+				c.masterPlaced = true
+				return c.withSuccessor(l, len(l)-1)
+			}
+			master, _ := v.Observe(v.Master.Address)
 			c.Baseline.Keys = raftfsm.KeyCount{Total: max(master.Info.Keys, c.baseKeys), Expiring: master.Info.Expiring}
 			return c
 		}

@@ -125,11 +125,11 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// isStillMaster reports whether the old master of a failover has kept the master role ever since.
-// [ReplacedAsMaster] needs this if the failover went back to an earlier master that was never
-// demoted, because the histories alone are then ambiguous.
+// isStillMaster reports whether the old master of a failover is still a master with the data that it had
+// then, perhaps after a restart from its RDB file. [ReplacedAsMaster] needs this if the failover went back to an
+// earlier master that was never demoted, because the histories alone are then ambiguous.
 func isStillMaster(f *raftfsm.Failover, old *detector.Info) bool {
-	sameHistory := observed.IsKnownID(f.OldReplID) && old.ReplID == f.OldReplID
+	sameHistory := old.History().Continues(f.OldReplID)
 	sameLossyProcess := f.LostRunID != "" && old.RunID == f.LostRunID && !observed.IsKnownID(old.ReplID2)
 	return old.Role == raftfsm.RoleMaster && (sameHistory || sameLossyProcess)
 }
@@ -181,10 +181,14 @@ func promotedFromLaterMaster(f *raftfsm.Failover, candidate, master *detector.In
 }
 
 // hasAllUpToBranch reports whether the master has all the data that another instance had when a
-// promotion or a restart began that instance's current history.
+// promotion or a restart began that instance's current history. That is also the case if the master was
+// promoted from that history.
 func hasAllUpToBranch(master, other *detector.Info) bool {
-	return master != nil &&
-		master.History().HasAllOf(detector.History{ReplID: other.ReplID2, Offset: other.SecondOffset - 1})
+	if master == nil {
+		return false
+	}
+	branch := detector.History{ReplID: other.ReplID2, Offset: other.SecondOffset - 1}
+	return master.History().HasAllOf(branch) || master.History().PromotedFrom(other.ReplID)
 }
 
 // candidateOffset returns the offset at which the candidate of a failover was chosen, or -1 if it

@@ -234,20 +234,15 @@ func (w *harness) discardOldMaster(old *fakeredis.Instance, replicas ...*fakered
 // was meant to lose them. The cluster then leaves the choice to an operator. That instance is one of:
 //   - The candidate of an aborted failover.
 //   - A replaced master that has restarted as a master, and has accepted writes since.
-//   - A replaced master that has restarted after a failover reappointed its predecessor. The predecessor
-//     keeps its replication ID, so the instance looks like a replica that was promoted manually.
 func (g *group) mayBeHeld(m *raftfsm.Master) bool {
-	master, _ := m.Instance(m.Address)
 	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
 		is := in.State()
-		return in.Addr() != m.Address && is.Master &&
+		return in.Addr() != m.Address && is.Master && is.Offset >= is.Second &&
 			slices.ContainsFunc(failoversOf(m), func(f *raftfsm.Failover) bool {
 				if !f.Switched {
-					return f.To == in.Addr() && is.Offset >= is.Second
+					return f.To == in.Addr()
 				}
-				record, _ := m.Instance(in.Addr())
-				reappointed := is.ReplID2 == f.OldReplID && record.SyncedReplID == master.ReplID
-				return f.From == in.Addr() && is.ReplID != f.OldReplID && (is.Offset >= is.Second || reappointed)
+				return f.From == in.Addr() && is.ReplID != f.OldReplID
 			})
 	})
 }
