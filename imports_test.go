@@ -130,13 +130,14 @@ var allowed = map[string][]string{
 		"cmd/sentineld/inspect", "cmd/sentineld/logging", "cmd/sentineld/loststore", "cmd/sentineld/ports",
 		"cmd/sentineld/proxysource", "cmd/sentineld/seeding", "cmd/sentineld/setup", "cmd/sentineld/systemd",
 		"config", "detector", "detector/probe", "detector/redisconn", "doctor", "failover/executor",
-		"failover/users/replicator", "internal/certs", "internal/dnscache", "internal/text", "internal/version",
-		"proto/peer/v1", "proto/raftlog/v1", "proto/sentinel/v1", "proxy", "raftfsm", "raftfsm/node",
+		"failover/procedure", "failover/users/replicator", "internal/certs", "internal/dnscache", "internal/text",
+		"internal/version", "proto/peer/v1", "proto/raftlog/v1", "proto/sentinel/v1", "proxy", "raftfsm",
+		"raftfsm/node",
 	},
 	"cmd/sentineld/diskusage": {"doctor"},
 	"cmd/sentineld/inspect": {
-		"api", "api/diagnosis", "api/preflight", "detector", "detector/redisconn", "doctor", "failover/executor",
-		"failover/lineage", "raftfsm",
+		"api", "api/diagnosis", "api/preflight", "detector", "detector/redisconn", "doctor", "failover/lineage",
+		"failover/procedure", "raftfsm",
 	},
 	"cmd/sentineld/kubernetes": {
 		"api", "cmd/sentineld/daemon", "config", "internal/podsecret", "proto/sentinel/v1", "raftfsm", "raftfsm/node",
@@ -225,9 +226,12 @@ var allowed = map[string][]string{
 	},
 	"failover/discard": {"detector", "raftfsm"},
 	"failover/executor": {
+		"detector", "detector/redisconn", "failover", "failover/fence", "failover/observed", "failover/procedure",
+		"failover/steps", "failover/topology", "internal/watchdog", "proto/raftlog/v1", "raftfsm",
+	},
+	"failover/procedure": {
 		"detector", "detector/redisconn", "failover", "failover/candidates", "failover/fence", "failover/lineage",
-		"failover/observed", "failover/steps", "failover/topology", "internal/watchdog", "proto/raftlog/v1",
-		"raftfsm",
+		"failover/observed", "failover/steps", "failover/topology", "proto/raftlog/v1", "raftfsm",
 	},
 	"failover/fence": {
 		"detector", "failover/discard", "failover/lineage", "failover/observed", "failover/steps",

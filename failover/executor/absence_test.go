@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -96,8 +97,8 @@ func TestAnAdoptionIsFinishedByTheNextLeader(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1, "down-after-milliseconds", "30000")
 		var end context.CancelFunc
-		end = w.lead("a", func(p Point) {
-			if p == AfterAdopt {
+		end = w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterAdopt {
 				w.depose()
 				end()
 			}
@@ -125,8 +126,8 @@ func TestFailoverKeepsDataIfMasterReturnsEmptyBeforeSwitch(t *testing.T) {
 			all := w.redis(1)
 			all[0].Write(5000)
 			var once atomic.Bool
-			w.lead("a", func(p Point) {
-				if p == AfterPromote && once.CompareAndSwap(false, true) {
+			w.lead("a", func(p procedure.Point) {
+				if p == procedure.AfterPromote && once.CompareAndSwap(false, true) {
 					all[0].Restart(true)
 					all[0].Write(50)
 					<-time.After(pause)

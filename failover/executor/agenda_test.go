@@ -14,7 +14,7 @@ func TestAgendaReturnsDueGroupsInOrder(t *testing.T) {
 	var a agenda
 	groups := make([]*group, 50)
 	for i := range groups {
-		groups[i] = newGroup(string(rune('a' + i)))
+		groups[i] = &group{name: string(rune('a' + i))}
 	}
 	want := map[*group]time.Duration{}
 	for range 1000 {

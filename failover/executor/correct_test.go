@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -197,8 +198,8 @@ func TestZeroLossIsWithdrawnIfOldMasterReturnsAsMaster(t *testing.T) {
 		// it will come back as a master
 		all[0].FailRewrite("ERR Rewriting config file: Permission denied")
 		var once sync.Once
-		w.lead("a", func(p Point) {
-			if p == AfterSwitch {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterSwitch {
 				once.Do(all[0].Crash)
 			}
 		})

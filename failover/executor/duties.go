@@ -2,10 +2,10 @@ package executor
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -13,8 +13,8 @@ import (
 // duties is the executor's state for one term of leadership. A single loop decides the next step of
 // each group, and a worker goroutine performs one step of one group. A group never has two workers.
 type duties struct {
-	e    *Executor
-	term uint64
+	e      *Executor
+	leader *procedure.Leader
 	// startIndex is the log index at which this leadership began.
 	startIndex uint64
 	groups     map[string]*group
@@ -26,7 +26,7 @@ type duties struct {
 	running   int
 	seenIndex uint64 // index of the last state that the loop examined
 	scanTurn  int    // see [group.scanTurn]
-	workers   sync.WaitGroup
+	workers   workers
 	// lastFailback is the group that last proposed a failback, or nil.
 	lastFailback *group
 	// countSlots has one element for each running count of live keys, and counted receives each finished count.
@@ -34,15 +34,21 @@ type duties struct {
 	counted    chan *countJob
 }
 
+func (e *Executor) newDuties(term uint64) *duties {
+	d := &duties{
+		e: e, startIndex: e.o.Cluster.State().Index(), groups: map[string]*group{},
+		due: dueGroups{masterless: map[string]bool{}, others: map[string]bool{}}, done: make(chan *group),
+		countSlots: make(chan struct{}, maxCounts), counted: make(chan *countJob),
+	}
+	d.leader = d.newLeader(term)
+	return d
+}
+
 // Duties does the leader's work in the given term until ctx is done. It returns the cause of ctx
 // after all of its goroutines have exited. The term's Mark entry must already be applied on this
 // node.
 func (e *Executor) Duties(ctx context.Context, term uint64) error {
-	d := &duties{
-		e: e, term: term, startIndex: e.o.Cluster.State().Index(), groups: map[string]*group{},
-		due: dueGroups{masterless: map[string]bool{}, others: map[string]bool{}}, done: make(chan *group),
-		countSlots: make(chan struct{}, maxCounts), counted: make(chan *countJob),
-	}
+	d := e.newDuties(term)
 	e.resetOrders(true)
 	defer e.resetOrders(false)
 	ctx, cancel := context.WithCancel(ctx)
@@ -53,7 +59,7 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 		}
 		d.workers.Wait()
 		for _, s := range d.groups {
-			s.closeConns()
+			s.CloseConns()
 			e.forgetInputs(s.name)
 		}
 	}()
@@ -188,7 +194,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	}
 	if _, ok := st.Master(name); !ok {
 		if s != nil {
-			s.closeConns()
+			s.CloseConns()
 			s.stopCounts()
 		}
 		d.e.forgetInputs(name)
@@ -196,7 +202,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 		return
 	}
 	if s == nil {
-		s = newGroup(name)
+		s = d.newGroup(name)
 		s.scanTurn = len(d.groups) % scansPerSettledScan
 		d.groups[name] = s
 	}
@@ -207,36 +213,31 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	}
 }
 
-// startWorker marks a group as busy and performs one step in a new goroutine, limited to
-// stepTimeout. A failed step delays the group's next one. The goroutine finally sends the group to
-// d.done.
+// startWorker marks a group as busy and performs one step in a new goroutine, which finally sends the
+// group to d.done.
 func (d *duties) startWorker(ctx context.Context, s *group, step steps.Step) {
-	s.busy = true
+	s.busy, s.waitReason = true, ""
 	d.running++
 	d.e.setStepStart(s, time.Now())
 	d.workers.Go(func() {
-		within, cancel := context.WithTimeout(ctx, stepTimeout)
-		defer cancel()
-		if err := d.perform(within, s, step); err == nil {
-			s.failures = 0
-		} else if ctx.Err() == nil {
-			d.backOffAfterFailure(s, step, err)
+		d.claimOrder(s)
+		err := s.Perform(ctx, step)
+		if transfer, ok := step.(steps.Transfer); ok && err != nil {
+			d.e.noteFailedTransfer(transfer.To)
 		}
 		d.e.setStepStart(s, time.Time{})
 		d.done <- s
 	})
 }
 
-// backOffAfterFailure delays the group's next step. The delay grows with each consecutive failure.
-func (d *duties) backOffAfterFailure(s *group, step steps.Step, err error) {
-	s.failures++
-	wait := backoff(s.failures)
-	s.notBefore = time.Now().Add(wait)
-	d.e.o.Log.Warn("step failed; retrying", "master", s.name, "step", stepName(step), "error", err, "wait_ms",
-		wait.Milliseconds())
-}
-
-// backoff returns the delay after consecutive failures. It doubles from 10 ms up to 2 s.
-func backoff(failures int) time.Duration {
-	return min(10*time.Millisecond<<min(failures-1, 8), 2*time.Second)
+// claimOrder marks the open failover as opened by this leader if it comes from an operator's
+// request in this leadership.
+func (d *duties) claimOrder(s *group) {
+	m, ok := d.e.o.Cluster.State().Master(s.name)
+	if !ok || m.Failover == nil {
+		return
+	}
+	if at, ours := d.e.takeOrder(operation{m.Name, m.Failover.OperationID}); ours {
+		s.ClaimFailover(m.Failover.Epoch, at)
+	}
 }

@@ -14,56 +14,33 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-var (
-	errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost, VotersReaching and Log must be set")
-	// errChanged means that the group changed between a decision and its execution, so the decision
-	// must be made again.
-	errChanged = errors.New("the group changed in the meantime")
-	// errNotLockedOut means that an earlier leader may still have a connection to the candidate.
-	errNotLockedOut = errors.New("the failover stays open until previous leaders are locked out of the candidate")
-	// errOtherProcess means that another process now has the instance's address, or that the
-	// instance has restarted and the state does not record that yet.
-	errOtherProcess = errors.New("the instance has a different run ID on record")
-)
+var errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost, VotersReaching and Log must be set")
 
 // Cluster is the executor's interface to the Raft node.
 type Cluster interface {
-	// Self returns this node's Raft server ID.
-	Self() string
-	State() *raftfsm.State
+	procedure.Cluster
 	// Changed returns a channel that is closed when the next state is applied. To miss no change,
 	// call Changed before State.
 	Changed() <-chan struct{}
 	// Propose commits a command and returns after this node has applied it. It fills in the header,
 	// except for the actor. If this node loses leadership, another leader may commit the command.
 	Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error)
-	// ProposeIn commits a command only if this node still leads in the given term.
-	ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error)
-	// Verify confirms with a quorum that this node still leads in the given term.
-	Verify(ctx context.Context, term uint64) error
 	// Renewed returns the nodes, including this one, that have renewed their reports in this
 	// leadership.
 	Renewed() map[string]bool
-	// Heard returns the Raft server IDs of the nodes that the leader has had recent contact with.
-	// It returns nil if this node is not the leader.
-	Heard() []string
 	// Refuses reports whether a reachable node rejects log entries. Only the leader knows.
 	Refuses(id string) bool
 	// NotProbing returns the Raft server IDs of the other voters that have no reply from a master
 	// but do not consider it down either. Only the leader knows.
 	NotProbing(master string) []string
-	// Behind returns the Raft server IDs of the reachable nodes that may not know yet that an entry
-	// is committed. Only the leader knows.
-	Behind(index uint64) []string
 	// Leader returns the Raft server ID of the leader, or "" if this node has no contact with one.
 	Leader() string
-	// TransferLeadership hands leadership to a voter.
-	TransferLeadership(ctx context.Context, raftID string) error
 }
 
 // Fleet is the executor's interface to this node's probes.
@@ -84,55 +61,21 @@ type Fleet interface {
 	Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error)
 }
 
-// Conn is a control connection to one instance. Package detector/redisconn documents the methods.
-type Conn interface {
-	SetName(ctx context.Context, name string) error
-	Info(ctx context.Context) (*detector.Info, error)
-	Promote(ctx context.Context) (*detector.Info, error)
-	SaveConfig(ctx context.Context) error
-	WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error)
-	SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error
-	Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had int64, rewriteErr error, err error)
-	ForceFullResync(ctx context.Context, masterHost string, masterPort int) error
-	ControlClients(ctx context.Context, prefix string) (map[int64]string, error)
-	KillClient(ctx context.Context, id int64) error
-	KillUser(ctx context.Context, user string) (int64, error)
-	Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error)
-	PauseWrites(ctx context.Context, lease time.Duration) error
-	PauseAndListReceiving(ctx context.Context, lease time.Duration) ([]int64, error)
-	Receiving(ctx context.Context) ([]int64, error)
-	Unpause(ctx context.Context) error
-	Applications(ctx context.Context) ([]int64, error)
-	KillClients(ctx context.Context, ids []int64, pause time.Duration) (int, error)
-	KillAll(ctx context.Context) (int, error)
-	MarkDatabase(ctx context.Context, database int) error
-	ReadWrites(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error)
-	Databases(ctx context.Context) ([]int, error)
-	Select(ctx context.Context, database int) error
-	ScanCount(ctx context.Context, cursor uint64, batch int) (next uint64, keys int64, err error)
-	Close() error
-}
-
 // Options configures an Executor. Cluster, Fleet, Dial, LookupHost, VotersReaching and Log must be set.
 type Options struct {
 	Cluster Cluster
 	Fleet   Fleet
 	// Dial connects to instance a of group m and names the connection. The connection must never
 	// redial or repeat a command.
-	Dial func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, clientName string) (Conn, error)
+	Dial func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, clientName string) (procedure.Conn, error)
 	// LookupHost returns the IP addresses of a host name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// UseKnownIP reports whether the committed IP address must replace a host name, because DNS is
 	// failing. It may be nil.
 	UseKnownIP func(ctx context.Context, host, ip string) bool
-	// Find searches for the master of an unverified group. If it is nil, the master is assumed to
-	// be at the group's address.
-	Find func(ctx context.Context, m *raftfsm.Master) Found
-	// Keep atomically creates a file from the output of write, and returns its path or the error
-	// from write. If it is nil, lost writes are not saved.
-	Keep func(name string, write func(io.Writer) error) (path string, err error)
-	// VotersReaching asks the voters among the given nodes, and returns those that reach an instance
-	// now. If this node is among them, it may stop at a majority. Nodes are given by their Raft server IDs.
+	// Find, Keep and VotersReaching are those of [procedure.Options].
+	Find           func(ctx context.Context, m *raftfsm.Master) procedure.Found
+	Keep           func(name string, write func(io.Writer) error) (path string, err error)
 	VotersReaching func(ctx context.Context, instance raftfsm.Addr, among []string) []string
 	// SyncUsers brings the latest changes to the ACL users of a master to its replicas. It fails unless that has
 	// succeeded for the given instance, which may be zero. It may be nil.
@@ -143,8 +86,8 @@ type Options struct {
 	// default is 1 s.
 	// It is extended for a distant instance: see [Executor.deadlineFor].
 	Deadline time.Duration
-	// OnPoint, if set, is called synchronously at each [Point].
-	OnPoint func(Point)
+	// OnPoint, if set, is called synchronously at each [procedure.Point].
+	OnPoint func(procedure.Point)
 	Log     *slog.Logger
 }
 
@@ -153,13 +96,6 @@ const (
 	// and for disks.
 	defaultParallel = 256
 	defaultDeadline = time.Second
-	// proposeDeadline limits a proposal. It is only a safeguard: while this node leads, a commit
-	// takes milliseconds.
-	proposeDeadline = 5 * time.Second
-	// stepTimeout limits a whole step. It is only a safeguard: each dial, exchange and proposal has
-	// its own deadline, and most steps take milliseconds. Disconnecting 10,000 clients takes
-	// seconds.
-	stepTimeout = 30 * time.Second
 	// scanInterval is how often a group is evaluated even if nothing has changed, because its next
 	// step may depend on the time. For a group that [failover.IsSettled], the scan is only a
 	// safeguard, and one in scansPerSettledScan is enough.
@@ -198,7 +134,7 @@ type Executor struct {
 type decisionInputs struct {
 	memory     observed.Memory
 	startIndex uint64
-	observe    observer
+	observe    procedure.Observer
 }
 
 // operation identifies an operator's request for a group.
@@ -224,13 +160,13 @@ func New(o Options) (*Executor, error) {
 }
 
 // Stuck returns how long the current iteration of the loop has been running, or by how much a
-// worker has exceeded stepTimeout, whichever is longer.
+// worker has exceeded [procedure.StepTimeout], whichever is longer.
 func (e *Executor) Stuck() time.Duration {
 	stuck := e.loop.Stuck()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, began := range e.stepStarts {
-		stuck = max(stuck, time.Since(began)-stepTimeout)
+		stuck = max(stuck, time.Since(began)-procedure.StepTimeout)
 	}
 	return stuck
 }
@@ -248,7 +184,7 @@ func (e *Executor) setStepStart(s *group, began time.Time) {
 }
 
 // passPoint calls the OnPoint hook, and triggers the failpoint if it is armed.
-func (e *Executor) passPoint(p Point) {
+func (e *Executor) passPoint(p procedure.Point) {
 	if e.o.OnPoint != nil {
 		e.o.OnPoint(p)
 	}
@@ -313,7 +249,7 @@ func (e *Executor) noteOrder(o operation) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	m, ok := e.o.Cluster.State().Master(o.master)
-	if _, twice := e.pendingOrders[o]; twice || e.pendingOrders == nil || !ok || hasOperation(m, o.id) {
+	if _, twice := e.pendingOrders[o]; twice || e.pendingOrders == nil || !ok || procedure.HasOperation(m, o.id) {
 		return false
 	}
 	// If a failover is aborted before the loop sees it, its entry is never claimed.
@@ -333,7 +269,7 @@ func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 }
 
 // baseView returns the view of a group without the leader's memory.
-func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe observer) observed.View {
+func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe procedure.Observer) observed.View {
 	v := observed.View{
 		State: s, Master: m, Observe: memoize(observe, len(m.Instances)), Now: time.Now(), Self: e.o.Cluster.Self(),
 		Renewed:   e.o.Cluster.Renewed(),
@@ -349,13 +285,10 @@ func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe observe
 	return v
 }
 
-// observer returns the latest observation of an instance.
-type observer = func(raftfsm.Addr) (detector.Observation, bool)
-
 // memoize wraps observe so that it always returns the same observation for an instance. Otherwise a
 // reading that arrives during a decision would make the decision mix two moments. The result is not
 // safe for concurrent use.
-func memoize(observe observer, instances int) observer {
+func memoize(observe procedure.Observer, instances int) procedure.Observer {
 	type seen struct {
 		of raftfsm.Addr
 		o  detector.Observation
@@ -375,7 +308,7 @@ func memoize(observe observer, instances int) observer {
 }
 
 // saveInputs stores the inputs of the last decision about a group, for [Executor.explainView].
-func (e *Executor) saveInputs(name string, v observed.View, observe observer) {
+func (e *Executor) saveInputs(name string, v observed.View, observe procedure.Observer) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.lastInputs[name] = decisionInputs{memory: v.Memory, startIndex: v.LeadershipIndex, observe: observe}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -145,8 +146,8 @@ func TestAnotherReplicaTakesOverIfPromotedCandidateDies(t *testing.T) {
 		all[0].Write(10)
 		w.pass(time.Second)
 		var died atomic.Bool
-		w.lead("a", func(p Point) {
-			if p == AfterPromote && died.CompareAndSwap(false, true) {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterPromote && died.CompareAndSwap(false, true) {
 				all[1].Crash()
 				<-time.After(time.Millisecond)
 			}
@@ -189,8 +190,8 @@ func TestFailoverIsAbortedIfMasterRecoversBeforeSwitch(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
 		var once atomic.Bool
-		w.lead("a", func(p Point) {
-			if p == AfterPromote && once.CompareAndSwap(false, true) {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterPromote && once.CompareAndSwap(false, true) {
 				all[0].Resume()
 				<-time.After(2 * time.Second)
 			}

@@ -2,4 +2,6 @@
 
 package executor
 
-func hit(Point) {}
+import "github.com/raftsentinel/raftsentinel/failover/procedure"
+
+func hit(procedure.Point) {}

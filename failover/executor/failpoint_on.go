@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 )
 
 // stopTime is how long the kernel may take to stop all threads.
@@ -20,7 +22,7 @@ var armed = struct {
 }{points: strings.Split(os.Getenv("SENTINELD_FAILPOINT"), ",")}
 
 // hit kills or freezes the process if p is the next armed failpoint.
-func hit(p Point) {
+func hit(p procedure.Point) {
 	armed.Lock()
 	defer armed.Unlock() // no other goroutine passes a point in the meantime
 	if len(armed.points) == 0 {

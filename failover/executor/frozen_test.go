@@ -3,6 +3,8 @@ package executor
 import (
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 )
 
 // Each decision sees the observations of one moment, and the next decision sees newer ones. That
@@ -13,11 +15,11 @@ func TestEachDecisionUsesOneSnapshotOfObservations(t *testing.T) {
 		o, _ := w.newLeadership("a", nil)
 		w.pass(6 * time.Second)
 		m := w.master()
-		d, s := &duties{e: o.e}, newGroup("m")
-		duty := d.viewOf(s, o.State(), m)
+		s := o.e.newDuties(o.term).newGroup("m")
+		duty := s.View(o.State(), m)
 		bare := o.e.baseView(o.State(), m, o.e.o.Fleet.Observe)
 		explained := o.e.explainView(o.State(), m)
-		for source, observe := range map[string]observer{
+		for source, observe := range map[string]procedure.Observer{
 			"duties": duty.Observe, "view": bare.Observe, "explanation": explained.Observe,
 		} {
 			before, ok := observe(addr(1))
@@ -27,7 +29,7 @@ func TestEachDecisionUsesOneSnapshotOfObservations(t *testing.T) {
 				t.Errorf("%s: the last reply changed from %v to %v; want the same reply and the same INFO", source,
 					before.LastReply, after.LastReply)
 			}
-			if next, _ := d.viewOf(s, o.State(), m).Observe(addr(1)); next.LastReply.Equal(before.LastReply) {
+			if next, _ := s.View(o.State(), m).Observe(addr(1)); next.LastReply.Equal(before.LastReply) {
 				t.Errorf("%s: the next decision sees nothing new", source)
 			}
 		}

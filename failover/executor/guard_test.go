@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -106,8 +107,8 @@ func TestEmptyRestartFailsOverBeforeTheNextProbe(t *testing.T) {
 					i.SetLinkDelay(10*time.Millisecond, 150*time.Millisecond)
 				}
 				all[1].SetPriority(1)
-				w.lead("a", func(p Point) {
-					if p == AfterBegin {
+				w.lead("a", func(p procedure.Point) {
+					if p == procedure.AfterBegin {
 						time.Sleep(c.late)
 					}
 				})

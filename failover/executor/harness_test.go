@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector/probe"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -159,12 +160,12 @@ func (w *harness) kill(id string) {
 }
 
 // lead gives leadership to a node. The executor's hook is called at each point.
-func (w *harness) lead(id string, hook func(Point)) (end func()) {
+func (w *harness) lead(id string, hook func(procedure.Point)) (end func()) {
 	_, end = w.newLeadership(id, hook)
 	return end
 }
 
-func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, context.CancelFunc) {
+func (w *harness) newLeadership(id string, hook func(procedure.Point)) (*leadership, context.CancelFunc) {
 	w.mu.Lock()
 	w.term++
 	w.leader = id
@@ -177,7 +178,7 @@ func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, conte
 		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline,
 		Parallel:   parallel,
 		LookupHost: w.lookUp, VotersReaching: w.votersReaching,
-		Dial: func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (Conn, error) {
+		Dial: func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (procedure.Conn, error) {
 			w.mu.Lock()
 			dialling := w.dialling
 			w.mu.Unlock()
@@ -442,6 +443,9 @@ func (w *harness) replicaOfManually(i *fakeredis.Instance, replicaOf ...string) 
 	}
 }
 
-func noDial(context.Context, *raftfsm.Master, raftfsm.Addr, string) (Conn, error) {
+func noDial(context.Context, *raftfsm.Master, raftfsm.Addr, string) (procedure.Conn, error) {
 	return nil, errors.New("dialling is disabled")
 }
+
+// controlPrefix starts the name of every control connection. Leaders of other releases depend on it.
+const controlPrefix = "sentineld-control:"

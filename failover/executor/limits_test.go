@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -175,7 +176,7 @@ func TestDeniedConfigDoesNotDelayFencedFailover(t *testing.T) {
 // no deadline, the step's deadline applies.
 func TestReplicaHangingInConfigGetDoesNotDelayFailover(t *testing.T) {
 	for _, c := range []struct{ deadline, within time.Duration }{
-		{0, 3 * time.Second}, {time.Hour, stepTimeout + 3*time.Second},
+		{0, 3 * time.Second}, {time.Hour, procedure.StepTimeout + 3*time.Second},
 	} {
 		play(t, func(t *testing.T, w *harness) {
 			w.setDeadline(c.deadline)
@@ -183,7 +184,8 @@ func TestReplicaHangingInConfigGetDoesNotDelayFailover(t *testing.T) {
 			all[2].HangAt("config")
 			w.lead("a", nil)
 			w.until("the other replica's limits are read", c.within, func() bool {
-				return hasRecordedLimits(w.master(), addr(2))
+				_, recorded := w.master().OriginalLimits(addr(2))
+				return recorded
 			})
 			all[0].Crash()
 			w.until("switched", 3*time.Second, func() bool { return w.master().Address == all[1].Addr() })

@@ -77,7 +77,7 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 			kept.UnknownDatabase = 1
 			<-ctx.Done()
 			return kept, ctx.Err()
-		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepTimeout},
+		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, time.Second},
 		{"none", "7.0.15", nil, func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 			return redisconn.Writes{}, errors.New("NOPERM")
 		}, nil, "none: NOPERM", false, 0},
@@ -90,9 +90,9 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 		}, nil, "", false, 0},
 		{"a full disk", "7.0.15", nil, whole, func() error { return full }, "none: no space left on device", false, 0},
 		{"a slow disk", "7.0.15", nil, whole, func() error {
-			time.Sleep(diskTimeout / 2)
+			time.Sleep(2500 * time.Millisecond)
 			return nil
-		}, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepTimeout},
+		}, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, time.Second},
 	} {
 		for _, fence := range []string{"off", "on"} {
 			t.Run(c.name+", fence "+fence, func(t *testing.T) {
@@ -283,16 +283,4 @@ func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
 			t.Errorf("got %+v; want an exact loss and nothing kept", f)
 		}
 	})
-}
-
-// A master's name stays recognizable in the file name, in any language.
-func TestLostWritesFileName(t *testing.T) {
-	for name, want := range map[string]string{
-		"캐시-7": "캐시-7.resp", "a/b:c": "a_b_c.resp",
-		"é" + strings.Repeat("x", maxFileName-1): strings.Repeat("x", maxFileName-1) + ".resp",
-	} {
-		if got := fileName(name); got != want {
-			t.Errorf("%q: got %q, want %q", name, got, want)
-		}
-	}
 }

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
-	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
-	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -27,18 +25,18 @@ func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result,
 	}
 	e.o.Log.Info("manual failover requested", "master", o.Master, "from", b.From.String(), "to", b.To.String(),
 		"actor", o.Actor,
-		"operation", o.OperationID, "candidates", describeCandidates(b.Candidates))
-	e.passPoint(BeforeBegin)
+		"operation", o.OperationID, "candidates", procedure.DescribeCandidates(b.Candidates))
+	e.passPoint(procedure.BeforeBegin)
 	op := operation{o.Master, o.OperationID}
 	noted := e.noteOrder(op)
-	res, err := e.o.Cluster.Propose(ctx, beginCommand(o.Master, o.OperationID, o.Actor, b))
+	res, err := e.o.Cluster.Propose(ctx, procedure.BeginCommand(o.Master, o.OperationID, o.Actor, b))
 	if noted && (err != nil || res.Err() != nil) {
 		e.takeOrder(op)
 	}
 	if err != nil {
 		return res, fmt.Errorf("failover of %s: %w", o.Master, err)
 	}
-	e.passPoint(AfterBegin)
+	e.passPoint(procedure.AfterBegin)
 	return res, res.Err()
 }
 
@@ -49,7 +47,7 @@ func (e *Executor) DryRun(ctx context.Context, o failover.Order) (*raftfsm.Failo
 	if err != nil {
 		return nil, err
 	}
-	next, res := raftfsm.Apply(st, st.Index()+1, beginCommand(o.Master, o.OperationID, o.Actor, b))
+	next, res := raftfsm.Apply(st, st.Index()+1, procedure.BeginCommand(o.Master, o.OperationID, o.Actor, b))
 	if err := res.Err(); err != nil {
 		return nil, err
 	}
@@ -94,96 +92,21 @@ func dependsOnReadings(err error) bool {
 	return ok && (refusal.Code == raftfsm.BadCandidate || refusal.Code == raftfsm.MasterDown)
 }
 
-// planOrderOnce is one attempt of [Executor.planOrder]. It does not refuse a repeated request, so
-// that the state machine can return the first result.
+// planOrderOnce is one attempt of [Executor.planOrder].
 func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
-	sel, err := e.measure(ctx, o.Master, func(v observed.View) candidates.Selection {
-		if o.Kind == raftfsm.KindForced && !o.To.IsZero() {
-			return candidates.SelectNamed(v, o.To)
-		}
-		return candidates.SelectManual(v, o.To)
-	})
+	v, err := e.measure(ctx, o.Master)
 	if err != nil {
 		return nil, steps.Begin{}, err
 	}
-	st := e.o.Cluster.State()
-	m, ok := st.Master(o.Master)
-	if !ok {
-		return nil, steps.Begin{},
-			raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", o.Master)}
-	}
-	v := e.baseView(st, m, e.o.Fleet.Observe)
-	var refusal error
-	if o.Kind == raftfsm.KindPlanned {
-		var blockers []failover.Blocker
-		switch {
-		case o.RefuseHarm:
-			sel, blockers = failover.PreflightHarmless(v, o.To)
-		case o.Force:
-			sel, blockers = failover.PreflightForced(v, o.To)
-		default:
-			sel, blockers = failover.Preflight(v, o.To)
-		}
-		refusal = switchoverRefusal(o.Master, blockers)
-	} else if !sel.OK {
-		refusal = raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: noGoodReplicaReason(o.Master, sel)}
-	}
-	if refusal == nil && o.Kind == raftfsm.KindPlanned {
-		refusal = checkMaxWait(o, e.routeTo(m, sel.Best))
-	}
-	if refusal != nil && !hasOperation(m, o.OperationID) {
-		return nil, steps.Begin{}, refusal
-	}
-	b := failover.NewBegin(v, sel, o.Kind, "requested by "+actorName(o.Actor))
-	b.MaxWait = o.MaxWait
-	return st, b, nil
-}
-
-// checkMaxWait refuses a switchover whose write pause alone would exceed its max-wait. A handover
-// that has begun is not interrupted when max-wait expires.
-func checkMaxWait(o failover.Order, route candidates.Route) error {
-	if route.ExpectedPause() <= o.MaxWait {
-		return nil
-	}
-	return raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: fmt.Sprintf(
-		"%s cannot be switched over: writes would pause for about %d ms, but max-wait is %d ms; raise max-wait",
-		o.Master, route.ExpectedPause().Milliseconds(), o.MaxWait.Milliseconds())}
-}
-
-// blockCodes maps the blockers of a switchover to refusal codes. Any other blocker is reported as
-// BadCandidate.
-var blockCodes = map[string]raftfsm.Code{
-	failover.BlockHeld: raftfsm.Paused, failover.BlockInProgress: raftfsm.InProgress,
-	failover.BlockFeatureLevel: raftfsm.LevelTooHigh,
-	failover.BlockMasterDown:   raftfsm.MasterDown, failover.BlockMasterUnseen: raftfsm.MasterDown,
-	failover.BlockMasterRole:    raftfsm.MasterDown,
-	failover.BlockMasterLoading: raftfsm.MasterDown, failover.BlockMasterBusy: raftfsm.MasterDown,
-}
-
-// switchoverRefusal returns a refusal that lists all blockers and has the code of the first, or nil
-// if there are none.
-func switchoverRefusal(name string, blockers []failover.Blocker) error {
-	if len(blockers) == 0 {
-		return nil
-	}
-	code, other := blockCodes[blockers[0].Code]
-	if !other {
-		code = raftfsm.BadCandidate
-	}
-	var why []string
-	for _, b := range blockers {
-		why = append(why, b.Detail)
-	}
-	return raftfsm.Refusal{
-		Code: code, Detail: fmt.Sprintf("%s cannot be switched over: %s", name, strings.Join(why, "; ")),
-	}
+	b, err := procedure.PlanOrder(v, o)
+	return v.State, b, err
 }
 
 // Explain predicts what a failover of the group would do now, from this node's observations. Like a
 // real failover, it first reads the instances, for at most the executor's deadline.
 func (e *Executor) Explain(ctx context.Context, s *raftfsm.State, m *raftfsm.Master) (failover.Explanation, error) {
 	e.readProfiles(ctx, m, failover.Order{})
-	if _, err := e.measure(ctx, m.Name, nil); err != nil {
+	if _, err := e.measure(ctx, m.Name); err != nil {
 		return failover.Explanation{}, err
 	}
 	return failover.Explain(e.explainView(s, m)), nil
@@ -207,13 +130,8 @@ func (e *Executor) ExplainCached(s *raftfsm.State, m *raftfsm.Master) failover.E
 
 // measure requests a new INFO from every responding instance of a group, and waits for the replies
 // for at most the executor's deadline plus the network latency. A timeout is not an error. It then
-// returns the result of selects, or an empty selection if selects is nil. It fails if ctx is done
-// or the group is not monitored.
-func (e *Executor) measure(
-	ctx context.Context,
-	name string,
-	selects func(observed.View) candidates.Selection,
-) (candidates.Selection, error) {
+// returns the group's [Executor.baseView]. It fails if ctx is done or the group is not monitored.
+func (e *Executor) measure(ctx context.Context, name string) (observed.View, error) {
 	began := time.Now()
 	wait := e.o.Deadline
 	// a long wait for a dead instance would make the other readings stale
@@ -227,7 +145,7 @@ func (e *Executor) measure(
 		st := e.o.Cluster.State()
 		m, ok := st.Master(name)
 		if !ok {
-			return candidates.Selection{},
+			return observed.View{},
 				raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", name)}
 		}
 		missing, since := false, began
@@ -242,50 +160,14 @@ func (e *Executor) measure(
 			}
 		}
 		if !missing || late {
-			if selects == nil {
-				return candidates.Selection{}, nil
-			}
-			return selects(e.baseView(st, m, e.o.Fleet.Observe)), nil
+			return e.baseView(st, m, e.o.Fleet.Observe), nil
 		}
 		select {
 		case <-ctx.Done():
-			return candidates.Selection{}, ctx.Err()
+			return observed.View{}, ctx.Err()
 		case <-changed:
 		case <-limit.C:
 			late = true
 		}
 	}
-}
-
-// hasOperation reports whether the group has an open or past failover with the given operation ID.
-func hasOperation(m *raftfsm.Master, operationID string) bool {
-	if m.Failover != nil && m.Failover.OperationID == operationID {
-		return true
-	}
-	for _, f := range m.History {
-		if f.OperationID == operationID {
-			return true
-		}
-	}
-	return false
-}
-
-// noGoodReplicaReason explains why a selection has no replica to promote.
-func noGoodReplicaReason(name string, sel candidates.Selection) string {
-	if len(sel.Candidates) == 0 {
-		return fmt.Sprintf("master %s has no replica", name)
-	}
-	var why []string
-	for _, c := range sel.Candidates {
-		why = append(why, c.Addr.String()+": "+c.Detail)
-	}
-	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, text.JoinFirstFew(why, "; "))
-}
-
-// actorName returns actor, or "an operator" if actor is empty.
-func actorName(actor string) string {
-	if actor == "" {
-		return "an operator"
-	}
-	return actor
 }

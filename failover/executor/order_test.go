@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -67,8 +68,8 @@ func TestManualFailoverIsResumedInTheNextTerm(t *testing.T) {
 		var out bytes.Buffer
 		w.log = slog.New(slog.NewTextHandler(&out, nil))
 		proposing := make(chan struct{})
-		o, end := w.newLeadership("a", func(p Point) {
-			if p == BeforeBegin {
+		o, end := w.newLeadership("a", func(p procedure.Point) {
+			if p == procedure.BeforeBegin {
 				close(proposing)
 			}
 		})
@@ -124,3 +125,5 @@ func (e *Executor) pendingRequests() int {
 	defer e.mu.Unlock()
 	return len(e.pendingOrders)
 }
+
+func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

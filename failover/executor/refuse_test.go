@@ -8,10 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-	"unicode/utf8"
 
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -63,8 +62,8 @@ func TestOldVotesDoNotFailOverABrieflyStalledMaster(t *testing.T) {
 		all := w.redis(2, "down-after-milliseconds", "30000")
 		var fired atomic.Bool
 		var end context.CancelFunc
-		end = w.lead("a", func(p Point) {
-			if p == BeforeBegin && fired.CompareAndSwap(false, true) {
+		end = w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforeBegin && fired.CompareAndSwap(false, true) {
 				w.depose()
 				end()
 				for _, id := range []string{"a", "b", "c"} {
@@ -100,8 +99,8 @@ func TestDataOfAnotherGroupIsNotPromoted(t *testing.T) {
 		foreign := w.net.Add(addr(9).String())
 		foreign.Write(5_000_000)
 		var fired, armed atomic.Bool
-		w.lead("a", func(p Point) {
-			if p == BeforeRepoint && armed.Load() && fired.CompareAndSwap(false, true) {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforeRepoint && armed.Load() && fired.CompareAndSwap(false, true) {
 				all[0].Hang()
 			}
 		})
@@ -190,10 +189,11 @@ func (w *harness) named(a raftfsm.Addr, name string) {
 func TestLockoutIgnoresConnectionsOfOtherClusters(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
-		theirs, ours := controlPrefix+"n:0:others", controlPrefix+"n:0:"+clusterIDPrefix(w.nodes["a"].State())
+		id := w.nodes["a"].State().Cluster().ID
+		theirs, ours := controlPrefix+"n:0:others", controlPrefix+"n:0:"+id[:min(len(id), 8)]
 		var early atomic.Bool
-		w.lead("a", func(p Point) {
-			if p == AfterBegin && !slices.Contains(all[1].Clients(), ours) {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterBegin && !slices.Contains(all[1].Clients(), ours) {
 				early.Store(true)
 			}
 		})
@@ -218,17 +218,18 @@ func TestLockoutIgnoresConnectionsOfOtherClusters(t *testing.T) {
 func TestBrokenPreparedConnectionIsRedialledImmediately(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
-		w.lead("a", func(p Point) {
-			if p == BeforeBegin {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforeBegin {
 				w.cutControl(addr(2))
 			}
 		})
 		w.pass(11 * time.Second)
 		all[0].Crash()
 		w.until("switched", 5*time.Second, func() bool { return w.master().Address == addr(2) })
-		if f := w.master().Failover; f.SwitchedAtMs-f.ODownAtMs >= backoff(1).Milliseconds() {
+		const firstBackoffMs = 10
+		if f := w.master().Failover; f.SwitchedAtMs-f.ODownAtMs >= firstBackoffMs {
 			t.Errorf("from objectively down to the switch: %d ms; want less than %v", f.SwitchedAtMs-f.ODownAtMs,
-				backoff(1).Milliseconds())
+				firstBackoffMs)
 		}
 	})
 }
@@ -266,8 +267,8 @@ func TestAbortedFailoverWaitsForTheLockout(t *testing.T) {
 			}
 			return nil
 		})
-		end := w.lead("a", func(p Point) {
-			if p == AfterBegin && fired.CompareAndSwap(false, true) {
+		end := w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterBegin && fired.CompareAndSwap(false, true) {
 				blocked.Store(true)
 				w.depose()
 			}
@@ -291,28 +292,6 @@ func TestAbortedFailoverWaitsForTheLockout(t *testing.T) {
 	})
 }
 
-// stopping is a connection that triggers a shutdown in the middle of an exchange.
-type stopping struct {
-	Conn
-	stop context.CancelFunc
-}
-
-func (c stopping) Promote(ctx context.Context) (*detector.Info, error) {
-	c.stop()
-	return &detector.Info{}, ctx.Err()
-}
-
-func TestPromotionInFlightFinishesDuringShutdown(t *testing.T) {
-	ctx, stop := context.WithCancel(t.Context())
-	d := &duties{e: &Executor{o: Options{Deadline: time.Minute, Fleet: unprobed{}}}}
-	if info, err := d.sendPromote(ctx, addr(1), stopping{stop: stop}); info == nil || err != nil {
-		t.Errorf("the promotion was interrupted: %v; want it to finish", err)
-	}
-	if info, err := d.sendPromote(ctx, addr(1), stopping{stop: stop}); info != nil || err == nil {
-		t.Error("a promotion began after the shutdown")
-	}
-}
-
 // An extended pause does not end at its original expiry.
 func TestTimedPauseExpiresWithOneLogEntry(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
@@ -327,16 +306,6 @@ func TestTimedPauseExpiresWithOneLogEntry(t *testing.T) {
 			t.Errorf("%d log entries have the expiry; want 1", n)
 		}
 	})
-}
-
-func TestSanitizeTruncatesAndRepairsUTF8(t *testing.T) {
-	long := sanitize(strings.Repeat("ä", 1000))
-	if len(long) > maxText || !utf8.ValidString(long) || len(long) < maxText-4 {
-		t.Errorf("got %d bytes; want valid UTF-8 of %d bytes, or up to 4 fewer", len(long), maxText)
-	}
-	if got := sanitize("ERR \xff\xfe of " + "x"); got != "ERR ? of x" || !utf8.ValidString(got) {
-		t.Errorf("got %q; want %q", got, "ERR ? of x")
-	}
 }
 
 // The votes are not renewed yet, and the candidate cannot be dialled. Once both are fixed, the
@@ -378,8 +347,8 @@ func TestDeposedLeadersDecisionIsNotCommitted(t *testing.T) {
 		frozen, thaw := make(chan struct{}), make(chan struct{})
 		var fired atomic.Bool
 		w.setDeadline(time.Hour)
-		end := w.lead("a", func(p Point) {
-			if p == BeforeRecord && fired.CompareAndSwap(false, true) {
+		end := w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforeRecord && fired.CompareAndSwap(false, true) {
 				close(frozen)
 				<-thaw
 			}
@@ -397,31 +366,6 @@ func TestDeposedLeadersDecisionIsNotCommitted(t *testing.T) {
 		}
 		if n := w.decidedBy("a") - before; n != 0 {
 			t.Errorf("%d decisions of the old leader were committed", n)
-		}
-	})
-}
-
-// A step that arrives after its failover has closed is not a failure, but any other refusal is.
-func TestRecordingAStepOfAClosedFailoverIsNotAnError(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		w.redis(1)
-		o, end := w.newLeadership("a", nil)
-		defer end()
-		e, err := New(Options{
-			Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp,
-			VotersReaching: w.votersReaching,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		d := &duties{e: e, term: o.term}
-		f := &raftfsm.Failover{Epoch: 99}
-		step := &raftlogv1.Step{Name: raftfsm.StepRepoint}
-		if err := d.recordStep(t.Context(), newGroup("m"), f, step); err != nil {
-			t.Error(err)
-		}
-		if err := d.recordStep(t.Context(), newGroup("nobody"), f, step); err == nil {
-			t.Error("recorded for a group that does not exist")
 		}
 	})
 }

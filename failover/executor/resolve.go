@@ -24,6 +24,8 @@ const (
 	// lookups.
 	resolveTimeout  = 2 * time.Second
 	resolveParallel = 16
+	// urgentTimeout limits an optional lookup or dial while clients may be waiting.
+	urgentTimeout = 300 * time.Millisecond
 )
 
 // resolver keeps the committed IP addresses of host names up to date during one leadership. Clients
@@ -212,7 +214,7 @@ func (r *resolver) commit(ctx context.Context, name, host string, ips []string) 
 	if len(hosts) == 0 {
 		return
 	}
-	if _, err := r.d.propose(ctx, resolveCommand(name, m.Generation, hosts)); err != nil {
+	if _, err := r.d.leader.Propose(ctx, resolveCommand(name, m.Generation, hosts)); err != nil {
 		// The group or the leader has changed, and either change causes another lookup.
 		r.d.e.o.Log.Info("address of a host name not committed", "master", name, "host", host, "ip",
 			hosts[0].GetIp(), "error", err)
@@ -231,7 +233,7 @@ func resolveCommand(master string, generation uint64, hosts []*raftlogv1.Resolve
 // replicaOfAddr returns the address to use in a REPLICAOF command that points at instance a, which
 // is normally a itself. If a is a host name, it is looked up first. If the name has several IP
 // addresses and only some respond, the result is the first that responds, because Redis tries only
-// one address of a name. The lookup and the dials may each take exchangeTimeout.
+// one address of a name. The lookup and the dials may each take urgentTimeout.
 //
 // During a DNS outage, the result is the committed IP address. Redis resolves its master's name in
 // its main thread, so a name would block the replica for as long as the outage lasts.
@@ -242,7 +244,7 @@ func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm
 	if in, _ := m.Instance(a); d.e.o.UseKnownIP != nil && d.e.o.UseKnownIP(ctx, a.Host, in.IP) {
 		return raftfsm.Addr{Host: in.IP, Port: a.Port}
 	}
-	limit, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	limit, cancel := context.WithTimeout(ctx, urgentTimeout)
 	defer cancel()
 	found, _ := d.e.o.LookupHost(limit, a.Host) // if the lookup fails, the name is used
 	ips := usableIPs(found, excludesLoopback(a.Host, d.e.o.Cluster.State()))
@@ -252,20 +254,20 @@ func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm
 	return a
 }
 
-// respondingIPs dials the addresses in ips concurrently, for up to exchangeTimeout, and returns
+// respondingIPs dials the addresses in ips concurrently, for up to urgentTimeout, and returns
 // those at which the instance responds. It returns all of them if there is only one, or if none
 // responds.
 func (d *duties) respondingIPs(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
 	if len(ips) < 2 {
 		return ips
 	}
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, urgentTimeout)
 	defer cancel()
 	answers := make([]bool, len(ips))
 	var each sync.WaitGroup
 	for i, ip := range ips {
 		each.Go(func() {
-			c, err := d.dial(ctx, m, raftfsm.Addr{Host: ip, Port: a.Port})
+			c, err := d.leader.Dial(ctx, m, raftfsm.Addr{Host: ip, Port: a.Port})
 			if err == nil {
 				_ = c.Close()
 			}

@@ -246,7 +246,7 @@ func TestReachableAddressOfAHostNameIsPreferred(t *testing.T) {
 		w.redis(1)
 		const host = "redis.example"
 		o, _ := w.newLeadership("a", nil)
-		d := &duties{e: o.e, term: o.term}
+		d := o.e.newDuties(o.term)
 		for _, c := range []struct {
 			ips  []string
 			want string

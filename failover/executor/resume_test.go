@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -14,10 +15,10 @@ import (
 
 // failoverPoints are the points of a crash failover whose old master returns while the failover is
 // open.
-var failoverPoints = []Point{
-	BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
-	BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord,
-	BeforeEnd, AfterEnd,
+var failoverPoints = []procedure.Point{
+	procedure.BeforeBegin, procedure.AfterBegin, procedure.BeforeFence, procedure.AfterFence, procedure.BeforePromote, procedure.AfterPromote, procedure.BeforeSwitch, procedure.AfterSwitch,
+	procedure.BeforeSave, procedure.AfterSave, procedure.BeforeRepoint, procedure.AfterRepoint, procedure.BeforeDemote, procedure.AfterDemote, procedure.BeforeRecord, procedure.AfterRecord,
+	procedure.BeforeEnd, procedure.AfterEnd,
 }
 
 // crash causes a crash failover, after which the old master comes back as a master.
@@ -52,7 +53,7 @@ func TestNewLeaderResumesFailoverAtEveryFailpoint(t *testing.T) {
 				var end context.CancelFunc
 				died := make(chan struct{})
 				var fired atomic.Bool
-				end = w.lead("a", func(p Point) {
+				end = w.lead("a", func(p procedure.Point) {
 					if p != target || !fired.CompareAndSwap(false, true) {
 						return
 					}
@@ -103,10 +104,10 @@ func TestStaleLeaderHarmsNothing(t *testing.T) {
 // variantPoints returns the points for the variants of TestStaleLeaderHarmsNothing. By default
 // these are the points just before an action, because a leader that is frozen there acts first when
 // it resumes.
-func variantPoints() []Point {
-	return tier.Pick([]Point{
-		BeforeBegin, BeforeFence, BeforePromote, BeforeSwitch, BeforeSave, BeforeRepoint, BeforeDemote,
-		BeforeRecord, BeforeEnd,
+func variantPoints() []procedure.Point {
+	return tier.Pick([]procedure.Point{
+		procedure.BeforeBegin, procedure.BeforeFence, procedure.BeforePromote, procedure.BeforeSwitch, procedure.BeforeSave, procedure.BeforeRepoint, procedure.BeforeDemote,
+		procedure.BeforeRecord, procedure.BeforeEnd,
 	}, failoverPoints)
 }
 
@@ -136,13 +137,13 @@ func TestStaleLeaderWithSentinelACLHarmsNothing(t *testing.T) {
 	}
 }
 
-func (w *harness) freezeAt(t *testing.T, target Point) {
+func (w *harness) freezeAt(t *testing.T, target procedure.Point) {
 	t.Helper()
 	frozen, thaw := make(chan struct{}), make(chan struct{})
 	var fired atomic.Bool
 	w.setDeadline(time.Hour)
 	var o *leadership
-	o, end := w.newLeadership("a", func(p Point) {
+	o, end := w.newLeadership("a", func(p procedure.Point) {
 		if p != target || !fired.CompareAndSwap(false, true) {
 			return
 		}
@@ -188,13 +189,13 @@ func (w *harness) freezeAt(t *testing.T, target Point) {
 // Every node is killed just after the votes, or just after the failover. The master recovers, and
 // the nodes return an hour later and at first renew their old votes. Nothing is promoted.
 func TestNoFailoverIfMasterRecoversWhileAllNodesAreDown(t *testing.T) {
-	for _, target := range []Point{BeforeBegin, AfterBegin, BeforePromote} {
+	for _, target := range []procedure.Point{procedure.BeforeBegin, procedure.AfterBegin, procedure.BeforePromote} {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				all := w.redis(2)
 				var fired atomic.Bool
 				var end context.CancelFunc
-				end = w.lead("a", func(p Point) {
+				end = w.lead("a", func(p procedure.Point) {
 					if p == target && fired.CompareAndSwap(false, true) {
 						w.depose()
 						end()
@@ -236,8 +237,8 @@ func TestPartitionedLeaderCannotPromoteWithoutQuorum(t *testing.T) {
 		frozen, thaw := make(chan struct{}), make(chan struct{})
 		var fired atomic.Bool
 		var o *leadership
-		o, end := w.newLeadership("a", func(p Point) {
-			if p != BeforeFence || !fired.CompareAndSwap(false, true) {
+		o, end := w.newLeadership("a", func(p procedure.Point) {
+			if p != procedure.BeforeFence || !fired.CompareAndSwap(false, true) {
 				return
 			}
 			o.loseQuorum()
@@ -312,12 +313,12 @@ func TestNewLeaderDoesNotWaitForAHungInstance(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		planned     bool
-		dies        Point
+		dies        procedure.Point
 		hangs, want int
 	}{
-		{"another replica, in a failover", false, AfterBegin, other, candidate},
-		{"the candidate, after the master has stepped down", true, AfterStepDown, candidate, old},
-		{"the old master, after the promotion", true, AfterPromote, old, candidate},
+		{"another replica, in a failover", false, procedure.AfterBegin, other, candidate},
+		{"the candidate, after the master has stepped down", true, procedure.AfterStepDown, candidate, old},
+		{"the old master, after the promotion", true, procedure.AfterPromote, old, candidate},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -325,7 +326,7 @@ func TestNewLeaderDoesNotWaitForAHungInstance(t *testing.T) {
 				all[candidate].SetPriority(1)
 				var fired atomic.Bool
 				var end context.CancelFunc
-				end = w.lead("a", func(p Point) {
+				end = w.lead("a", func(p procedure.Point) {
 					if p == c.dies && fired.CompareAndSwap(false, true) {
 						w.depose()
 						end()

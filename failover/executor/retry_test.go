@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -28,12 +29,12 @@ func (w *harness) failMoves(n int32) *atomic.Int32 {
 		}
 		return nil
 	})
-	w.lead("a", func(p Point) {
+	w.lead("a", func(p procedure.Point) {
 		switch {
-		case p == BeforeMove && attempts.Add(1) <= n:
+		case p == procedure.BeforeMove && attempts.Add(1) <= n:
 			failing.Store(true)
 			w.closeControlConns(addr(1))
-		case p == AfterMove:
+		case p == procedure.AfterMove:
 			failing.Store(false)
 		}
 	})

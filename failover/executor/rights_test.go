@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -188,11 +189,11 @@ func TestFailoverWithoutNewConnections(t *testing.T) {
 				all[2].SetPriority(200)
 				// the number of commands executed by then, for the promotion
 				var confirming, confirmed atomic.Int64
-				w.lead("a", func(p Point) {
+				w.lead("a", func(p procedure.Point) {
 					switch p {
-					case BeforeFence:
+					case procedure.BeforeFence:
 						confirming.CompareAndSwap(0, int64(len(w.net.Log())))
-					case AfterFence:
+					case procedure.AfterFence:
 						confirmed.CompareAndSwap(0, int64(len(w.net.Log())))
 					default:
 					}
@@ -287,8 +288,8 @@ func TestLatePromotionByDeposedLeaderIsUndone(t *testing.T) {
 		all[2].SetPriority(200)
 		thaw := make(chan struct{})
 		var frozen atomic.Bool
-		o, end := w.newLeadership("a", func(p Point) {
-			if p == BeforePromote && frozen.CompareAndSwap(false, true) {
+		o, end := w.newLeadership("a", func(p procedure.Point) {
+			if p == procedure.BeforePromote && frozen.CompareAndSwap(false, true) {
 				<-thaw
 			}
 		})
@@ -330,30 +331,6 @@ func TestFailoverAtMaxClientsWithSentinelACL(t *testing.T) {
 			!strings.HasPrefix(f[0], "previous leaders could not be locked out: NOPERM") {
 			t.Errorf("got %d failovers, lockouts %q; want one failover, and a lockout that failed with NOPERM",
 				w.begins(), f)
-		}
-	})
-}
-
-// The probe of an instance may be connected to a process that has lost its address to another.
-func TestBorrowedConnectionToAnotherProcessIsRejected(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		w.redis(2)
-		o, _ := w.newLeadership("a", nil)
-		w.pass(11 * time.Second)
-		d := &duties{e: o.e, term: o.term}
-		for _, c := range []struct {
-			to    int
-			known bool
-		}{{2, true}, {3, false}} {
-			conn, giveBack, err := o.fleet.Lend(t.Context(), addr(c.to))
-			if err != nil {
-				t.Fatal(err)
-			}
-			b := &borrowedConn{Conn: conn, release: giveBack}
-			if _, err := d.establishControl(t.Context(), newGroup("m"), addr(2), b); (err == nil) != c.known {
-				t.Errorf("%s instead of %s: got %v; want it accepted: %t", addr(c.to), addr(2), err, c.known)
-			}
-			_ = b.Close()
 		}
 	})
 }

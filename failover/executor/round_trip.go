@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -38,11 +37,4 @@ func (e *Executor) readingDelay(m *raftfsm.Master) time.Duration {
 		longest = max(longest, e.allowance(in.Addr))
 	}
 	return roundTripsPerReading * longest
-}
-
-// routeTo returns the route of a switchover to the given replica, as this node measures it.
-func (e *Executor) routeTo(m *raftfsm.Master, to raftfsm.Addr) candidates.Route {
-	master, _ := e.o.Fleet.Observe(m.Address)
-	candidate, _ := e.o.Fleet.Observe(to)
-	return candidates.RouteOf(m, master, candidate)
 }

@@ -7,17 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
-
-// unprobed is a fleet without observations.
-type unprobed struct{ Fleet }
-
-func (unprobed) Observe(raftfsm.Addr) (detector.Observation, bool) {
-	return detector.Observation{}, false
-}
 
 // setRoundTrips sets the round trips from all nodes to the first instances, in milliseconds.
 func (w *harness) setRoundTrips(roundTripsMs ...int) {
@@ -65,7 +58,9 @@ func TestSwitchoverOverSlowLinks(t *testing.T) {
 					if set := w.master().Sync; set != nil && !set.HasMember(to) {
 						t.Errorf("%s has not joined the in-sync set", to)
 					}
-					want := w.orders("a").routeTo(w.master(), to).ExpectedPause()
+					master, _ := w.orders("a").o.Fleet.Observe(w.master().Address)
+					candidate, _ := w.orders("a").o.Fleet.Observe(to)
+					want := candidates.RouteOf(w.master(), master, candidate).ExpectedPause()
 					w.mustOrder("a", to)
 					w.until("converged", 40*time.Second, w.converged)
 					f := w.last()
@@ -111,11 +106,11 @@ func TestDistantMasterDoesNotStepDownLate(t *testing.T) {
 		w.setRoundTrips(1000)
 		w.redis(1, "down-after-milliseconds", "30000")
 		var pausedAt time.Time
-		w.lead("a", func(p Point) {
-			if p == BeforePause {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforePause {
 				pausedAt = time.Now()
 			}
-			if p == BeforeStepDown {
+			if p == procedure.BeforeStepDown {
 				<-time.After(time.Until(pausedAt.Add(candidates.MaxPause - 400*time.Millisecond)))
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -55,15 +56,15 @@ func TestStuckReportsAWorkerPastItsTimeout(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		release := make(chan struct{})
-		o, end := w.newLeadership("a", func(p Point) {
-			if p == BeforeBegin {
+		o, end := w.newLeadership("a", func(p procedure.Point) {
+			if p == procedure.BeforeBegin {
 				<-release
 			}
 		})
 		defer end()
 		w.pass(time.Second)
 		all[0].Crash()
-		if longest := o.stuck(stepTimeout); longest > time.Second {
+		if longest := o.stuck(procedure.StepTimeout); longest > time.Second {
 			t.Errorf("stuck for %v within the step's time", longest)
 		}
 		if longest := o.stuck(10 * time.Second); longest < 5*time.Second {

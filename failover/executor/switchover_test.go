@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -172,33 +173,33 @@ func TestSwitchoverDryRunCommitsNothing(t *testing.T) {
 func TestSwitchoverIsRolledBack(t *testing.T) {
 	for _, c := range []struct {
 		name      string
-		at        Point
+		at        procedure.Point
 		do        func(all []*fakeredis.Instance)
 		heal      func(all []*fakeredis.Instance)
 		limit     time.Duration // the longest allowed time without writes
 		endReason string
 	}{
-		{"the candidate does not catch up", BeforePause, func(all []*fakeredis.Instance) {
+		{"the candidate does not catch up", procedure.BeforePause, func(all []*fakeredis.Instance) {
 			all[1].SetLag(10)
 			all[0].Write(100)
 		}, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes before the pause", BeforePause, func(all []*fakeredis.Instance) {
+		{"the candidate freezes before the pause", procedure.BeforePause, func(all []*fakeredis.Instance) {
 			all[1].Hang()
 		}, func(all []*fakeredis.Instance) { all[1].Resume() }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes after the step-down", AfterStepDown, func(all []*fakeredis.Instance) {
+		{"the candidate freezes after the step-down", procedure.AfterStepDown, func(all []*fakeredis.Instance) {
 			all[1].Hang()
 		}, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
-		{"the candidate dies after the step-down", AfterStepDown, func(all []*fakeredis.Instance) {
+		{"the candidate dies after the step-down", procedure.AfterStepDown, func(all []*fakeredis.Instance) {
 			all[1].Crash()
 		}, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
 		{
 			"the leader stalls until the pause has expired, and the candidate lags",
-			BeforeStepDown, func(all []*fakeredis.Instance) {
+			procedure.BeforeStepDown, func(all []*fakeredis.Instance) {
 				all[1].SetLag(10)
 				time.Sleep(2 * time.Second)
 			}, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired",
 		},
-		{"the candidate refuses", BeforePromote, func(all []*fakeredis.Instance) {
+		{"the candidate refuses", procedure.BeforePromote, func(all []*fakeredis.Instance) {
 			all[1].Deny("replicaof", "slaveof")
 		}, func(all []*fakeredis.Instance) { all[1].Deny() }, 3 * time.Second, addr(2).String()},
 	} {
@@ -207,7 +208,7 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 				all := w.redis(1)
 				all[0].SetWriteRate(100_000)
 				var fired atomic.Bool
-				w.lead("a", func(p Point) {
+				w.lead("a", func(p procedure.Point) {
 					if p == c.at && fired.CompareAndSwap(false, true) {
 						c.do(all)
 					}
@@ -222,8 +223,8 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 						f.EndReason, c.endReason)
 				}
 				// A master that stepped down may have begun to resync from the candidate.
-				if stepped := c.at == AfterStepDown ||
-					c.at == BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
+				if stepped := c.at == procedure.AfterStepDown ||
+					c.at == procedure.BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
 					t.Errorf("%s: lost %v; want an unknown loss once the master had stepped down, and only then",
 						f.EndReason, f.Loss.Kind)
 				}
@@ -246,12 +247,12 @@ func TestSwitchoverWithoutWritePauseIsRetriedOnce(t *testing.T) {
 				all := w.redis(1)
 				all[0].SetVersion("6.0.16")
 				var handovers atomic.Int32
-				w.lead("a", func(p Point) {
+				w.lead("a", func(p procedure.Point) {
 					switch {
-					case p == BeforeStepDown && handovers.Add(1) <= times:
+					case p == procedure.BeforeStepDown && handovers.Add(1) <= times:
 						all[1].SetLag(100)
 						all[0].Write(100)
-					case p == AfterStepDown: // the link is gone by now
+					case p == procedure.AfterStepDown: // the link is gone by now
 						all[1].SetLag(0)
 					}
 				})
@@ -290,11 +291,11 @@ func TestSwitchoverWithoutWritePauseIsRetriedOnce(t *testing.T) {
 // The leader dies at each point of a switchover. The next leader finishes it or rolls it back, and
 // none of the old master's data is lost.
 func TestNewLeaderResumesSwitchoverAtEveryFailpoint(t *testing.T) {
-	for _, target := range []Point{
-		BeforeFence, AfterFence, BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, BeforePromote,
-		AfterPromote, BeforeSwitch,
-		AfterSwitch, BeforeRecord, AfterRecord, BeforeMove, AfterMove, BeforeSave, AfterSave, BeforeRepoint,
-		AfterRepoint, BeforeEnd,
+	for _, target := range []procedure.Point{
+		procedure.BeforeFence, procedure.AfterFence, procedure.BeforePause, procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck, procedure.BeforePromote,
+		procedure.AfterPromote, procedure.BeforeSwitch,
+		procedure.AfterSwitch, procedure.BeforeRecord, procedure.AfterRecord, procedure.BeforeMove, procedure.AfterMove, procedure.BeforeSave, procedure.AfterSave, procedure.BeforeRepoint,
+		procedure.AfterRepoint, procedure.BeforeEnd,
 	} {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -303,7 +304,7 @@ func TestNewLeaderResumesSwitchoverAtEveryFailpoint(t *testing.T) {
 				var armed, fired atomic.Bool
 				died := make(chan struct{})
 				var end context.CancelFunc
-				end = w.lead("a", func(p Point) {
+				end = w.lead("a", func(p procedure.Point) {
 					if p != target || !armed.Load() || !fired.CompareAndSwap(false, true) {
 						return
 					}
@@ -339,15 +340,15 @@ func TestNewLeaderResumesSwitchoverAtEveryFailpoint(t *testing.T) {
 // The old master dies at each step. If it has not stepped down yet, only a failover can replace it,
 // and one does.
 func TestMasterIsReplacedIfItDiesDuringASwitchover(t *testing.T) {
-	for _, target := range []Point{
-		BeforePause, AfterPause, BeforeStepDown, AfterStepDown, AfterCheck, AfterPromote, AfterSwitch, BeforeMove,
+	for _, target := range []procedure.Point{
+		procedure.BeforePause, procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck, procedure.AfterPromote, procedure.AfterSwitch, procedure.BeforeMove,
 	} {
 		for _, freeze := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, frozen %v", target, freeze), func(t *testing.T) {
 				play(t, func(t *testing.T, w *harness) {
 					all := w.redis(2)
 					var fired atomic.Bool
-					w.lead("a", func(p Point) {
+					w.lead("a", func(p procedure.Point) {
 						if p != target || !fired.CompareAndSwap(false, true) {
 							return
 						}
@@ -384,8 +385,8 @@ func TestSwitchoverIsRolledBackIfGroupIsRemoved(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		var fired atomic.Bool
-		w.lead("a", func(p Point) {
-			if p == AfterStepDown && !fired.Load() {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterStepDown && !fired.Load() {
 				all[1].Hang()
 				w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 				fired.Store(true)
@@ -406,8 +407,8 @@ func TestDemotedMasterIsRestoredIfCandidateHangs(t *testing.T) {
 		all := w.redis(1, "down-after-milliseconds", "30000")
 		var once sync.Once
 		var down atomic.Bool
-		w.lead("a", func(p Point) {
-			if p == AfterStepDown {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterStepDown {
 				once.Do(func() {
 					all[1].Hang()
 					for _, id := range []string{"b", "c"} {
@@ -464,12 +465,12 @@ func TestWriteJustBeforeDemotionIsCountedAsLost(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		all[0].SetVersion("6.0.16")
-		w.lead("a", func(p Point) {
-			if p == BeforeStepDown {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforeStepDown {
 				all[1].SetLag(100)
 				all[0].Write(100)
 			}
-			if p == AfterStepDown { // the link is gone by now
+			if p == procedure.AfterStepDown { // the link is gone by now
 				all[1].SetLag(0)
 			}
 		})
@@ -494,12 +495,12 @@ func TestRollbackReusesConnectionAtMaxClients(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		var began atomic.Pointer[time.Time]
-		w.lead("a", func(p Point) {
-			if p == AfterStepDown {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterStepDown {
 				all[0].SetMaxClients(len(all[0].Clients()))
 				all[1].Crash()
 			}
-			if p == BeforeRollback {
+			if p == procedure.BeforeRollback {
 				began.Store(new(time.Now()))
 			}
 		})
@@ -524,8 +525,8 @@ func TestSwitchoverCompletesIfLeaderAndOldMasterDie(t *testing.T) {
 				var fired atomic.Bool
 				died := make(chan struct{})
 				var end context.CancelFunc
-				end = w.lead("a", func(p Point) {
-					if p != AfterPromote || !fired.CompareAndSwap(false, true) {
+				end = w.lead("a", func(p procedure.Point) {
+					if p != procedure.AfterPromote || !fired.CompareAndSwap(false, true) {
 						return
 					}
 					all[0].Crash()
@@ -566,8 +567,8 @@ func TestNextLeaderDisconnectsClientsOfOldMaster(t *testing.T) {
 		all := w.redis(2)
 		var fired atomic.Bool
 		var end context.CancelFunc
-		end = w.lead("a", func(p Point) {
-			if p == AfterPromote && fired.CompareAndSwap(false, true) {
+		end = w.lead("a", func(p procedure.Point) {
+			if p == procedure.AfterPromote && fired.CompareAndSwap(false, true) {
 				w.depose()
 				end()
 			}
@@ -594,11 +595,11 @@ func TestNextLeaderFinishesInterruptedRollback(t *testing.T) {
 		all := w.redis(1, "down-after-milliseconds", "30000")
 		var hung, fired atomic.Bool
 		var end context.CancelFunc
-		end = w.lead("a", func(p Point) {
+		end = w.lead("a", func(p procedure.Point) {
 			switch {
-			case p == AfterStepDown && hung.CompareAndSwap(false, true):
+			case p == procedure.AfterStepDown && hung.CompareAndSwap(false, true):
 				all[1].Hang()
-			case p == AfterRollback && fired.CompareAndSwap(false, true):
+			case p == procedure.AfterRollback && fired.CompareAndSwap(false, true):
 				w.depose()
 				end()
 			}
@@ -623,8 +624,8 @@ func TestSwitchoverWithoutWritePauseRejectsLaggingCandidate(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		all[0].Deny("client|pause")
-		w.lead("a", func(p Point) {
-			if p == BeforePause {
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforePause {
 				all[1].SetLag(100_000)
 				all[0].Write(100_000)
 			}
@@ -650,14 +651,14 @@ func TestNewLeaderCompletesRetriedSwitchover(t *testing.T) {
 		var tries atomic.Int32
 		died := make(chan struct{})
 		var end context.CancelFunc
-		end = w.lead("a", func(p Point) {
+		end = w.lead("a", func(p procedure.Point) {
 			switch {
-			case p == BeforeStepDown && tries.Add(1) == 1:
+			case p == procedure.BeforeStepDown && tries.Add(1) == 1:
 				all[1].SetLag(100)
 				all[0].Write(100)
-			case p == AfterStepDown:
+			case p == procedure.AfterStepDown:
 				all[1].SetLag(0)
-			case p == AfterPromote:
+			case p == procedure.AfterPromote:
 				w.depose()
 				end()
 				close(died)

@@ -147,6 +147,7 @@ func TestASwitchoverWaitsForBarriers(t *testing.T) {
 		all := w.synchronous()
 		barrier := w.openBarrier()
 		w.mustOrder("a", all[1].Addr())
+		const barrierWait = 100 * time.Millisecond
 		w.pass(barrierWait / 2)
 		if s := all[0].State(); s.Paused || !s.Master {
 			t.Fatalf("the handover began while a barrier connection was open: %+v", s)

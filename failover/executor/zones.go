@@ -16,7 +16,7 @@ func (e *Executor) WithoutZone(
 	zone string,
 ) failover.ZoneLoss {
 	if m.Zone() == zone && ctx.Err() == nil {
-		_, _ = e.measure(ctx, m.Name, nil) // If this fails, the latest observations are good enough.
+		_, _ = e.measure(ctx, m.Name) // If this fails, the latest observations are good enough.
 	}
 	v := e.explainView(s, m)
 	v.AllowOldInfo = true

@@ -1,5 +1,5 @@
 // Package steps defines the actions that the leader can take on a group. Package failover chooses
-// the next step, and failover/executor performs it. The executor logs a step by its type name.
+// the next step, and failover/procedure performs it. A step is logged by its type name.
 package steps
 
 import (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -46,8 +46,8 @@ func (l *testLab) waitExit(n *node) {
 func TestFailoverSurvivesLeaderCrashAtEachFailpoint(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
-	var points []executor.Point
-	for _, p := range executor.Points() {
+	var points []procedure.Point
+	for _, p := range procedure.Points() {
 		// The failover of a crash does not reach the points of adoption and reappointment (see
 		// TestAdoptionAndReappointmentSurviveLeaderCrash) or of a switchover (see
 		// TestSwitchoverSurvivesLeaderFailure).
@@ -58,7 +58,7 @@ func TestFailoverSurvivesLeaderCrashAtEachFailpoint(t *testing.T) {
 		}
 	}
 	half := len(points) / 2
-	for name, points := range map[string][]executor.Point{"first": points[:half], "second": points[half:]} {
+	for name, points := range map[string][]procedure.Point{"first": points[:half], "second": points[half:]} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup(name, groupOptions{})
@@ -76,7 +76,7 @@ func TestFailoverSurvivesLeaderCrashAtEachFailpoint(t *testing.T) {
 
 // leaderDiesAt runs one failover in which the leader n exits at point p, and returns the new
 // master.
-func (s *group) leaderDiesAt(n *node, p executor.Point, master *server) *server {
+func (s *group) leaderDiesAt(n *node, p procedure.Point, master *server) *server {
 	s.t.Helper()
 	s.t.Logf("point %s, leader %s, master %s", p, n.Name(), master.Name())
 	s.arm(n, string(p))
@@ -109,10 +109,10 @@ func TestFailoverRollbackSurvivesLeaderCrash(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("putback", groupOptions{})
 	master := s.Servers[0]
-	for _, p := range []executor.Point{executor.BeforeDemote, executor.AfterDemote} {
+	for _, p := range []procedure.Point{procedure.BeforeDemote, procedure.AfterDemote} {
 		l.armAll(string(p))
 		first := l.Nodes[0]
-		l.arm(first, string(executor.AfterPromote))
+		l.arm(first, string(procedure.AfterPromote))
 		l.must(master.Freeze())
 		l.waitExit(first)
 		l.must(master.Thaw())
@@ -134,14 +134,14 @@ func TestAdoptionAndReappointmentSurviveLeaderCrash(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("byhand", groupOptions{})
 	master, other := s.Servers[0], s.Servers[1]
-	for _, p := range []executor.Point{executor.BeforeReappoint, executor.AfterReappoint} {
+	for _, p := range []procedure.Point{procedure.BeforeReappoint, procedure.AfterReappoint} {
 		l.armAll(string(p))
 		// Use an address without a server. As a replica of one of its own replicas, the master
 		// would be in sync with itself.
 		l.must(master.Client.Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
 		s.waitSettledDespiteCrashes(1, master)
 	}
-	for _, p := range []executor.Point{executor.BeforeAdopt, executor.AfterAdopt} {
+	for _, p := range []procedure.Point{procedure.BeforeAdopt, procedure.AfterAdopt} {
 		// Otherwise nothing would prove that the new master was one of the replicas, and the group
 		// would be held.
 		s.waitReplIDKnown(master)
@@ -229,7 +229,7 @@ func TestStaleCommandOfThawedLeaderHasNoEffect(t *testing.T) {
 	s := l.newGroup("asleep", groupOptions{})
 	master := s.Servers[0]
 	sleeper := l.Nodes[0]
-	l.arm(sleeper, string(executor.AfterFence)+":freeze")
+	l.arm(sleeper, string(procedure.AfterFence)+":freeze")
 	l.must(master.Kill())
 	awake := s.withoutNode(sleeper)
 	to := awake.waitNewMaster(master)

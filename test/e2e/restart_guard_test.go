@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
-	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -236,7 +236,7 @@ func TestCrashAfterFailoverSurvivesLeaderCrash(t *testing.T) {
 	s := l.newGroup("quick", groupOptions{downAfter: 20 * time.Second})
 	s.setCrashAfter(200)
 	master := s.Servers[0]
-	s.arm(l.Nodes[0], string(executor.AfterPromote))
+	s.arm(l.Nodes[0], string(procedure.AfterPromote))
 	began := time.Now()
 	l.must(master.Kill())
 	l.waitExit(l.Nodes[0])

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -169,13 +169,13 @@ func TestSwitchoverLosesNoAcknowledgedWrite(t *testing.T) {
 func TestSwitchoverSurvivesLeaderFailure(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
-	for name, points := range map[string][]executor.Point{
+	for name, points := range map[string][]procedure.Point{
 		"early": {
-			executor.BeforePause, executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown,
-			executor.AfterCheck, executor.BeforePromote,
+			procedure.BeforePause, procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown,
+			procedure.AfterCheck, procedure.BeforePromote,
 		},
 		"late": {
-			executor.AfterPromote, executor.BeforeSwitch, executor.AfterSwitch, executor.BeforeMove, executor.AfterMove,
+			procedure.AfterPromote, procedure.BeforeSwitch, procedure.AfterSwitch, procedure.BeforeMove, procedure.AfterMove,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -226,9 +226,9 @@ func (s *group) switchOverAndFailLeader(w *app, n *node, point string) {
 func TestSwitchoverSurvivesInstanceFailure(t *testing.T) {
 	tier.Extended(t)
 	t.Parallel()
-	points := []executor.Point{
-		executor.AfterPause, executor.BeforeStepDown, executor.AfterStepDown, executor.AfterCheck,
-		executor.BeforePromote, executor.AfterPromote, executor.BeforeSwitch,
+	points := []procedure.Point{
+		procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck,
+		procedure.BeforePromote, procedure.AfterPromote, procedure.BeforeSwitch,
 	}
 	for _, name := range []string{"candidate", "master"} {
 		t.Run(name, func(t *testing.T) {
@@ -251,7 +251,7 @@ func TestSwitchoverSurvivesInstanceFailure(t *testing.T) {
 // switchOverAndFailInstance freezes the leader at a point, kills or freezes an instance, and thaws the leader
 // before it can lose leadership. The instance is the old master if old is true, and otherwise the
 // candidate. It returns the resulting master.
-func (s *group) switchOverAndFailInstance(w *app, n *node, p executor.Point, master *server, old, freeze bool) *server {
+func (s *group) switchOverAndFailInstance(w *app, n *node, p procedure.Point, master *server, old, freeze bool) *server {
 	s.t.Helper()
 	began := time.Now()
 	s.arm(n, string(p)+":freeze")
@@ -271,7 +271,7 @@ func (s *group) switchOverAndFailInstance(w *app, n *node, p executor.Point, mas
 		follower.switchover(id, lab.Address(candidate.At))
 	}()
 	s.waitFrozen(n)
-	if old && p == executor.AfterPause {
+	if old && p == procedure.AfterPause {
 		s.waitCaughtUp(master, candidate)
 	}
 	if freeze {
@@ -314,7 +314,7 @@ func TestSwitchoverRollbackSurvivesLeaderFailure(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("rollback", groupOptions{})
 	w := s.newWatchingApp()
-	for _, p := range []executor.Point{executor.BeforeRollback, executor.AfterRollback} {
+	for _, p := range []procedure.Point{procedure.BeforeRollback, procedure.AfterRollback} {
 		for _, how := range []string{"", ":freeze"} {
 			s.failLeaderDuringRollback(w, l.Nodes[0], string(p)+how)
 			if t.Failed() {
@@ -328,7 +328,7 @@ func (s *group) failLeaderDuringRollback(w *app, n *node, point string) {
 	s.t.Helper()
 	began := time.Now()
 	master, candidate := s.Servers[0], s.Servers[1]
-	s.arm(n, string(executor.AfterStepDown)+":freeze,"+point)
+	s.arm(n, string(procedure.AfterStepDown)+":freeze,"+point)
 	awake := s.withoutNode(n)
 	ordered := make(chan struct{})
 	go func() {
@@ -361,7 +361,7 @@ func (s *group) failLeaderDuringRollback(w *app, n *node, point string) {
 // The test has a real time limit, so it is not parallel: only its two subtests run together.
 func TestLateCommandAfterSwitchoverRollbackIsCorrected(t *testing.T) {
 	tier.Extended(t)
-	for _, point := range []executor.Point{executor.BeforeStepDown, executor.BeforePromote} {
+	for _, point := range []procedure.Point{procedure.BeforeStepDown, procedure.BeforePromote} {
 		t.Run(string(point), func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup("late", groupOptions{downAfter: 20 * time.Second})
@@ -381,14 +381,14 @@ func TestLateCommandAfterSwitchoverRollbackIsCorrected(t *testing.T) {
 
 // freezeDuringSwitchover freezes an instance for a duration, just before a switchover sends it a
 // command. It returns the resulting master.
-func (s *group) freezeDuringSwitchover(w *app, n *node, p executor.Point, master *server, still time.Duration) *server {
+func (s *group) freezeDuringSwitchover(w *app, n *node, p procedure.Point, master *server, still time.Duration) *server {
 	s.t.Helper()
 	candidate := s.Servers[1]
 	if candidate == master {
 		candidate = s.Servers[0]
 	}
 	v := master
-	if p == executor.BeforePromote {
+	if p == procedure.BeforePromote {
 		v = candidate
 	}
 	s.arm(n, string(p)+":freeze")

@@ -127,22 +127,22 @@ var mutants = []mutant{
 		"case v.MasterInDoubt():", "case m.IsODown():",
 	},
 	{
-		"a leader reconfigures instances without confirming its leadership", "failover/executor/control.go",
-		"d.e.passPoint(BeforeFence)\n\tif err := d.verifyLeadership(ctx); err != nil {\n\t\treturn nil, err\n\t}",
-		"d.e.passPoint(BeforeFence)",
+		"a leader reconfigures instances without confirming its leadership", "failover/procedure/control.go",
+		"x.o.OnPoint(BeforeFence)\n\tif err := x.verifyLeadership(ctx); err != nil {\n\t\treturn nil, err\n\t}",
+		"x.o.OnPoint(BeforeFence)",
 	},
 	{
 		"a switchover promotes a replica that is missing the old master's last writes",
-		"failover/executor/switchover.go",
+		"failover/procedure/switchover.go",
 		"h.waitForCatchUp(ctx, h.limits.FinalCheck)", "h.readBoth(ctx)",
 	},
 
 	{
-		"a replica joins the in-sync set without the lock-out of outdated proxies", "failover/executor/sync_set.go",
+		"a replica joins the in-sync set without the lock-out of outdated proxies", "failover/procedure/sync_set.go",
 		"return !redisconn.IsBarrierOf(name, step.Set.Version)", "return false",
 	},
 	{
-		"a replica becomes a member before it has the master's offset", "failover/executor/sync_set.go",
+		"a replica becomes a member before it has the master's offset", "failover/procedure/sync_set.go",
 		"if candidates.CaughtUp(master, info) {", "if candidates.CaughtUp(info, info) {",
 	},
 	{

@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/resp"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/doctor"
-	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
@@ -86,7 +86,7 @@ func (c executorDialer) dial(
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	name string,
-) (executor.Conn, error) {
+) (procedure.Conn, error) {
 	conn, err := c.dialer.Dial(ctx, redisconn.TargetOf(m, a), name)
 	if err != nil {
 		return nil, err

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 )
 
 // exitSimulated is the exit code of Redis Sentinel after a simulated failure.
@@ -28,8 +28,8 @@ func (c *failureSimulator) arm(afterElection, afterPromotion bool) {
 
 // onPoint is called at each point of a failover, and exits the process if that point is armed.
 // Committing the start of the failover corresponds to winning Redis Sentinel's election.
-func (c *failureSimulator) onPoint(p executor.Point) {
-	due := p == executor.AfterBegin && c.afterElection.Load() || p == executor.AfterPromote && c.afterPromotion.Load()
+func (c *failureSimulator) onPoint(p procedure.Point) {
+	due := p == procedure.AfterBegin && c.afterElection.Load() || p == procedure.AfterPromote && c.afterPromotion.Load()
 	if !due {
 		return
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/preflight"
-	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -24,9 +24,9 @@ const (
 // If no master responds, Find queries the known replicas. It accepts the configured address if a
 // replica has replicated from that address, which proves that it was the master's. It also accepts
 // the address if Sentinels monitor a replica, and leaves the decision to those Sentinels.
-func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
+func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) procedure.Found {
 	at, seen, missing := Locate(ctx, i, m.Address, m.Options)
-	found := executor.Found{
+	found := procedure.Found{
 		Address: at, NotFoundReason: missing, NoMasterResponds: missing != "" && seen.AuthRejected == "" &&
 			!seen.IsSentinel,
 	}
@@ -39,7 +39,7 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) executor.Found {
 			its, err := i.Inspect(hop, in.Addr, m.Options)
 			cancel()
 			if err == nil && its.Info != nil && (lineage.WasLinkedToMaster(m, its.Info) || len(its.Sentinels) > 0) {
-				found, at, seen = executor.Found{Address: m.Address}, in.Addr, its
+				found, at, seen = procedure.Found{Address: m.Address}, in.Addr, its
 				break
 			}
 		}

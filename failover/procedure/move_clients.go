@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"context"
@@ -21,7 +21,7 @@ const (
 	connsPerRoundTrip = 100
 )
 
-// maxMoveAttempts limits the attempts of one pass of [duties.moveClients]. The delays between them add
+// maxMoveAttempts limits the attempts of one pass of [execution.moveClients]. The delays between them add
 // up to about 5 s.
 const maxMoveAttempts = 10
 
@@ -30,34 +30,34 @@ const maxMoveAttempts = 10
 // Redis, or the failure of the last attempt, is recorded in the step and is not returned as an error.
 // If some nodes did not know of the switch yet and may have sent clients back, moveClients notes in
 // the memory that a second pass is needed.
-func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
-	mem := &s.memory.Move
+func (x *execution) moveClients(ctx context.Context, m *raftfsm.Master, f *raftfsm.Failover) error {
+	mem := &x.group.memory.Move
 	again := mem.Epoch == f.Epoch
 	if !again {
-		s.lastClient = 0
+		x.group.lastClient = 0
 	}
-	t, began := &stepLog{group: s, f: f}, time.Now()
-	d.e.passPoint(BeforeMove)
-	closed, err := d.disconnectClients(ctx, s, m, f.From, again)
-	d.e.passPoint(AfterMove)
+	t, began := &stepLog{x: x, f: f}, x.clock.Now()
+	x.o.OnPoint(BeforeMove)
+	closed, err := x.disconnectClients(ctx, m, f.From, again)
+	x.o.OnPoint(AfterMove)
 	if _, failed := splitRefusal(err); failed != nil && mem.Failures+1 < maxMoveAttempts {
 		mem.Failures++
-		mem.RetryAt = time.Now().Add(backoff(mem.Failures))
-		d.e.o.Log.Warn("cannot disconnect the clients from the old master; retrying", "master", m.Name,
+		mem.RetryAt = x.clock.Now().Add(backoff(mem.Failures))
+		x.log.Warn("cannot disconnect the clients from the old master; retrying", "master", m.Name,
 			"epoch", f.Epoch, "instance", f.From.String(), "closed", closed, "error", err)
 		return nil
 	}
-	*mem = observed.Move{Epoch: f.Epoch, Early: !again && len(d.e.o.Cluster.Behind(f.SwitchedIndex)) > 0}
+	*mem = observed.Move{Epoch: f.Epoch, Early: !again && len(x.cluster.Behind(f.SwitchedIndex)) > 0}
 	if _, failed := splitRefusal(err); again && closed == 0 && failed == nil {
 		return nil
 	}
 	detail := fmt.Sprintf("%d connections closed", closed)
 	if err != nil {
 		detail += "; " + err.Error()
-		d.e.o.Log.Warn("cannot disconnect all clients from the old master", "master", m.Name, "epoch", f.Epoch,
+		x.log.Warn("cannot disconnect all clients from the old master", "master", m.Name, "epoch", f.Epoch,
 			"instance", f.From.String(), "closed", closed, "error", err)
 	}
-	return d.recordStep(ctx, s, f, t.newStep(raftfsm.StepMove, f.From, began, detail))
+	return x.recordStep(ctx, f, t.newStep(raftfsm.StepMove, f.From, began, detail))
 }
 
 // disconnectClients lifts the write pause on a former master, which rejects the waiting writes, and
@@ -65,41 +65,40 @@ func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f
 // second pass, with again set, closes only the connections opened since the first. If the instance
 // refuses to list its clients, the nodes' connections are closed too. It does nothing if the
 // instance is not a replica.
-func (d *duties) disconnectClients(
+func (x *execution) disconnectClients(
 	ctx context.Context,
-	s *group,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	again bool,
 ) (closed int, err error) {
-	c, info, err := d.openControl(ctx, s, m, a)
+	c, info, err := x.openControl(ctx, m, a)
 	if err != nil {
 		return 0, err
 	}
-	defer s.keepConn(a, c)
+	defer x.group.keepConn(a, c)
 	if info.Role != raftfsm.RoleReplica {
 		return 0, nil // its demotion will disconnect the clients
 	}
-	within, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+	within, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
 	if err := c.Unpause(within); err != nil {
-		d.e.o.Log.Debug("not unpaused", "master", m.Name, "instance", a.String(), "error", err)
+		x.log.Debug("not unpaused", "master", m.Name, "instance", a.String(), "error", err)
 	}
 	ids, err := c.Applications(within)
-	ids = slices.DeleteFunc(ids, func(id int64) bool { return id <= s.lastClient })
+	ids = slices.DeleteFunc(ids, func(id int64) bool { return id <= x.group.lastClient })
 	// without a client list, close the nodes' connections too; they reconnect
 	if refused, _ := splitRefusal(err); refused != nil {
 		closed, err = c.KillAll(within)
 	} else if err == nil {
-		perConn := moveTimePerConn + d.e.allowance(a)/connsPerRoundTrip
-		all, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a)+time.Duration(len(ids))*perConn)
+		perConn := moveTimePerConn + x.instances.Allowance(a)/connsPerRoundTrip
+		all, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a)+time.Duration(len(ids))*perConn)
 		defer cancel()
 		if closed, err = c.KillClients(all, ids, movePause); err == nil {
-			s.lastClient = slices.Max(append(ids, s.lastClient)) // client IDs only increase
+			x.group.lastClient = slices.Max(append(ids, x.group.lastClient)) // client IDs only increase
 		}
 	}
 	if _, failed := splitRefusal(err); again || failed != nil {
 		return closed, err
 	}
-	return closed, errors.Join(err, d.saveConfig(ctx, a, c))
+	return closed, errors.Join(err, x.saveConfig(ctx, a, c))
 }

@@ -1,10 +1,9 @@
-package executor
+package procedure
 
 import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -26,18 +25,18 @@ func (h *handover) awaitProxies(ctx context.Context) {
 	if h.m.Sync == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxDrainWaits*h.limits.ReplyWait+h.limits.MasterExchange)
+	ctx, cancel := h.clock.WithTimeout(ctx, maxDrainWaits*h.limits.ReplyWait+h.limits.MasterExchange)
 	defer cancel()
 	var left map[int64]string
 	var err error
 	for range maxDrainWaits {
-		left, err = awaitBarriersGone(ctx, h.old, h.limits.ReplyWait, func(string) bool { return true })
+		left, err = h.awaitBarriersGone(ctx, h.old, h.limits.ReplyWait, func(string) bool { return true })
 		if err != nil || len(left) == 0 || !h.isPlanned() || !h.isProxyDraining(ctx) {
 			break
 		}
 	}
 	if err != nil || len(left) > 0 {
-		h.d.e.o.Log.Warn("some proxies may not have released their replies before the handover", "master", h.m.Name,
+		h.log.Warn("some proxies may not have released their replies before the handover", "master", h.m.Name,
 			"clients", slices.Sorted(maps.Values(left)), "error", err)
 	}
 }
@@ -57,16 +56,16 @@ func (h *handover) isProxyDraining(ctx context.Context) bool {
 // because it discards them when it steps down. A reply to a pop is the only copy of a job. The
 // handover is safe whether or not the clients get their replies.
 func (h *handover) awaitReplies(ctx context.Context, receiving []int64) {
-	for until := time.Now().Add(h.limits.ReplyWait); len(receiving) > 0; time.Sleep(catchUpPollInterval) {
-		within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
+	for until := h.clock.Now().Add(h.limits.ReplyWait); len(receiving) > 0; h.clock.Sleep(catchUpPollInterval) {
+		within, cancel := h.clock.WithTimeout(ctx, h.limits.MasterExchange)
 		still, err := h.old.Receiving(within)
 		cancel()
 		receiving = slices.DeleteFunc(receiving, func(id int64) bool { return !slices.Contains(still, id) })
 		if err != nil || len(receiving) == 0 {
 			return
 		}
-		if !time.Now().Before(until) {
-			h.d.e.o.Log.Warn("some clients read too slowly to get their last replies before the handover",
+		if !h.clock.Now().Before(until) {
+			h.log.Warn("some clients read too slowly to get their last replies before the handover",
 				"master", h.m.Name, "clients", len(receiving))
 			return
 		}

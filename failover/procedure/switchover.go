@@ -1,10 +1,9 @@
-package executor
+package procedure
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	// exchangeTimeout limits an optional exchange or lookup while clients may be waiting.
+	// exchangeTimeout limits an optional exchange while clients may be waiting.
 	exchangeTimeout = 300 * time.Millisecond
 	// catchUpPollInterval is the interval between two readings of both instances while clients are
 	// waiting.
@@ -29,8 +28,7 @@ const (
 // losing writes. Nothing is committed while clients wait. The attempt can be interrupted at any
 // point, and the next leader continues from the INFO of the two instances.
 type handover struct {
-	d         *duties
-	s         *group
+	*execution
 	m         *raftfsm.Master
 	f         *raftfsm.Failover
 	t         *stepLog
@@ -56,21 +54,22 @@ type infoPair struct{ old, cand *detector.Info }
 // switchOver continues a switchover from its current stage until the switch is committed, or rolls
 // it back. A successful rollback returns nil. If unpaused writes made the handover fail, it tries
 // once more.
-func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
-	if s.begunEpoch != f.Epoch {
-		d.e.o.Log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
-		d.lockOutAll(ctx, s, m)
+func (x *execution) switchOver(ctx context.Context, m *raftfsm.Master, f *raftfsm.Failover) error {
+	if x.group.begunEpoch != f.Epoch {
+		x.log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
+		x.lockOutAll(ctx, m)
 	}
-	h := &handover{d: d, s: s, m: m, f: f, t: &stepLog{group: s, f: f}, limits: d.e.routeTo(m, f.To).SwitchoverLimits()}
+	limits := routeTo(x.instances.Observe, m, f.To).SwitchoverLimits()
+	h := &handover{execution: x, m: m, f: f, t: &stepLog{x: x, f: f}, limits: limits}
 	defer h.keepConns()
 	both, err := h.connect(ctx)
 	// A handover that has begun must continue without delay.
 	if err == nil && m.Options.ReplicateUsers && h.stayedMaster && !h.isPromoted(both.cand) {
-		if err = d.e.syncUsers(ctx, m, f.To); err == nil {
+		if err = x.o.SyncUsers(ctx, m, f.To); err == nil {
 			both, err = h.readBoth(ctx)
 		}
 	}
-	if err == nil && !d.isStillWanted(s, f) {
+	if err == nil && !x.isStillWanted(f) {
 		return nil
 	}
 	var promoted *detector.Info
@@ -87,15 +86,15 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 		return ctx.Err()
 	case err != nil:
 		h.unpauseIfMaster(ctx)
-		return d.rollBack(ctx, s, m, f, h, err.Error())
+		return x.rollBack(ctx, m, f, h, err.Error())
 	}
-	began := time.Now()
-	if switched, err := d.switchMaster(ctx, s, f, promoted, h.t); !switched || err != nil {
+	began := x.clock.Now()
+	if switched, err := x.switchMaster(ctx, f, promoted, h.t); !switched || err != nil {
 		return err
 	}
 	step := h.t.newStep(raftfsm.StepSwitch, f.To, began, "")
-	h.unpauseWrites(ctx)
-	return d.recordStep(ctx, s, f, step)
+	h.unpause(ctx)
+	return x.recordStep(ctx, f, step)
 }
 
 // tryHandOver attempts a lossless handover in an automatic failover, when this node can still reach
@@ -105,24 +104,23 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 //
 // If the old master has stepped down with unpaused writes that the candidate is missing,
 // tryHandOver promotes it back, so that a later demotion can count and save those writes.
-func (d *duties) tryHandOver(
+func (x *execution) tryHandOver(
 	ctx context.Context,
-	s *group,
 	m *raftfsm.Master,
 	f *raftfsm.Failover,
 	cand Conn,
 	t *stepLog,
 ) (Conn, *detector.Info) {
-	h := &handover{d: d, s: s, m: m, f: f, t: t, cand: cand, limits: candidates.FailoverLimits()}
-	short, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	h := &handover{execution: x, m: m, f: f, t: t, cand: cand, limits: candidates.FailoverLimits()}
+	short, cancel := x.clock.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	old, is, err := d.openControl(short, s, m, f.From)
+	old, is, err := x.openControl(short, m, f.From)
 	if err != nil {
 		return cand, nil
 	}
 	h.old = old
-	defer s.keepConn(f.From, old)
-	candInfo, err := readInfo(ctx, cand, h.limits.CandidateExchange)
+	defer x.group.keepConn(f.From, old)
+	candInfo, err := x.readInfo(ctx, cand, h.limits.CandidateExchange)
 	if err == nil {
 		candInfo, err = h.proceed(ctx, infoPair{is, candInfo})
 	}
@@ -132,11 +130,11 @@ func (d *duties) tryHandOver(
 	// As a replica, the old master would resync from the candidate. Promote it again, so that it is
 	// demoted later, when its writes can be counted and saved.
 	if errors.Is(err, errUnpausedWrites) && h.steppedDown {
-		_, backErr := d.sendPromote(ctx, f.From, old)
+		_, backErr := x.sendPromote(ctx, f.From, old)
 		err = errors.Join(err, backErr)
 	}
 	h.unpauseIfMaster(ctx)
-	d.e.o.Log.Info("the old master did not hand over cleanly; writes may be lost", "master", s.name, "epoch", f.Epoch,
+	x.log.Info("the old master did not hand over cleanly; writes may be lost", "master", x.group.name, "epoch", f.Epoch,
 		"instance", f.From.String(), "error", err)
 	return h.cand, nil
 }
@@ -147,11 +145,11 @@ func (d *duties) tryHandOver(
 func (h *handover) connect(ctx context.Context) (infoPair, error) {
 	var both infoPair
 	var oldErr, candErr error
-	began := time.Now()
-	var each sync.WaitGroup
-	each.Go(func() { h.old, both.old, oldErr = h.d.openControl(ctx, h.s, h.m, h.f.From) })
-	each.Go(func() { h.cand, both.cand, candErr = h.d.openControl(ctx, h.s, h.m, h.f.To) })
-	each.Wait()
+	began := h.clock.Now()
+	h.o.Workers.All(
+		func() { h.old, both.old, oldErr = h.openControl(ctx, h.m, h.f.From) },
+		func() { h.cand, both.cand, candErr = h.openControl(ctx, h.m, h.f.To) },
+	)
 	h.stayedMaster = oldErr == nil && both.old.Role == raftfsm.RoleMaster
 	if candErr != nil {
 		return both, fmt.Errorf("candidate %s cannot be reached: %w", h.f.To, candErr)
@@ -159,23 +157,23 @@ func (h *handover) connect(ctx context.Context) (infoPair, error) {
 	if oldErr != nil && !h.isPromoted(both.cand) {
 		return both, fmt.Errorf("master %s cannot be reached: %w", h.f.From, oldErr)
 	}
-	h.t.add(raftfsm.StepFence, h.f.To, began, h.s.lockoutDetail(h.f.To))
+	h.t.add(raftfsm.StepFence, h.f.To, began, h.group.lockoutDetail(h.f.To))
 	return both, nil
 }
 
 // isPromoted reports whether the candidate's INFO shows that it has been promoted from this group.
 func (h *handover) isPromoted(is *detector.Info) bool {
-	already, _ := candidates.CheckPromotable(h.d.viewOf(h.s, h.d.e.o.Cluster.State(), h.m), h.f.To, is)
+	already, _ := candidates.CheckPromotable(h.group.View(h.cluster.State(), h.m), h.f.To, is)
 	return already
 }
 
 // keepConns returns both connections to the group for later steps.
 func (h *handover) keepConns() {
 	if h.old != nil {
-		h.s.keepConn(h.f.From, h.old)
+		h.group.keepConn(h.f.From, h.old)
 	}
 	if h.cand != nil {
-		h.s.keepConn(h.f.To, h.cand)
+		h.group.keepConn(h.f.To, h.cand)
 	}
 	h.old, h.cand = nil, nil
 }
@@ -192,7 +190,7 @@ func (h *handover) proceed(ctx context.Context, both infoPair) (*detector.Info, 
 	if h.isPromoted(both.cand) {
 		return both.cand, nil
 	}
-	stage, why := candidates.StageOf(h.d.viewOf(h.s, h.d.e.o.Cluster.State(), h.m), h.f, both.old, both.cand)
+	stage, why := candidates.StageOf(h.group.View(h.cluster.State(), h.m), h.f, both.old, both.cand)
 	if why != "" {
 		return nil, errors.New(why)
 	}
@@ -211,7 +209,7 @@ func (h *handover) proceed(ctx context.Context, both infoPair) (*detector.Info, 
 		h.steppedDown = true
 	case candidates.StageDiverged: // already handled, because this stage always has a reason
 	}
-	began := time.Now()
+	began := h.clock.Now()
 	last, err := h.waitForCatchUp(ctx, h.limits.FinalCheck)
 	if err != nil {
 		return nil, fmt.Errorf("after master %s had stepped down: %w", h.f.From, err)
@@ -221,8 +219,8 @@ func (h *handover) proceed(ctx context.Context, both infoPair) (*detector.Info, 
 	}
 	h.t.add(raftfsm.StepCheck, h.f.To, began,
 		fmt.Sprintf("has all of replication history %s up to offset %d", last.old.ReplID, last.old.Offset))
-	h.d.e.passPoint(AfterCheck)
-	return h.promote(ctx)
+	h.o.OnPoint(AfterCheck)
+	return h.promoteOrConfirm(ctx)
 }
 
 // errUnpausedWrites means that the candidate could not catch up because writes could not be paused.
@@ -235,19 +233,19 @@ var errUnpausedWrites = errors.New(
 // If max-wait expires first, it returns why. During the wait, no client is blocked and both
 // instances have their original roles.
 func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err error) {
-	h.d.e.o.Log.Info("retrying the switchover", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
+	h.log.Info("retrying the switchover", "master", h.group.name, "epoch", h.f.Epoch, "reason", why.Error())
 	if h.steppedDown {
-		began := time.Now()
-		info, err := h.d.sendPromote(ctx, h.f.From, h.old)
+		began := h.clock.Now()
+		info, err := h.sendPromote(ctx, h.f.From, h.old)
 		if err != nil {
 			return both, errors.Join(why, err)
 		}
 		h.steppedDown = false
-		h.s.recordInfo(h.f.From, info)
+		h.group.recordInfo(h.f.From, info)
 		h.t.add(raftfsm.StepPromote, h.f.From, began,
 			"promoted back to master before retrying the switchover: "+why.Error())
 	}
-	until := h.s.memory.Open.Since.Add(time.Duration(h.f.MaxWaitMs) * time.Millisecond)
+	until := h.group.memory.Open.Since.Add(time.Duration(h.f.MaxWaitMs) * time.Millisecond)
 	for {
 		if both, err = h.readBoth(ctx); err != nil {
 			return both, err
@@ -255,12 +253,12 @@ func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err
 		switch {
 		case both.cand.MasterLinkUp && candidates.CaughtUp(both.old, both.cand):
 			return both, nil
-		case !time.Now().Before(until):
+		case !h.clock.Now().Before(until):
 			return both, why
 		case ctx.Err() != nil:
 			return both, ctx.Err()
 		}
-		time.Sleep(retryPollInterval)
+		h.clock.Sleep(retryPollInterval)
 	}
 }
 
@@ -269,7 +267,7 @@ func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err
 // that the candidate was promoted from this group. A probe may never see this short history, so its
 // lineage branch is committed here too.
 func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error {
-	st := h.d.e.o.Cluster.State()
+	st := h.cluster.State()
 	m, ok := st.Master(h.m.Name)
 	if !ok {
 		return errChanged
@@ -279,10 +277,10 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 		return nil
 	}
 	var branch *raftlogv1.Branch
-	if b, missing := lineage.MasterBranch(h.d.viewOf(h.s, st, m), old); missing {
+	if b, missing := lineage.MasterBranch(h.group.View(st, m), old); missing {
 		branch = b.Proto()
 	}
-	_, err := h.d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+	_, err := h.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: m.Name, Generation: m.Generation, Branch: branch, Instances: []*raftlogv1.InstanceFacts{{
 			Address: h.f.From.Proto(), RunId: sanitize(old.RunID), Role: old.Role, ReplId: sanitize(old.ReplID),
 			ReplId2:      sanitize(old.ReplID2),
@@ -295,7 +293,7 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 // stepDown pauses writes, waits for the candidate to catch up, and makes the old master
 // a replica of the candidate. It does not lift the pause, even after an error.
 func (h *handover) stepDown(ctx context.Context, old *detector.Info) error {
-	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
+	to := h.instances.ReplicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.prepareNonMember(ctx); err != nil {
 		return err
 	}
@@ -307,22 +305,22 @@ func (h *handover) stepDown(ctx context.Context, old *detector.Info) error {
 	h.awaitReplies(ctx, receiving)
 	// This is needed even without a pause. Any writes that the candidate is missing must already be
 	// in transit, or the old master would lose them in a resync.
-	began := time.Now()
+	began := h.clock.Now()
 	if _, err := h.waitForCatchUp(ctx, h.limits.CatchUp); err != nil {
 		return err
 	}
 	h.t.add(raftfsm.StepLevel, h.f.To, began, "")
-	began = time.Now()
-	h.d.e.passPoint(BeforeStepDown)
-	if h.paused && time.Until(h.pausedUntil) < h.limits.Reserve {
+	began = h.clock.Now()
+	h.o.OnPoint(BeforeStepDown)
+	if h.paused && h.pausedUntil.Sub(h.clock.Now()) < h.limits.Reserve {
 		return fmt.Errorf("the write pause on master %s has almost expired because this node stalled or a link is slow",
 			h.f.From)
 	}
-	within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
+	within, cancel := h.clock.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
 	had, err := h.old.Demote(within, to)
 	h.maxOldOffset = max(h.maxOldOffset, had)
-	h.d.e.passPoint(AfterStepDown)
+	h.o.OnPoint(AfterStepDown)
 	_, refused := errors.AsType[redisconn.ReplyError](err)
 	h.stayedMaster, h.steppedDown = refused, !refused
 	if err != nil {
@@ -335,9 +333,9 @@ func (h *handover) stepDown(ctx context.Context, old *detector.Info) error {
 // pause pauses writes on the old master. A refusal is not an error: writes then fail briefly during
 // the handover instead of waiting. pause returns the clients to pass to awaitReplies.
 func (h *handover) pause(ctx context.Context, old *detector.Info) (receiving []int64, err error) {
-	began := time.Now()
-	h.d.e.passPoint(BeforePause)
-	within, cancel := context.WithTimeout(ctx, h.limits.MasterExchange)
+	began := h.clock.Now()
+	h.o.OnPoint(BeforePause)
+	within, cancel := h.clock.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
 	h.pausedUntil = began.Add(h.limits.Lease)
 	if h.isPlanned() && h.m.Sync == nil && old.Clients.Connected <= maxListedClients {
@@ -345,7 +343,7 @@ func (h *handover) pause(ctx context.Context, old *detector.Info) (receiving []i
 	} else {
 		err = h.old.PauseWrites(within, h.limits.Lease)
 	}
-	h.d.e.passPoint(AfterPause)
+	h.o.OnPoint(AfterPause)
 	detail := ""
 	if refusal, refused := errors.AsType[redisconn.ReplyError](err); refused {
 		detail = "writes fail instead of waiting because CLIENT PAUSE WRITE is unavailable (Redis before 6.2, or no ACL permission): " + refusal.Text
@@ -360,7 +358,7 @@ func (h *handover) pause(ctx context.Context, old *detector.Info) (receiving []i
 // waitForCatchUp polls both instances until the candidate has all the data that the old master was
 // ever seen to have. It fails after the given limit.
 func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (infoPair, error) {
-	until := time.Now().Add(limit)
+	until := h.clock.Now().Add(limit)
 	for {
 		last, err := h.readBoth(ctx)
 		if err != nil {
@@ -370,7 +368,7 @@ func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (inf
 		switch {
 		case candidates.CaughtUp(last.old, last.cand) && last.cand.Offset >= h.maxOldOffset:
 			return last, nil
-		case !time.Now().Before(until):
+		case !h.clock.Now().Before(until):
 			err = fmt.Errorf("candidate %s has only reached offset %d of %d after %s", h.f.To, last.cand.Offset,
 				h.maxOldOffset, limit)
 			if h.unpausable {
@@ -378,45 +376,45 @@ func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (inf
 			}
 			return last, err
 		}
-		time.Sleep(catchUpPollInterval)
+		h.clock.Sleep(catchUpPollInterval)
 	}
 }
 
 // readBoth reads the INFO of the old master and then of the candidate, so that the candidate has
 // had time to reach the offset that the old master reported.
 func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
-	if both.old, err = readInfo(ctx, h.old, h.limits.MasterExchange); err != nil {
+	if both.old, err = h.readInfo(ctx, h.old, h.limits.MasterExchange); err != nil {
 		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
-	if both.cand, err = readInfo(ctx, h.cand, h.limits.CandidateExchange); err != nil {
+	if both.cand, err = h.readInfo(ctx, h.cand, h.limits.CandidateExchange); err != nil {
 		return both, fmt.Errorf("candidate %s does not respond: %w", h.f.To, err)
 	}
 	return both, nil
 }
 
 // readInfo reads the INFO of the instance behind c, within the given limit.
-func readInfo(ctx context.Context, c Conn, limit time.Duration) (*detector.Info, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (x *execution) readInfo(ctx context.Context, c Conn, limit time.Duration) (*detector.Info, error) {
+	ctx, cancel := x.clock.WithTimeout(ctx, limit)
 	defer cancel()
 	return c.Info(ctx)
 }
 
-// promote makes the candidate a master. If the command fails, it reconnects to check whether the
-// promotion took effect and only the reply was lost.
-func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
-	began := time.Now()
-	h.d.e.passPoint(BeforePromote)
-	h.d.allowWritesWithoutReplicas(ctx, h.s, h.m, h.f.To, h.cand)
-	within, cancel := context.WithTimeout(ctx, h.limits.CandidateExchange)
+// promoteOrConfirm makes the candidate a master. If the command fails, it reconnects to check whether
+// the promotion took effect and only the reply was lost.
+func (h *handover) promoteOrConfirm(ctx context.Context) (*detector.Info, error) {
+	began := h.clock.Now()
+	h.o.OnPoint(BeforePromote)
+	h.allowWritesWithoutReplicas(ctx, h.m, h.f.To, h.cand)
+	within, cancel := h.clock.WithTimeout(ctx, h.limits.CandidateExchange)
 	defer cancel()
 	info, err := h.cand.Promote(within)
-	h.d.e.passPoint(AfterPromote)
+	h.o.OnPoint(AfterPromote)
 	if err != nil {
 		_ = h.cand.Close() // the promotion's error is the one to report
 		h.cand = nil
-		again, cancel := context.WithTimeout(ctx, h.limits.Reconnect)
+		again, cancel := h.clock.WithTimeout(ctx, h.limits.Reconnect)
 		defer cancel()
-		c, now, controlErr := h.d.openControl(again, h.s, h.m, h.f.To)
+		c, now, controlErr := h.openControl(again, h.m, h.f.To)
 		if controlErr != nil {
 			return nil, fmt.Errorf("candidate %s was not promoted: %w", h.f.To, err)
 		}
@@ -425,32 +423,39 @@ func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 			return nil, fmt.Errorf("candidate %s was not promoted: %w", h.f.To, err)
 		}
 	}
-	h.s.recordInfo(h.f.To, info)
+	h.group.recordInfo(h.f.To, info)
 	h.t.add(raftfsm.StepPromote, h.f.To, began, "")
-	h.d.e.o.Log.Info("promoted", "master", h.s.name, "epoch", h.f.Epoch, "instance", h.f.To.String(),
+	h.log.Info("promoted", "master", h.group.name, "epoch", h.f.Epoch, "instance", h.f.To.String(),
 		"offset", info.Offset,
-		"second_offset", info.SecondOffset, "took_ms", ms(time.Since(began)))
+		"second_offset", info.SecondOffset, "took_ms", ms(h.since(began)))
 	return info, nil
 }
 
 // unpauseIfMaster lifts the write pause, unless the old master has stepped down.
 func (h *handover) unpauseIfMaster(ctx context.Context) {
 	if h.paused && !h.steppedDown {
-		h.unpauseWrites(ctx)
+		h.unpause(ctx)
 	}
 }
 
-// unpauseWrites lifts the write pause on the old master, if there is one. If it is a replica by
+// unpause lifts the write pause on the old master, if there is one. If it is a replica by
 // now, the waiting writes are rejected, and their clients look for the new master.
-func (h *handover) unpauseWrites(ctx context.Context) {
+func (h *handover) unpause(ctx context.Context) {
 	if !h.paused {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.limits.MasterExchange)
+	ctx, cancel := h.clock.WithTimeout(context.WithoutCancel(ctx), h.limits.MasterExchange)
 	defer cancel()
 	if err := h.old.Unpause(ctx); err != nil {
-		h.d.e.o.Log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.s.name,
+		h.log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.group.name,
 			"instance", h.f.From.String(), "error", err)
 	}
 	h.paused = false
+}
+
+// routeTo returns the route of a switchover to the given replica, as this node measures it.
+func routeTo(observe Observer, m *raftfsm.Master, to raftfsm.Addr) candidates.Route {
+	master, _ := observe(m.Address)
+	candidate, _ := observe(to)
+	return candidates.RouteOf(m, master, candidate)
 }

@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"context"
@@ -20,87 +20,86 @@ import (
 // switch. If [failover.MayHandOver] is true, it tries a lossless handover first. A failure of the
 // candidate is recorded in the memory and is not an error. The next evaluation then chooses another
 // candidate under a new epoch, or retries this one after a delay.
-func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step steps.Promote) error {
+func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.Promote) error {
 	f := step.Failover
-	if s.begunEpoch != f.Epoch {
-		d.e.o.Log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted",
+	if x.group.begunEpoch != f.Epoch {
+		x.log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted",
 			step.AlreadyPromoted)
-		d.lockOutAll(ctx, s, m)
+		x.lockOutAll(ctx, m)
 	}
-	stepLog := &stepLog{group: s, f: f}
-	c, info, err := d.controlCandidate(ctx, s, m, f, stepLog)
+	stepLog := &stepLog{x: x, f: f}
+	c, info, err := x.controlCandidate(ctx, m, f, stepLog)
 	if err != nil || c == nil {
 		return err
 	}
-	already, why := candidates.CheckPromotable(d.viewOf(s, d.e.o.Cluster.State(), m), f.To, info)
+	already, why := candidates.CheckPromotable(x.group.View(x.cluster.State(), m), f.To, info)
 	switch {
 	case why != "":
-		s.keepConn(f.To, c)
-		s.notePromotionFailure(f.To, why)
-		d.e.o.Log.Warn("candidate cannot be promoted", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(),
+		x.group.keepConn(f.To, c)
+		x.group.notePromotionFailure(f.To, why)
+		x.log.Warn("candidate cannot be promoted", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(),
 			"reason", why)
 		return nil
 	case already:
-	case failover.MayHandOver(d.viewOf(s, d.e.o.Cluster.State(), m), f):
+	case failover.MayHandOver(x.group.View(x.cluster.State(), m), f):
 		var promoted *detector.Info
-		if c, promoted = d.tryHandOver(ctx, s, m, f, c, stepLog); promoted != nil {
+		if c, promoted = x.tryHandOver(ctx, m, f, c, stepLog); promoted != nil {
 			info = promoted
 			break
 		}
 		if c == nil {
-			s.notePromotionFailure(f.To, "the connection to it was lost")
+			x.group.notePromotionFailure(f.To, "the connection to it was lost")
 			return nil
 		}
 		fallthrough
 	default:
-		d.allowWritesWithoutReplicas(ctx, s, m, f.To, c)
-		if info, err = d.promoteCandidate(ctx, s, c, f, stepLog); err != nil {
+		x.allowWritesWithoutReplicas(ctx, m, f.To, c)
+		if info, err = x.promoteCandidate(ctx, c, f, stepLog); err != nil {
 			_ = c.Close()
-			s.notePromotionFailure(f.To, err.Error())
-			d.e.o.Log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate",
+			x.group.notePromotionFailure(f.To, err.Error())
+			x.log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate",
 				f.To.String(), "error", err)
 			return nil
 		}
 	}
-	s.keepConn(f.To, c)
-	if v := d.viewOf(s, d.e.o.Cluster.State(), m); lineage.CandidateIsEmpty(v, f, info) ||
+	x.group.keepConn(f.To, c)
+	if v := x.group.View(x.cluster.State(), m); lineage.CandidateIsEmpty(v, f, info) ||
 		lineage.SyncCandidateLostData(v, info) {
-		s.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
-		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch",
+		x.group.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
+		x.log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch",
 			f.Epoch, "candidate", f.To.String())
 		return nil
 	}
-	began := time.Now()
-	if switched, err := d.switchMaster(ctx, s, f, info, stepLog); !switched || err != nil {
+	began := x.clock.Now()
+	if switched, err := x.switchMaster(ctx, f, info, stepLog); !switched || err != nil {
 		return err
 	}
-	return d.recordStep(ctx, s, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
+	return x.recordStep(ctx, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
 }
 
 // controlCandidate opens the control connection to the candidate, and adds that step to t. It
 // returns a nil connection and no error if the failover is no longer wanted, or if the candidate
 // cannot be reached, which counts as a failed promotion.
-func (d *duties) controlCandidate(
+func (x *execution) controlCandidate(
 	ctx context.Context,
-	s *group,
 	m *raftfsm.Master,
 	f *raftfsm.Failover,
 	t *stepLog,
 ) (Conn, *detector.Info, error) {
-	began := time.Now()
-	c, info, err := d.openControl(ctx, s, m, f.To)
+	began := x.clock.Now()
+	c, info, err := x.openControl(ctx, m, f.To)
 	if err != nil {
-		if ctx.Err() == nil && d.verifyLeadership(ctx) != nil {
+		if ctx.Err() == nil && x.verifyLeadership(ctx) != nil {
 			return nil, nil, err // leadership failed, not the candidate
 		}
-		s.notePromotionFailure(f.To, err.Error())
-		d.e.o.Log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate",
+		x.group.notePromotionFailure(f.To, err.Error())
+		x.log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate",
 			f.To.String(), "error", err)
 		return nil, nil, nil
 	}
-	t.add(raftfsm.StepFence, f.To, began, s.lockoutDetail(f.To))
-	if !d.isStillWanted(s, f) {
-		s.keepConn(f.To, c)
+	t.add(raftfsm.StepFence, f.To, began, x.group.lockoutDetail(f.To))
+	if !x.isStillWanted(f) {
+		x.group.keepConn(f.To, c)
 		return nil, nil, nil
 	}
 	return c, info, nil
@@ -108,35 +107,34 @@ func (d *duties) controlCandidate(
 
 // promoteCandidate sends REPLICAOF NO ONE to the candidate, adds the step to t, and returns the
 // candidate's new INFO.
-func (d *duties) promoteCandidate(
+func (x *execution) promoteCandidate(
 	ctx context.Context,
-	s *group,
 	c Conn,
 	f *raftfsm.Failover,
 	t *stepLog,
 ) (*detector.Info, error) {
-	began := time.Now()
-	d.e.passPoint(BeforePromote)
-	info, err := d.sendPromote(ctx, f.To, c)
-	d.e.passPoint(AfterPromote)
+	began := x.clock.Now()
+	x.o.OnPoint(BeforePromote)
+	info, err := x.sendPromote(ctx, f.To, c)
+	x.o.OnPoint(AfterPromote)
 	if err != nil {
 		return nil, err
 	}
-	s.recordInfo(f.To, info)
+	x.group.recordInfo(f.To, info)
 	t.add(raftfsm.StepPromote, f.To, began, "")
-	d.e.o.Log.Info("promoted", "master", s.name, "epoch", f.Epoch, "instance", f.To.String(), "offset", info.Offset,
-		"second_offset", info.SecondOffset, "took_ms", ms(time.Since(began)))
+	x.log.Info("promoted", "master", x.group.name, "epoch", f.Epoch, "instance", f.To.String(), "offset", info.Offset,
+		"second_offset", info.SecondOffset, "took_ms", ms(x.since(began)))
 	return info, nil
 }
 
 // sendPromote promotes the instance behind c. Once the exchange has begun, it runs until its own
 // deadline even if ctx is canceled, because an interrupted exchange could leave a master that the
 // cluster does not know about.
-func (d *duties) sendPromote(ctx context.Context, a raftfsm.Addr, c Conn) (*detector.Info, error) {
+func (x *execution) sendPromote(ctx context.Context, a raftfsm.Addr, c Conn) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.deadlineFor(a))
+	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.instances.Deadline(a))
 	defer cancel()
 	return c.Promote(ctx)
 }
@@ -153,41 +151,40 @@ func rewriteFailure(rewriteErr error) string {
 // isStillWanted reports whether f is still the open failover, has not switched, and would not get
 // an End step from the rules now. A switchover that the rules would roll back still counts as
 // wanted.
-func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
-	st := d.e.o.Cluster.State()
-	m, ok := st.Master(s.name)
+func (x *execution) isStillWanted(f *raftfsm.Failover) bool {
+	st := x.cluster.State()
+	m, ok := st.Master(x.group.name)
 	if !ok || m.Failover == nil || m.Failover.Epoch != f.Epoch || m.Failover.Switched {
 		return false
 	}
-	_, aborted := failover.Next(d.viewOf(s, st, m)).(steps.End)
+	_, aborted := failover.Next(x.group.View(st, m)).(steps.End)
 	return !aborted
 }
 
 // switchMaster commits the promoted candidate as the master, which ends the urgent part of a
 // failover. It returns false if the failover is no longer wanted.
-func (d *duties) switchMaster(
+func (x *execution) switchMaster(
 	ctx context.Context,
-	s *group,
 	f *raftfsm.Failover,
 	info *detector.Info,
 	t *stepLog,
 ) (bool, error) {
-	d.e.passPoint(BeforeSwitch)
-	if !d.isStillWanted(s, f) {
+	x.o.OnPoint(BeforeSwitch)
+	if !x.isStillWanted(f) {
 		return false, nil
 	}
 	in := raftfsm.Instance{}
 	var branch *raftlogv1.Branch
-	st := d.e.o.Cluster.State()
-	if m, ok := st.Master(s.name); ok {
+	st := x.cluster.State()
+	if m, ok := st.Master(x.group.name); ok {
 		in, _ = m.Instance(f.To)
-		if b, ok := lineage.NewBranch(d.viewOf(s, st, m), f, info); ok {
+		if b, ok := lineage.NewBranch(x.group.View(st, m), f, info); ok {
 			branch = b.Proto()
 		}
 	}
-	_, err := d.propose(ctx,
+	_, err := x.Propose(ctx,
 		&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-			Master: s.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset,
+			Master: x.group.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset,
 			Branch: branch,
 			Promoted: &raftlogv1.InstanceFacts{
 				Address: f.To.Proto(), RunId: sanitize(info.RunID), Role: info.Role, ReplId: sanitize(info.ReplID),
@@ -198,29 +195,29 @@ func (d *duties) switchMaster(
 	if err != nil {
 		return false, err
 	}
-	d.e.passPoint(AfterSwitch)
-	d.e.o.Log.Info("master switched", "master", s.name, "epoch", f.Epoch, "from", f.From.String(), "to", f.To.String(),
-		"took_ms", s.sinceBegin(f, time.Now()))
+	x.o.OnPoint(AfterSwitch)
+	x.log.Info("master switched", "master", x.group.name, "epoch", f.Epoch, "from", f.From.String(), "to", f.To.String(),
+		"took_ms", x.sinceBegin(f, x.clock.Now()))
 	return true, nil
 }
 
 // recordStep commits one step to the record of the open failover. It drops the step without an
 // error if the failover is already closed or its record is full.
-func (d *duties) recordStep(ctx context.Context, s *group, f *raftfsm.Failover, step *raftlogv1.Step) error {
-	d.e.passPoint(BeforeRecord)
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
-		Master: s.name, Epoch: f.Epoch, Step: step,
+func (x *execution) recordStep(ctx context.Context, f *raftfsm.Failover, step *raftlogv1.Step) error {
+	x.o.OnPoint(BeforeRecord)
+	_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
+		Master: x.group.name, Epoch: f.Epoch, Step: step,
 	}}})
 	if r, refused := errors.AsType[raftfsm.Refusal](err); refused &&
 		(r.Code == raftfsm.StaleEpoch || r.Code == raftfsm.TooMany) {
-		d.e.o.Log.Debug("step not recorded", "master", s.name, "epoch", f.Epoch, "step", step.GetName(),
+		x.log.Debug("step not recorded", "master", x.group.name, "epoch", f.Epoch, "step", step.GetName(),
 			"reason", r.Detail)
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("step %s of epoch %d: %w", step.GetName(), f.Epoch, err)
 	}
-	d.e.passPoint(AfterRecord)
+	x.o.OnPoint(AfterRecord)
 	return nil
 }
 
@@ -231,30 +228,30 @@ func (d *duties) recordStep(ctx context.Context, s *group, f *raftfsm.Failover, 
 // The save is separate from the promotion, because it waits twice for the instance's disk and
 // clients must not wait for that. A master that restarts before the save comes back as a replica,
 // and is then reappointed or replaced as usual.
-func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
-	t, began := &stepLog{group: s, f: f}, time.Now()
-	d.e.passPoint(BeforeSave)
-	c, _, err := d.openControl(ctx, s, m, f.To)
+func (x *execution) saveMasterConfig(ctx context.Context, m *raftfsm.Master, f *raftfsm.Failover) error {
+	t, began := &stepLog{x: x, f: f}, x.clock.Now()
+	x.o.OnPoint(BeforeSave)
+	c, _, err := x.openControl(ctx, m, f.To)
 	if err == nil {
-		err = d.saveConfig(ctx, f.To, c)
-		s.keepConn(f.To, c)
+		err = x.saveConfig(ctx, f.To, c)
+		x.group.keepConn(f.To, c)
 	}
-	d.e.passPoint(AfterSave)
+	x.o.OnPoint(AfterSave)
 	if _, refused := errors.AsType[redisconn.ReplyError](err); err != nil && !refused {
-		s.memory.Follow.SaveFailures++
+		x.group.memory.Follow.SaveFailures++
 		return fmt.Errorf("save the configuration of %s: %w", f.To, err)
 	}
-	s.memory.Follow.SavedEpoch = f.Epoch
+	x.group.memory.Follow.SavedEpoch = f.Epoch
 	if err != nil {
-		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance",
+		x.log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance",
 			f.To.String(), "error", err)
 	}
-	return d.recordStep(ctx, s, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
+	return x.recordStep(ctx, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
 }
 
 // saveConfig makes the instance behind c rewrite its configuration file.
-func (d *duties) saveConfig(ctx context.Context, a raftfsm.Addr, c Conn) error {
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+func (x *execution) saveConfig(ctx context.Context, a raftfsm.Addr, c Conn) error {
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
 	return c.SaveConfig(ctx)
 }
@@ -263,39 +260,39 @@ func (d *duties) saveConfig(ctx context.Context, a raftfsm.Addr, c Conn) error {
 // configuration. It commits nothing, and only logs a failed save. If the INFO from the control
 // connection shows that the rules no longer call for the promotion, it does nothing and returns
 // nil.
-func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, step steps.Reappoint) error {
-	c, _, err := d.openControl(ctx, s, m, m.Address)
+func (x *execution) reappoint(ctx context.Context, m *raftfsm.Master, step steps.Reappoint) error {
+	c, _, err := x.openControl(ctx, m, m.Address)
 	if err != nil {
 		return err
 	}
-	defer s.keepConn(m.Address, c)
-	st := d.e.o.Cluster.State()
-	now, ok := st.Master(s.name)
+	defer x.group.keepConn(m.Address, c)
+	st := x.cluster.State()
+	now, ok := st.Master(x.group.name)
 	if !ok || now.Generation != m.Generation {
 		return errChanged
 	}
-	if _, still := failover.Next(d.viewOf(s, st, now)).(steps.Reappoint); !still {
+	if _, still := failover.Next(x.group.View(st, now)).(steps.Reappoint); !still {
 		return nil
 	}
-	d.e.o.Log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(),
+	x.log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(),
 		"reason", step.Reason)
-	d.allowWritesWithoutReplicas(ctx, s, m, m.Address, c)
-	d.e.passPoint(BeforeReappoint)
-	info, err := d.sendPromote(ctx, m.Address, c)
-	d.e.passPoint(AfterReappoint)
+	x.allowWritesWithoutReplicas(ctx, m, m.Address, c)
+	x.o.OnPoint(BeforeReappoint)
+	info, err := x.sendPromote(ctx, m.Address, c)
+	x.o.OnPoint(AfterReappoint)
 	if err != nil {
 		return err
 	}
-	s.recordInfo(m.Address, info)
-	if err := d.saveConfig(ctx, m.Address, c); err != nil {
-		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", m.Address.String(), "error", err)
+	x.group.recordInfo(m.Address, info)
+	if err := x.saveConfig(ctx, m.Address, c); err != nil {
+		x.log.Warn("configuration not saved", "master", m.Name, "instance", m.Address.String(), "error", err)
 	}
 	return nil
 }
 
 // stepLog collects the steps of a failover that are committed together with SwitchMaster.
 type stepLog struct {
-	group *group
+	x     *execution
 	f     *raftfsm.Failover
 	steps []*raftlogv1.Step
 }
@@ -303,9 +300,9 @@ type stepLog struct {
 // newStep returns the record of a step that started at began and ends now. It neither adds the step
 // to t nor commits it.
 func (t *stepLog) newStep(name string, a raftfsm.Addr, began time.Time, detail string) *raftlogv1.Step {
-	now := time.Now()
+	now := t.x.clock.Now()
 	return &raftlogv1.Step{
-		Name: name, Instance: a.Proto(), AtMs: t.group.sinceBegin(t.f, now), TookMs: ms(now.Sub(began)),
+		Name: name, Instance: a.Proto(), AtMs: t.x.sinceBegin(t.f, now), TookMs: ms(now.Sub(began)),
 		Detail: sanitize(detail),
 	}
 }

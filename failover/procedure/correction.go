@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"context"
@@ -35,69 +35,56 @@ type retryCorrection struct{ steps.Rest }
 // recordCorrection completes the command c, and commits that the instance at address a was
 // reconfigured. If that fails, the commit is retried later. Further corrections of the instance are
 // not recorded until it is seen to replicate from the master, or the master changes.
-func (d *duties) recordCorrection(
-	ctx context.Context,
-	s *group,
-	m *raftfsm.Master,
-	a raftfsm.Addr,
-	c *raftlogv1.Correct,
-) {
-	if s.corrected[a] == m.Address {
+func (x *execution) recordCorrection(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c *raftlogv1.Correct) {
+	if x.group.corrected[a] == m.Address {
 		return
 	}
-	s.corrected[a] = m.Address
-	c.Master, c.Generation, c.Instance = s.name, m.Generation, a.Proto()
-	d.commitCorrection(ctx, s, correction{command: c, baseIndex: d.e.o.Cluster.State().Index()})
+	x.group.corrected[a] = m.Address
+	c.Master, c.Generation, c.Instance = x.group.name, m.Generation, a.Proto()
+	x.commitCorrection(ctx, correction{command: c, baseIndex: x.cluster.State().Index()})
 }
 
 // commitCorrection proposes a correction once, and queues it for a retry if that fails. A refusal by
 // the state machine, because the group has changed or the cluster is not upgraded yet, is final.
-func (d *duties) commitCorrection(ctx context.Context, s *group, c correction) {
+func (x *execution) commitCorrection(ctx context.Context, c correction) {
 	a := raftfsm.AddrOf(c.command.GetInstance())
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: c.command}})
+	_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: c.command}})
 	switch {
 	case err == nil:
 	case errors.Is(err, errChanged):
-		d.e.o.Log.Debug("correction not recorded", "master", s.name, "instance", a.String(), "error", err)
+		x.log.Debug("correction not recorded", "master", x.group.name, "instance", a.String(), "error", err)
 	case c.failures+1 < maxCorrectionAttempts:
-		d.e.o.Log.Warn("cannot record the correction; retrying", "master", s.name, "instance", a.String(), "error", err)
-		c.retryAt = time.Now().Add(correctionRetry << c.failures)
+		x.log.Warn("cannot record the correction; retrying", "master", x.group.name, "instance", a.String(), "error", err)
+		c.retryAt = x.clock.Now().Add(correctionRetry << c.failures)
 		c.failures++
-		s.uncommitted = append(s.uncommitted, c)
+		x.group.uncommitted = append(x.group.uncommitted, c)
 	default:
-		d.e.o.Log.Error("cannot record the correction", "master", s.name, "instance", a.String(),
+		x.log.Error("cannot record the correction", "master", x.group.name, "instance", a.String(),
 			"detail", c.command.GetDetail(), "error", err)
-		delete(s.corrected, a)
+		delete(x.group.corrected, a)
 	}
 }
 
 // retryCorrection proposes the oldest uncommitted correction again, unless an earlier proposal has
 // been committed in spite of its error.
-func (d *duties) retryCorrection(ctx context.Context, s *group) {
-	c := s.uncommitted[0]
-	s.uncommitted = s.uncommitted[1:]
-	events, _ := d.e.o.Cluster.State().EventsSince(raftfsm.Cursor{Index: c.baseIndex, Ordinal: math.MaxUint32})
+func (x *execution) retryCorrection(ctx context.Context) {
+	c := x.group.uncommitted[0]
+	x.group.uncommitted = x.group.uncommitted[1:]
+	events, _ := x.cluster.State().EventsSince(raftfsm.Cursor{Index: c.baseIndex, Ordinal: math.MaxUint32})
 	for e := range events {
 		if (e.Kind == raftfsm.EventConvert || e.Kind == raftfsm.EventFix) &&
 			e.Instance == raftfsm.AddrOf(c.command.GetInstance()) {
 			return
 		}
 	}
-	d.commitCorrection(ctx, s, c)
+	x.commitCorrection(ctx, c)
 }
 
-// dueCorrection returns the step for an idle group whose oldest uncommitted correction is due.
-// Otherwise it returns nil, and makes sure that the group wakes up in time.
-func (s *group) dueCorrection(now time.Time) steps.Step {
-	if len(s.uncommitted) == 0 {
-		return nil
+// PendingCorrection returns the step that retries the group's oldest uncommitted correction, and the time at
+// which it is due. The step is nil if there is no such correction.
+func (g *Group) PendingCorrection() (steps.Step, time.Time) {
+	if len(g.uncommitted) == 0 {
+		return nil, time.Time{}
 	}
-	at := s.uncommitted[0].retryAt
-	if !now.Before(at) {
-		return retryCorrection{}
-	}
-	if s.wakeAt.IsZero() || at.Before(s.wakeAt) {
-		s.wakeAt = at
-	}
-	return nil
+	return retryCorrection{}, g.uncommitted[0].retryAt
 }

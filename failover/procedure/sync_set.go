@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"context"
@@ -24,49 +24,23 @@ const (
 	barrierPollInterval = time.Millisecond
 )
 
-// watchAcks keeps reading a master in synchronous mode, whatever else the group is waiting for,
-// because all replies stop until a failed member is noticed. It also reads replicas that are back
-// from an outage, so that they can join, and those that need a full resync, so that it is noticed.
-func (d *duties) watchAcks(s *group, m *raftfsm.Master) {
-	o, probed := d.e.o.Fleet.Observe(m.Address)
-	if m.Sync == nil || !probed || o.Down {
-		return
-	}
-	now := time.Now()
-	next := s.refreshedAt[m.Address].Add(fence.AckCheckInterval)
-	if !now.Before(next) {
-		s.refreshedAt[m.Address], next = now, now.Add(fence.AckCheckInterval)
-		d.e.o.Fleet.Refresh(m.Address)
-	}
-	if s.wakeAt.IsZero() || next.Before(s.wakeAt) {
-		s.wakeAt = next
-	}
-	for _, in := range m.Replicas() {
-		o, _ := d.e.o.Fleet.Observe(in.Addr)
-		needsReading := !o.ReadSinceOutage() || in.Compatibility.Skipped != raftfsm.SkippedNone
-		if o.Connected && !o.Outage.Ongoing && needsReading {
-			d.refresh(s, m, []raftfsm.Addr{in.Addr}, false)
-		}
-	}
-}
-
 // changeSyncSet commits a new in-sync set. Down votes take down-after to appear, so before it
 // removes a member, it asks the nodes whether a majority reaches the master now. If not, the member
 // may be on their side of a partition, and must stay promotable.
-func (d *duties) changeSyncSet(ctx context.Context, s *group, m *raftfsm.Master, step steps.ChangeSyncSet) error {
+func (x *execution) changeSyncSet(ctx context.Context, m *raftfsm.Master, step steps.ChangeSyncSet) error {
 	next := raftfsm.SyncSet{Replicas: step.Replicas}
-	if step.Base.HasMemberOutside(&next) && !d.checkReach(ctx, s, m.Address) {
-		s.memory.Sync.RetryAt = time.Now().Add(fence.AckCheckInterval)
-		d.e.o.Log.Debug("the in-sync set keeps its members, because most nodes cannot reach the master",
+	if step.Base.HasMemberOutside(&next) && !x.checkReach(ctx, m.Address) {
+		x.group.memory.Sync.RetryAt = x.clock.Now().Add(fence.AckCheckInterval)
+		x.log.Debug("the in-sync set keeps its members, because most nodes cannot reach the master",
 			"master", m.Name)
 		return nil
 	}
-	return d.commitSyncSet(ctx, m, step)
+	return x.commitSyncSet(ctx, m, step)
 }
 
 // commitSyncSet proposes a change of the in-sync set. The change is refused if the set is no longer
 // the one that it was based on.
-func (d *duties) commitSyncSet(ctx context.Context, m *raftfsm.Master, change steps.ChangeSyncSet) error {
+func (x *execution) commitSyncSet(ctx context.Context, m *raftfsm.Master, change steps.ChangeSyncSet) error {
 	if m.Sync != change.Base {
 		return errChanged
 	}
@@ -77,7 +51,7 @@ func (d *duties) commitSyncSet(ctx context.Context, m *raftfsm.Master, change st
 	for _, r := range change.Replicas {
 		c.Replicas = append(c.Replicas, r.Proto())
 	}
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SyncSet{SyncSet: c}})
+	_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SyncSet{SyncSet: c}})
 	return err
 }
 
@@ -89,11 +63,11 @@ func (d *duties) commitSyncSet(ctx context.Context, m *raftfsm.Master, change st
 //  3. The replica reaches that offset, and has no barrier connection from a time as the master.
 //
 // If a condition is not met yet, admit returns nil and the step is repeated later.
-func (d *duties) admit(ctx context.Context, s *group, m *raftfsm.Master, step steps.Admit) error {
-	s.memory.Sync.AdmitAt = time.Now().Add(fence.AckCheckInterval)
-	master, err := d.lockOutProxies(ctx, s, m, step)
+func (x *execution) admit(ctx context.Context, m *raftfsm.Master, step steps.Admit) error {
+	x.group.memory.Sync.AdmitAt = x.clock.Now().Add(fence.AckCheckInterval)
+	master, err := x.lockOutProxies(ctx, m, step)
 	if err != nil {
-		s.memory.Sync.AdmitAt = time.Now().Add(limitsRetry)
+		x.group.memory.Sync.AdmitAt = x.clock.Now().Add(limitsRetry)
 		return fmt.Errorf("lock outdated proxies out of %s: %w", m.Address, err)
 	}
 	if master == nil || master.RunID != step.Set.MasterRunID || master.Role != raftfsm.RoleMaster {
@@ -101,53 +75,48 @@ func (d *duties) admit(ctx context.Context, s *group, m *raftfsm.Master, step st
 	}
 	replicas := slices.Clone(step.Set.Replicas)
 	for i, r := range replicas {
-		if slices.Contains(step.Replicas, r) && d.prepareMember(ctx, s, m, r, master) {
+		if slices.Contains(step.Replicas, r) && x.prepareMember(ctx, m, r, master) {
 			replicas[i].Joining = false
 		}
 	}
 	if slices.Equal(replicas, step.Set.Replicas) {
 		return nil
 	}
-	return d.commitSyncSet(ctx, m, steps.ChangeSyncSet{Base: step.Set, MasterRunID: master.RunID, Replicas: replicas})
+	return x.commitSyncSet(ctx, m, steps.ChangeSyncSet{Base: step.Set, MasterRunID: master.RunID, Replicas: replicas})
 }
 
 // lockOutProxies makes sure that every barrier connection on the master uses the step's version of
 // the in-sync set, and returns an INFO that was read afterwards. It closes the other barrier
 // connections if the step says so, which disconnects the clients of their proxies. Otherwise it
 // returns nil while there are any.
-func (d *duties) lockOutProxies(
-	ctx context.Context,
-	s *group,
-	m *raftfsm.Master,
-	step steps.Admit,
-) (*detector.Info, error) {
-	c, _, err := d.openControl(ctx, s, m, m.Address)
+func (x *execution) lockOutProxies(ctx context.Context, m *raftfsm.Master, step steps.Admit) (*detector.Info, error) {
+	c, _, err := x.openControl(ctx, m, m.Address)
 	if err != nil {
 		return nil, err
 	}
-	defer s.keepConn(m.Address, c)
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(m.Address))
+	defer x.group.keepConn(m.Address, c)
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(m.Address))
 	defer cancel()
-	outdated, err := awaitBarriersGone(ctx, c, barrierWait, func(name string) bool {
+	outdated, err := x.awaitBarriersGone(ctx, c, barrierWait, func(name string) bool {
 		return !redisconn.IsBarrierOf(name, step.Set.Version)
 	})
 	if err != nil || len(outdated) > 0 && !step.LockOut {
 		return nil, err
 	}
-	if err := d.closeBarriers(ctx, m, c, outdated); err != nil {
+	if err := x.closeBarriers(ctx, m, c, outdated); err != nil {
 		return nil, err
 	}
 	return c.Info(ctx)
 }
 
 // closeBarriers closes barrier connections, which are given as names by client ID.
-func (d *duties) closeBarriers(ctx context.Context, m *raftfsm.Master, c Conn, barriers map[int64]string) error {
-	for id, name := range barriers {
+func (x *execution) closeBarriers(ctx context.Context, m *raftfsm.Master, c Conn, barriers map[int64]string) error {
+	for _, id := range slices.Sorted(maps.Keys(barriers)) {
 		if err := c.KillClient(ctx, id); err != nil {
 			return err
 		}
-		d.e.o.Log.Warn("closed the barrier connection of a proxy with an outdated in-sync set", "master", m.Name,
-			"client", name)
+		x.log.Warn("closed the barrier connection of a proxy with an outdated in-sync set", "master", m.Name,
+			"client", barriers[id])
 	}
 	return nil
 }
@@ -155,66 +124,65 @@ func (d *duties) closeBarriers(ctx context.Context, m *raftfsm.Master, c Conn, b
 // closeLeftoverBarriers closes all barrier connections on a replica. A frozen proxy keeps its barrier
 // connection if the instance was demoted without CLIENT KILL. After the instance's next promotion,
 // that barrier would release replies to writes that a resync has discarded.
-func (d *duties) closeLeftoverBarriers(ctx context.Context, m *raftfsm.Master, c Conn) error {
+func (x *execution) closeLeftoverBarriers(ctx context.Context, m *raftfsm.Master, c Conn) error {
 	leftover, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
 	if err != nil {
 		return err
 	}
-	return d.closeBarriers(ctx, m, c, leftover)
+	return x.closeBarriers(ctx, m, c, leftover)
 }
 
 // awaitBarriersGone waits up to limit until the instance behind c has no barrier connection
 // whose name matches. It returns the names of those that are left, by client ID.
-func awaitBarriersGone(
+func (x *execution) awaitBarriersGone(
 	ctx context.Context,
 	c Conn,
 	limit time.Duration,
 	matches func(name string) bool,
 ) (map[int64]string, error) {
-	until := time.Now().Add(limit)
+	until := x.clock.Now().Add(limit)
 	for {
-		began := time.Now()
+		began := x.clock.Now()
 		left, err := c.ControlClients(ctx, redisconn.BarrierPrefix)
 		maps.DeleteFunc(left, func(_ int64, name string) bool { return !matches(name) })
-		if err != nil || len(left) == 0 || !time.Now().Before(until) {
+		if err != nil || len(left) == 0 || !x.clock.Now().Before(until) {
 			return left, err
 		}
 		// CLIENT LIST blocks a master with many clients, so leave it at least half of the time.
-		time.Sleep(max(barrierPollInterval, time.Since(began)))
+		x.clock.Sleep(max(barrierPollInterval, x.since(began)))
 	}
 }
 
 // prepareMember closes the barrier connections on a joining replica, and reports whether the process
 // that r describes reaches the offset of the given INFO of the master within [barrierWait].
-func (d *duties) prepareMember(
+func (x *execution) prepareMember(
 	ctx context.Context,
-	s *group,
 	m *raftfsm.Master,
 	r raftfsm.SyncReplica,
 	master *detector.Info,
 ) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(r.Addr))
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(r.Addr))
 	defer cancel()
-	c, info, err := d.openControl(ctx, s, m, r.Addr)
+	c, info, err := x.openControl(ctx, m, r.Addr)
 	if err != nil {
 		return false
 	}
-	defer s.keepConn(r.Addr, c)
-	if err := d.closeLeftoverBarriers(ctx, m, c); err != nil {
-		s.memory.Sync.AdmitAt = time.Now().Add(limitsRetry)
-		d.e.o.Log.Warn("a replica cannot join the in-sync set until its barrier connections are listed and closed",
+	defer x.group.keepConn(r.Addr, c)
+	if err := x.closeLeftoverBarriers(ctx, m, c); err != nil {
+		x.group.memory.Sync.AdmitAt = x.clock.Now().Add(limitsRetry)
+		x.log.Warn("a replica cannot join the in-sync set until its barrier connections are listed and closed",
 			"master", m.Name, "instance", r.Addr.String(), "error", err)
 		return false
 	}
-	until := time.Now().Add(barrierWait)
+	until := x.clock.Now().Add(barrierWait)
 	for err == nil && info.RunID == r.RunID && info.InSync() {
 		if candidates.CaughtUp(master, info) {
 			return true
 		}
-		if !time.Now().Before(until) {
+		if !x.clock.Now().Before(until) {
 			break
 		}
-		time.Sleep(barrierPollInterval)
+		x.clock.Sleep(barrierPollInterval)
 		info, err = c.Info(ctx)
 	}
 	return false
@@ -226,9 +194,9 @@ func (h *handover) prepareNonMember(ctx context.Context) error {
 	if h.m.Sync == nil || h.m.Sync.HasMember(h.f.To) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.limits.CandidateExchange)
+	ctx, cancel := h.clock.WithTimeout(ctx, h.limits.CandidateExchange)
 	defer cancel()
-	if err := h.d.closeLeftoverBarriers(ctx, h.m, h.cand); err != nil {
+	if err := h.closeLeftoverBarriers(ctx, h.m, h.cand); err != nil {
 		return fmt.Errorf("cannot close the barrier connections on candidate %s: %w", h.f.To, err)
 	}
 	return nil

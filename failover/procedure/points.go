@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 // Point is a failpoint: a named place between two side effects. A build with the tag "failpoints"
 // reads a comma-separated list of points from the environment variable SENTINELD_FAILPOINT, and

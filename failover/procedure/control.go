@@ -1,12 +1,13 @@
-package executor
+package procedure
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
@@ -19,8 +20,8 @@ import (
 // unrelated.
 const controlPrefix = "sentineld-control:"
 
-func (d *duties) controlName(st *raftfsm.State) string {
-	return controlPrefix + st.NodeName(d.e.o.Cluster.Self()) + ":" + strconv.FormatUint(d.term, 10) + ":" +
+func (l *Leader) controlName(st *raftfsm.State) string {
+	return controlPrefix + st.NodeName(l.cluster.Self()) + ":" + strconv.FormatUint(l.o.Term, 10) + ":" +
 		clusterIDPrefix(st)
 }
 
@@ -31,9 +32,9 @@ func clusterIDPrefix(st *raftfsm.State) string {
 
 // isOtherTerm reports whether the name of a control connection belongs to this cluster but to
 // another term.
-func (d *duties) isOtherTerm(st *raftfsm.State, name string) bool {
+func (l *Leader) isOtherTerm(st *raftfsm.State, name string) bool {
 	rest, ours := strings.CutSuffix(name, ":"+clusterIDPrefix(st))
-	return ours && !strings.HasSuffix(rest, ":"+strconv.FormatUint(d.term, 10))
+	return ours && !strings.HasSuffix(rest, ":"+strconv.FormatUint(l.o.Term, 10))
 }
 
 // openControl returns a control connection to an instance, and an INFO that was read on it after
@@ -45,26 +46,21 @@ func (d *duties) isOtherTerm(st *raftfsm.State, name string) bool {
 // are commands sent, on that same connection, which never redials. If this node freezes between the
 // confirmation and a command, it finds its connection closed, because the next leader's first
 // action on an instance is to kill the control connections of other terms.
-func (d *duties) openControl(
-	ctx context.Context,
-	s *group,
-	m *raftfsm.Master,
-	a raftfsm.Addr,
-) (Conn, *detector.Info, error) {
-	if c := s.takeConn(a); c != nil {
-		if info, err := d.establishControl(ctx, s, a, c); err == nil {
+func (x *execution) openControl(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (Conn, *detector.Info, error) {
+	if c := x.group.takeConn(a); c != nil {
+		if info, err := x.establishControl(ctx, a, c); err == nil {
 			return c, info, nil
 		}
 		_ = c.Close() // the idle connection may have broken, so start again with a new one
 	}
-	c, err := d.dial(ctx, m, a)
+	c, err := x.Dial(ctx, m, a)
 	if err != nil {
-		c, err = d.borrow(ctx, a, err)
+		c, err = x.borrow(ctx, a, err)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	info, err := d.establishControl(ctx, s, a, c)
+	info, err := x.establishControl(ctx, a, c)
 	if err != nil {
 		_ = c.Close() // the first error is the one to report
 		return nil, nil, err
@@ -72,18 +68,18 @@ func (d *duties) openControl(
 	return c, info, nil
 }
 
-// dial opens and names a connection to an instance. It does not confirm leadership.
-func (d *duties) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+// Dial opens and names a connection to an instance. It does not confirm leadership.
+func (l *Leader) Dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (Conn, error) {
+	ctx, cancel := l.clock.WithTimeout(ctx, l.instances.Deadline(a))
 	defer cancel()
-	c, err := d.e.o.Dial(ctx, m, a, d.controlName(d.e.o.Cluster.State()))
+	c, err := l.instances.Dial(ctx, m, a, l.controlName(l.cluster.State()))
 	if err != nil {
 		return nil, fmt.Errorf("control connection to %s: %w", a, err)
 	}
 	return c, nil
 }
 
-// borrowedConn is the probe's connection to an instance, lent to the executor for one step.
+// borrowedConn is the probe's connection to an instance, borrowed for one step.
 type borrowedConn struct {
 	Conn
 	release func()
@@ -99,14 +95,14 @@ func (b *borrowedConn) Close() error {
 // because it has reached maxclients, its name no longer resolves, or its password has changed. The
 // argument dialErr is the error of the failed dial. The loan lasts until the connection is closed
 // or passed to keepConn.
-func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+func (x *execution) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Conn, error) {
+	ctx, cancel := x.clock.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	c, giveBack, err := d.e.o.Fleet.Lend(ctx, a)
+	c, giveBack, err := x.instances.Borrow(ctx, a)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", dialErr, err)
 	}
-	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(),
+	x.log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(),
 		"error", dialErr)
 	return &borrowedConn{Conn: c, release: giveBack}, nil
 }
@@ -114,19 +110,19 @@ func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Con
 // establishControl turns c into a control connection: it names c, confirms leadership, locks former
 // leaders out, and returns the instance's INFO. If the instance refuses the name or the lockout,
 // that is recorded in the group and is not an error.
-func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr, c Conn) (*detector.Info, error) {
-	unnamed, err := d.nameConn(ctx, a, c)
+func (x *execution) establishControl(ctx context.Context, a raftfsm.Addr, c Conn) (*detector.Info, error) {
+	unnamed, err := x.nameConn(ctx, a, c)
 	if err != nil {
 		return nil, fmt.Errorf("control connection to %s: %w", a, err)
 	}
-	d.e.passPoint(BeforeFence)
-	if err := d.verifyLeadership(ctx); err != nil {
+	x.o.OnPoint(BeforeFence)
+	if err := x.verifyLeadership(ctx); err != nil {
 		return nil, err
 	}
-	d.e.passPoint(AfterFence)
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+	x.o.OnPoint(AfterFence)
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
-	refused, err := d.lockOut(ctx, s, a, c, unnamed)
+	refused, err := x.lockOut(ctx, a, c, unnamed)
 	if err != nil {
 		return nil, fmt.Errorf("close stale control connections to %s: %w", a, err)
 	}
@@ -134,23 +130,23 @@ func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr,
 	if err != nil {
 		return nil, fmt.Errorf("control connection to %s: %w", a, err)
 	}
-	if _, old := c.(*borrowedConn); old && !d.isRecordedProcess(s, a, info) {
+	if _, old := c.(*borrowedConn); old && !x.isRecordedProcess(a, info) {
 		return nil, fmt.Errorf("%s: its probe is connected to process %s: %w", a, info.RunID, errOtherProcess)
 	}
-	s.recordInfo(a, info)
+	x.group.recordInfo(a, info)
 	// The lockout is recorded only after the INFO: a connection that has died since may have led to
 	// another instance.
-	s.noteLockout(a, refused)
+	x.group.noteLockout(a, refused)
 	return info, nil
 }
 
 // nameConn gives a connection the name by which the next leader finds it. An error reply from Redis
 // is returned as refused, not as err. Naming is a separate round trip, because it must precede the
 // confirmation of leadership. It is repeated on a dialled connection, which already has the name.
-func (d *duties) nameConn(ctx context.Context, a raftfsm.Addr, c Conn) (refused, err error) {
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+func (x *execution) nameConn(ctx context.Context, a raftfsm.Addr, c Conn) (refused, err error) {
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
-	return splitRefusal(c.SetName(ctx, d.controlName(d.e.o.Cluster.State())))
+	return splitRefusal(c.SetName(ctx, x.controlName(x.cluster.State())))
 }
 
 // splitRefusal returns err as refused if it is an error reply from Redis, and as failed otherwise.
@@ -164,8 +160,8 @@ func splitRefusal(err error) (refused, failed error) {
 // isRecordedProcess reports whether an INFO comes from the process that the state records at
 // address a. A long-lived connection may lead to a process that has since lost the address to
 // another.
-func (d *duties) isRecordedProcess(s *group, a raftfsm.Addr, info *detector.Info) bool {
-	m, ok := d.e.o.Cluster.State().Master(s.name)
+func (x *execution) isRecordedProcess(a raftfsm.Addr, info *detector.Info) bool {
+	m, ok := x.cluster.State().Master(x.group.name)
 	if !ok {
 		return false
 	}
@@ -174,11 +170,11 @@ func (d *duties) isRecordedProcess(s *group, a raftfsm.Addr, info *detector.Info
 }
 
 // verifyLeadership confirms with a quorum that this node still leads in its term.
-func (d *duties) verifyLeadership(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
+func (x *execution) verifyLeadership(ctx context.Context) error {
+	ctx, cancel := x.clock.WithTimeout(ctx, x.o.Deadline)
 	defer cancel()
-	if err := d.e.o.Cluster.Verify(ctx, d.term); err != nil {
-		return fmt.Errorf("leadership in term %d is not confirmed: %w", d.term, err)
+	if err := x.cluster.Verify(ctx, x.o.Term); err != nil {
+		return fmt.Errorf("leadership in term %d is not confirmed: %w", x.o.Term, err)
 	}
 	return nil
 }
@@ -188,26 +184,27 @@ func (d *duties) verifyLeadership(ctx context.Context) error {
 // result refused is set if the instance did not allow a complete lockout. The argument unnamed is
 // the instance's refusal to name a connection, if any. It is returned as refused, because unnamed
 // connections cannot be found.
-func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unnamed error) (refused, err error) {
-	if tried, refused := s.lockout(a); tried && refused == nil {
+func (x *execution) lockOut(ctx context.Context, a raftfsm.Addr, c Conn, unnamed error) (refused, err error) {
+	if tried, refused := x.group.lockout(a); tried && refused == nil {
 		return nil, nil
 	}
 	clients, err := c.ControlClients(ctx, controlPrefix)
 	if refused, err = splitRefusal(err); refused != nil {
-		return d.killUserConns(ctx, s, a, c, refused)
+		return x.killUserConns(ctx, a, c, refused)
 	}
 	if err != nil {
 		return nil, err
 	}
-	st := d.e.o.Cluster.State()
-	for id, name := range clients {
-		if !d.isOtherTerm(st, name) {
+	st := x.cluster.State()
+	for _, id := range slices.Sorted(maps.Keys(clients)) {
+		name := clients[id]
+		if !x.isOtherTerm(st, name) {
 			continue
 		}
 		if refused, err = splitRefusal(c.KillClient(ctx, id)); refused != nil || err != nil {
 			return refused, err
 		}
-		d.e.o.Log.Warn("closed a control connection from another term", "master", s.name, "instance", a.String(),
+		x.log.Warn("closed a control connection from another term", "master", x.group.name, "instance", a.String(),
 			"client", name)
 	}
 	return unnamed, nil
@@ -220,14 +217,8 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 // In two cases it closes nothing and returns unlisted as refused. If c is borrowed, the nodes could
 // not reconnect and would consider the instance down. If the user is unset or "default",
 // applications may share it.
-func (d *duties) killUserConns(
-	ctx context.Context,
-	s *group,
-	a raftfsm.Addr,
-	c Conn,
-	unlisted error,
-) (refused, err error) {
-	m, ok := d.e.o.Cluster.State().Master(s.name)
+func (x *execution) killUserConns(ctx context.Context, a raftfsm.Addr, c Conn, unlisted error) (refused, err error) {
+	m, ok := x.cluster.State().Master(x.group.name)
 	if _, old := c.(*borrowedConn); !ok || old || m.Options.AuthUser == "" || m.Options.AuthUser == "default" {
 		return unlisted, nil
 	}
@@ -235,7 +226,7 @@ func (d *duties) killUserConns(
 	if refused, err = splitRefusal(err); refused != nil || err != nil {
 		return refused, err
 	}
-	d.e.o.Log.Info("closed the other connections of sentineld's user", "master", s.name, "instance", a.String(), "user",
+	x.log.Info("closed the other connections of sentineld's user", "master", x.group.name, "instance", a.String(), "user",
 		m.Options.AuthUser, "closed", closed,
 		"reason", unlisted)
 	return nil, nil
@@ -243,8 +234,8 @@ func (d *duties) killUserConns(
 
 // reachable reports whether this node probes an instance, does not consider it down, and has not
 // had its credentials rejected. It does not contact the instance.
-func (d *duties) reachable(a raftfsm.Addr) bool {
-	o, ok := d.e.o.Fleet.Observe(a)
+func (x *execution) reachable(a raftfsm.Addr) bool {
+	o, ok := x.instances.Observe(a)
 	return ok && !o.Down && !o.AuthRejected
 }
 
@@ -253,21 +244,21 @@ func (d *duties) reachable(a raftfsm.Addr) bool {
 // failures. It runs before this leader continues a failover that an earlier leader opened, and
 // before a failover is closed. An unreachable instance gets its lockout before the first command to
 // it.
-func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
-	var each sync.WaitGroup
+func (x *execution) lockOutAll(ctx context.Context, m *raftfsm.Master) {
+	var tasks []func()
 	for _, in := range m.Instances {
-		if tried, _ := s.lockout(in.Addr); tried || !d.reachable(in.Addr) {
+		if tried, _ := x.group.lockout(in.Addr); tried || !x.reachable(in.Addr) {
 			continue
 		}
-		each.Go(func() {
-			c, _, err := d.openControl(ctx, s, m, in.Addr)
+		tasks = append(tasks, func() {
+			c, _, err := x.openControl(ctx, m, in.Addr)
 			if err != nil {
-				d.e.o.Log.Warn("cannot lock previous leaders out of the instance", "master", s.name, "instance",
+				x.log.Warn("cannot lock previous leaders out of the instance", "master", x.group.name, "instance",
 					in.Addr.String(), "error", err)
 				return
 			}
-			s.keepConn(in.Addr, c)
+			x.group.keepConn(in.Addr, c)
 		})
 	}
-	each.Wait()
+	x.o.Workers.All(tasks...)
 }

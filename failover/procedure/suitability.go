@@ -1,9 +1,8 @@
-package executor
+package procedure
 
 import (
 	"context"
 	"maps"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -13,14 +12,14 @@ import (
 )
 
 // setCompatibility commits the records of a step, and logs each replica that has become unsuitable or suitable.
-func (d *duties) setCompatibility(ctx context.Context, m *raftfsm.Master, step steps.SetCompatibility) error {
+func (x *execution) setCompatibility(ctx context.Context, m *raftfsm.Master, step steps.SetCompatibility) error {
 	c := &raftlogv1.SetCompatibility{Master: m.Name, Generation: step.Generation}
 	for _, in := range step.Instances {
 		c.Instances = append(c.Instances,
 			&raftlogv1.InstanceCompatibility{Address: in.Addr.Proto(), Compatibility: in.Compatibility.Proto()})
 	}
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetCompatibility{SetCompatibility: c}})
-	after, ok := d.e.o.Cluster.State().Master(m.Name)
+	_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetCompatibility{SetCompatibility: c}})
+	after, ok := x.cluster.State().Master(m.Name)
 	if err != nil || !ok {
 		return err
 	}
@@ -28,10 +27,10 @@ func (d *duties) setCompatibility(ctx context.Context, m *raftfsm.Master, step s
 		was, _ := m.Instance(in.Addr)
 		switch now := after.RecordedUnsuitability(in.Addr); {
 		case now.IsZero() && !m.RecordedUnsuitability(in.Addr).IsZero():
-			d.e.o.Log.Info("replica is suitable for synchronous mode again", "master", m.Name,
+			x.log.Info("replica is suitable for synchronous mode again", "master", m.Name,
 				"instance", in.Addr.String())
 		case !now.IsZero() && (now != m.RecordedUnsuitability(in.Addr) || in.Exposed != was.Compatibility.Exposed):
-			d.e.o.Log.Warn("replica is unsuitable for synchronous mode", "master", m.Name,
+			x.log.Warn("replica is unsuitable for synchronous mode", "master", m.Name,
 				"instance", in.Addr.String(), "reason", now.Detail)
 		}
 	}
@@ -40,34 +39,34 @@ func (d *duties) setCompatibility(ctx context.Context, m *raftfsm.Master, step s
 
 // forceResync makes a replica resync in full. A failure of the replica is logged and causes no error, so that
 // it does not delay the rest of its group.
-func (d *duties) forceResync(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) {
-	if err := d.tryForceResync(ctx, s, m, a); err != nil {
-		d.e.o.Log.Warn("cannot begin a full resync", "master", m.Name, "instance", a.String(), "error", err)
+func (x *execution) forceResync(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) {
+	if err := x.tryForceResync(ctx, m, a); err != nil {
+		x.log.Warn("cannot begin a full resync", "master", m.Name, "instance", a.String(), "error", err)
 	}
-	s.memory.Sync.ResyncAt = time.Now().Add(fence.ResyncInterval)
+	x.group.memory.Sync.ResyncAt = x.clock.Now().Add(fence.ResyncInterval)
 }
 
 // tryForceResync begins the full resync, if the state and the INFO from the control connection still allow it.
-func (d *duties) tryForceResync(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
-	c, info, err := d.openControl(ctx, s, m, a)
+func (x *execution) tryForceResync(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+	c, info, err := x.openControl(ctx, m, a)
 	if err != nil {
 		return err
 	}
-	defer s.keepConn(a, c)
-	st := d.e.o.Cluster.State()
-	if now, ok := st.Master(s.name); !ok || !fence.MayForceResync(d.viewOf(s, st, now), a, info) {
+	defer x.group.keepConn(a, c)
+	st := x.cluster.State()
+	if now, ok := st.Master(x.group.name); !ok || !fence.MayForceResync(x.group.View(st, now), a, info) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
 	if err := c.ForceFullResync(ctx, info.MasterHost, info.MasterPort); err != nil {
 		return err
 	}
 	resyncs := map[raftfsm.Addr]observed.ForcedResync{}
-	maps.Copy(resyncs, s.memory.Sync.Resyncs)
-	resyncs[a] = observed.ForcedResync{RunID: info.RunID, At: time.Now(), ErrorReplies: info.ErrorReplies}
-	s.memory.Sync.Resyncs = resyncs
-	d.e.o.Log.Info("began a full resync of a replica that may have skipped writes before its restart",
+	maps.Copy(resyncs, x.group.memory.Sync.Resyncs)
+	resyncs[a] = observed.ForcedResync{RunID: info.RunID, At: x.clock.Now(), ErrorReplies: info.ErrorReplies}
+	x.group.memory.Sync.Resyncs = resyncs
+	x.log.Info("began a full resync of a replica that may have skipped writes before its restart",
 		"master", m.Name, "instance", a.String())
 	return nil
 }

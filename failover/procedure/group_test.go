@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"errors"
@@ -24,7 +24,7 @@ func (c *closable) Close() error {
 // The state of instances that have left the group is dropped, and the state of the others is kept.
 func TestFormerInstancesAreForgotten(t *testing.T) {
 	m := &raftfsm.Master{Name: "m", Address: addr(1), Instances: []raftfsm.Instance{{Addr: addr(1)}, {Addr: addr(2)}}}
-	s, now := newGroup("m"), time.Now()
+	s, now := newLeader(t).NewGroup("m"), time.Now()
 	conns := map[raftfsm.Addr]*closable{}
 	for _, a := range []raftfsm.Addr{addr(1), addr(2), addr(3)} {
 		conns[a] = &closable{}
@@ -33,9 +33,9 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 		s.recordInfo(a, &detector.Info{})
 		s.noteRepointFailure(a)
 		s.noteRepointed(a, now)
-		s.delayLimitsRetry(a)
-		s.memory.Fence.HasOwnLimits = cloneWith(s.memory.Fence.HasOwnLimits, a, true)
-		s.refreshedAt[a], s.redialAt[a] = now, now
+		s.newExecution().delayLimitsRetry(a)
+		s.memory.Fence.HasOwnLimits = observed.With(s.memory.Fence.HasOwnLimits, a, true)
+		s.redialAt[a] = now
 	}
 	shared := s.memory
 	s.pruneRemoved(m)
@@ -45,7 +45,7 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 		}
 	}
 	for _, n := range append(kept(s.memory), len(s.conns), len(s.lockouts), len(s.readings), len(s.repointFailures),
-		len(s.refreshedAt), len(s.redialAt)) {
+		len(s.redialAt)) {
 		if n != 2 {
 			t.Errorf("%d entries in a map; want those of the two instances", n)
 		}

@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"context"
@@ -17,57 +17,57 @@ import (
 // order matters. The removal of a replica is committed before the master's setting is lowered, and
 // an addition is committed after the setting is raised. If the leader crashes between the two
 // steps, min-replicas-to-write is too high, never too low.
-func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, step steps.LimitWrites) error {
-	c, info, err := d.openControl(ctx, s, m, m.Address)
+func (x *execution) limitWrites(ctx context.Context, m *raftfsm.Master, step steps.LimitWrites) error {
+	c, info, err := x.openControl(ctx, m, m.Address)
 	if err != nil {
-		s.delayLimitsRetry(m.Address)
+		x.delayLimitsRetry(m.Address)
 		return err
 	}
-	defer s.keepConn(m.Address, c)
+	defer x.group.keepConn(m.Address, c)
 	loses := step.Fence != nil && m.Fence.HasReplicaOutside(step.Fence.Replicas)
 	if loses {
-		if err := d.commitLimits(ctx, m, step.Fence, nil, nil); err != nil {
+		if err := x.commitLimits(ctx, m, step.Fence, nil, nil); err != nil {
 			return err
 		}
 	}
-	if err := d.setLimits(ctx, m.Address, c, step.Limits); err != nil {
-		s.delayLimitsRetry(m.Address)
+	if err := x.setLimits(ctx, m.Address, c, step.Limits); err != nil {
+		x.delayLimitsRetry(m.Address)
 		return fmt.Errorf("configure the fence on %s: %w", m.Address, err)
 	}
-	was := s.memory.Fence.Applied
-	s.memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: step.Limits, At: time.Now()}
+	was := x.group.memory.Fence.Applied
+	x.group.memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: step.Limits, At: x.clock.Now()}
 	level := slog.LevelInfo
 	if was.WriteLimits == step.Limits {
 		level = slog.LevelDebug
 	}
-	d.e.o.Log.Log(ctx, level, "fence settings applied", "master", m.Name, "instance", m.Address.String(),
+	x.log.Log(ctx, level, "fence settings applied", "master", m.Name, "instance", m.Address.String(),
 		"min_replicas_to_write", step.Limits.ToWrite,
 		"min_replicas_max_lag", step.Limits.MaxLag)
 	if loses || step.Fence.Equal(m.Fence) {
 		return nil
 	}
-	return d.commitLimits(ctx, m, step.Fence, nil, nil)
+	return x.commitLimits(ctx, m, step.Fence, nil, nil)
 }
 
 // limitsRetry is the delay after the min-replicas settings of an instance could not be read or
 // changed. The instance may still be promoted.
 const limitsRetry = 5 * time.Second
 
-func (s *group) delayLimitsRetry(a raftfsm.Addr) {
-	s.memory.Fence.RetryAt = cloneWith(s.memory.Fence.RetryAt, a, time.Now().Add(limitsRetry))
+func (x *execution) delayLimitsRetry(a raftfsm.Addr) {
+	x.group.memory.Fence.RetryAt = observed.With(x.group.memory.Fence.RetryAt, a, x.clock.Now().Add(limitsRetry))
 }
 
 // getLimits reads the min-replicas settings of the instance behind c.
-func (d *duties) getLimits(ctx context.Context, a raftfsm.Addr, c Conn) (raftfsm.WriteLimits, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+func (x *execution) getLimits(ctx context.Context, a raftfsm.Addr, c Conn) (raftfsm.WriteLimits, error) {
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
 	return c.WriteLimits(ctx)
 }
 
 // setLimits changes the min-replicas settings of the instance behind c. It does not save them to
 // the configuration file.
-func (d *duties) setLimits(ctx context.Context, a raftfsm.Addr, c Conn, limits raftfsm.WriteLimits) error {
-	ctx, cancel := context.WithTimeout(ctx, d.e.deadlineFor(a))
+func (x *execution) setLimits(ctx context.Context, a raftfsm.Addr, c Conn, limits raftfsm.WriteLimits) error {
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
 	return c.SetWriteLimits(ctx, limits)
 }
@@ -75,24 +75,24 @@ func (d *duties) setLimits(ctx context.Context, a raftfsm.Addr, c Conn, limits r
 // allowWritesWithoutReplicas sets min-replicas-to-write to 0 on an instance of a fenced group that
 // is about to be promoted, because it has no replicas yet. A failure is only logged: the new master
 // then rejects writes until a replica is in sync.
-func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
+func (x *execution) allowWritesWithoutReplicas(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
 	if !hasRecordedLimits(m, a) || !m.Options.Fence {
 		return
 	}
-	s.memory.Fence.Applied, s.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
+	x.group.memory.Fence.Applied, x.group.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
 	noReplicas := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
-	if err := d.setLimits(ctx, a, c, noReplicas); err != nil {
-		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance",
+	if err := x.setLimits(ctx, a, c, noReplicas); err != nil {
+		x.log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance",
 			a.String(), "error", err)
-	} else if o, ok := d.observer(s)(a); ok && o.Info != nil {
-		s.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: time.Now()}
+	} else if o, ok := x.group.Observe(a); ok && o.Info != nil {
+		x.group.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: x.clock.Now()}
 	}
 }
 
 // commitLimits commits f as the group's fence, and removes the fence if f is nil. The command also
 // records the original settings in found, and that the instances in back have their original
 // settings again.
-func (d *duties) commitLimits(
+func (x *execution) commitLimits(
 	ctx context.Context,
 	m *raftfsm.Master,
 	f *raftfsm.Fence,
@@ -106,24 +106,24 @@ func (d *duties) commitLimits(
 			c.Replicas = append(c.Replicas, a.Proto())
 		}
 	}
-	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: c}})
+	_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: c}})
 	return err
 }
 
 // readLimits reads and commits the original min-replicas settings of instances, before anything
 // changes them. An instance that fails causes no error, and is retried after [limitsRetry].
-func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
+func (x *execution) readLimits(ctx context.Context, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var found []*raftlogv1.WriteLimits
 	for _, a := range instances {
-		c, _, err := d.openControl(ctx, s, m, a)
+		c, _, err := x.openControl(ctx, m, a)
 		var limits raftfsm.WriteLimits
 		if err == nil {
-			limits, err = d.getLimits(ctx, a, c)
-			s.keepConn(a, c)
+			limits, err = x.getLimits(ctx, a, c)
+			x.group.keepConn(a, c)
 		}
 		if err != nil {
-			s.delayLimitsRetry(a)
-			d.e.o.Log.Warn("cannot set up the fence", "master", m.Name, "instance", a.String(), "error", err)
+			x.delayLimitsRetry(a)
+			x.log.Warn("cannot set up the fence", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
 		found = append(found, &raftlogv1.WriteLimits{
@@ -133,14 +133,14 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 	if len(found) == 0 {
 		return nil
 	}
-	if err := d.commitLimits(ctx, m, m.Fence, found, nil); err != nil {
+	if err := x.commitLimits(ctx, m, m.Fence, found, nil); err != nil {
 		return err
 	}
-	m, ok := d.e.o.Cluster.State().Master(m.Name)
+	m, ok := x.cluster.State().Master(m.Name)
 	for _, f := range found {
 		// below feature level 9 there may be no room for them
 		if a := raftfsm.AddrOf(f.GetInstance()); ok && !hasRecordedLimits(m, a) {
-			s.delayLimitsRetry(a)
+			x.delayLimitsRetry(a)
 		}
 	}
 	return nil
@@ -156,43 +156,43 @@ func hasRecordedLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
 // putBackLimits restores the original min-replicas settings of instances. If the option fence is
 // off, it also commits that they are restored. An instance that fails causes no error, and is
 // retried after [limitsRetry].
-func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
+func (x *execution) putBackLimits(ctx context.Context, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var back []*raftlogv1.Address
 	for _, a := range instances {
-		if err := d.putBackInstanceLimits(ctx, s, m, a); err != nil {
-			s.delayLimitsRetry(a)
-			d.e.o.Log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance",
+		if err := x.putBackInstanceLimits(ctx, m, a); err != nil {
+			x.delayLimitsRetry(a)
+			x.log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance",
 				a.String(), "error", err)
 			continue
 		}
-		s.memory.Fence.HasOwnLimits = cloneWith(s.memory.Fence.HasOwnLimits, a, true)
+		x.group.memory.Fence.HasOwnLimits = observed.With(x.group.memory.Fence.HasOwnLimits, a, true)
 		back = append(back, a.Proto())
 	}
 	if m.Options.Fence || len(back) == 0 {
 		return nil
 	}
-	return d.commitLimits(ctx, m, nil, nil, back)
+	return x.commitLimits(ctx, m, nil, nil, back)
 }
 
 // putBackInstanceLimits restores the original min-replicas settings of one instance, and saves them
 // to its configuration file. A failed save is only logged.
-func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
-	c, _, err := d.openControl(ctx, s, m, a)
+func (x *execution) putBackInstanceLimits(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+	c, _, err := x.openControl(ctx, m, a)
 	if err != nil {
 		return err
 	}
-	defer s.keepConn(a, c)
+	defer x.group.keepConn(a, c)
 	own, _ := m.OriginalLimits(a)
-	if has, err := d.getLimits(ctx, a, c); err != nil || has == own && m.Options.Fence {
+	if has, err := x.getLimits(ctx, a, c); err != nil || has == own && m.Options.Fence {
 		return err // if the fence is off, continue even with equal settings, to rewrite the file
 	}
-	if err := d.setLimits(ctx, a, c, own); err != nil {
+	if err := x.setLimits(ctx, a, c, own); err != nil {
 		return err
 	}
-	d.e.o.Log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(),
+	x.log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(),
 		"min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
-	if err := d.saveConfig(ctx, a, c); err != nil {
-		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", a.String(), "error", err)
+	if err := x.saveConfig(ctx, a, c); err != nil {
+		x.log.Warn("configuration not saved", "master", m.Name, "instance", a.String(), "error", err)
 	}
 	return nil
 }

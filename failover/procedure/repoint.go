@@ -1,10 +1,9 @@
-package executor
+package procedure
 
 import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -36,30 +35,30 @@ type repointResult struct {
 // instance whose data must be protected is quarantined instead. It handles the instances
 // concurrently, because the rules have already applied parallel-syncs. An instance that fails is
 // retried later, and causes no error.
-func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actions []steps.Follow) error {
+func (x *execution) repoint(ctx context.Context, m *raftfsm.Master, actions []steps.Follow) error {
 	outcomes := make([]repointResult, len(actions))
-	var each sync.WaitGroup
+	var tasks []func()
 	for i, a := range actions {
-		each.Go(func() { outcomes[i] = d.repointOne(ctx, s, m, a) })
+		tasks = append(tasks, func() { outcomes[i] = x.repointOne(ctx, m, a) })
 	}
-	each.Wait()
+	x.o.Workers.All(tasks...)
 	var failed error
 	for i, o := range outcomes {
 		a := actions[i].Addr
 		if o.repointed && !o.quarantined {
-			s.noteRepointed(a, o.ended)
-			delete(s.repointFailures, a)
+			x.group.noteRepointed(a, o.ended)
+			delete(x.group.repointFailures, a)
 		}
 		if o.limited {
-			s.memory.Fence.HasOwnLimits = nil
+			x.group.memory.Fence.HasOwnLimits = nil
 		}
 		if o.err != nil && ctx.Err() == nil {
-			s.noteRepointFailure(a)
-			d.e.o.Log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(),
+			x.group.noteRepointFailure(a)
+			x.log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(),
 				"error", o.err)
 		}
 		if o.repointed {
-			if err := d.recordRepoint(ctx, s, a, o); err != nil {
+			if err := x.recordRepoint(ctx, a, o); err != nil {
 				failed = err
 			}
 		}
@@ -67,36 +66,36 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 	return failed
 }
 
-// recordRepoint commits that an instance was repointed. A demotion goes to [duties.recordDemotion].
+// recordRepoint commits that an instance was repointed. A demotion goes to [execution.recordDemotion].
 // Outside a failover, a repointed replica is recorded as a correction, unless it was quarantined.
 // During a failover it is recorded later, once it is in sync.
-func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o repointResult) error {
-	m, ok := d.e.o.Cluster.State().Master(s.name)
+func (x *execution) recordRepoint(ctx context.Context, a raftfsm.Addr, o repointResult) error {
+	m, ok := x.cluster.State().Master(x.group.name)
 	switch {
 	case !ok:
 		return nil
 	case o.demoted:
-		return d.recordDemotion(ctx, s, m, a, o)
+		return x.recordDemotion(ctx, m, a, o)
 	case m.Failover != nil, o.quarantined:
 		return nil
 	}
-	d.recordCorrection(ctx, s, m, a,
+	x.recordCorrection(ctx, m, a,
 		&raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
 	return nil
 }
 
-// repointOne repoints, demotes or quarantines one instance, by calling [duties.repointOnConn] on a
+// repointOne repoints, demotes or quarantines one instance, by calling [execution.repointOnConn] on a
 // control connection. It keeps the connection for later steps, unless the attempt fails.
-func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow) repointResult {
-	c, info, err := d.openControl(ctx, s, m, act.Addr)
+func (x *execution) repointOne(ctx context.Context, m *raftfsm.Master, act steps.Follow) repointResult {
+	c, info, err := x.openControl(ctx, m, act.Addr)
 	if err != nil {
 		return repointResult{err: err}
 	}
-	o := d.repointOnConn(ctx, s, m, act, c, info)
+	o := x.repointOnConn(ctx, m, act, c, info)
 	if o.err != nil {
 		_ = c.Close() // the next attempt starts with a new connection
 	} else {
-		s.keepConn(act.Addr, c)
+		x.group.keepConn(act.Addr, c)
 	}
 	return o
 }
@@ -104,9 +103,8 @@ func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, ac
 // repointOnConn repoints, demotes or quarantines the instance behind c, if its current INFO and the
 // master's still call for that. Before a demotion, it saves the lost writes if keep-lost-writes is
 // on. If all of them are saved, the instance needs no quarantine.
-func (d *duties) repointOnConn(
+func (x *execution) repointOnConn(
 	ctx context.Context,
-	s *group,
 	m *raftfsm.Master,
 	act steps.Follow,
 	c Conn,
@@ -116,7 +114,7 @@ func (d *duties) repointOnConn(
 	if demote && !act.Demote {
 		return repointResult{} // it became a master after the decision, which must be made again
 	}
-	v, master, order, err := d.recheckAction(ctx, s, m, act.Addr, info)
+	v, master, order, err := x.recheckAction(ctx, m, act.Addr, info)
 	if err != nil || order.Reason == "" {
 		return repointResult{err: err}
 	}
@@ -126,85 +124,84 @@ func (d *duties) repointOnConn(
 	before, after := BeforeRepoint, AfterRepoint
 	if demote {
 		before, after = BeforeDemote, AfterDemote
-		d.e.o.Log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", order.Reason,
+		x.log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", order.Reason,
 			"offset", info.Offset,
 			"repl_id", info.ReplID, "repl_id2", info.ReplID2, "run_id", info.RunID)
 	}
-	to := d.replicaOfAddr(ctx, m, m.Address)
-	o.began = time.Now()
-	d.e.passPoint(before)
+	to := x.instances.ReplicaOfAddr(ctx, m, m.Address)
+	o.began = x.clock.Now()
+	x.o.OnPoint(before)
 	if err := ctx.Err(); err != nil {
 		return repointResult{err: err}
 	}
 	var task *keepTask
-	if demote && m.Options.KeepLostWrites && d.e.o.Keep != nil {
-		task = d.keepWrites(ctx, m, act.Addr, c, info, master)
-		defer d.allowWrites(ctx, m, act.Addr, c)
+	if demote && m.Options.KeepLostWrites && x.o.Keep != nil {
+		task = x.keepWrites(ctx, m, act.Addr, c, info, master)
+		defer x.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
 		// saving took time, so check again
-		if _, _, order, err = d.recheckAction(ctx, s, m, act.Addr, info); err != nil || order.Reason == "" {
-			task.wait()
+		if _, _, order, err = x.recheckAction(ctx, m, act.Addr, info); err != nil || order.Reason == "" {
+			task.wait(x.clock)
 			return repointResult{limited: o.limited, err: err}
 		}
 	}
 	switch {
 	case order.Quarantine == nil:
 	case task.savedAll():
-		err = d.endQuarantine(ctx, m, act.Addr, raftfsm.EndWritesSaved)
+		err = x.endQuarantine(ctx, m, act.Addr, raftfsm.EndWritesSaved)
 	default:
 		to, o.quarantined, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; it is quarantined"
-		err = d.quarantine(ctx, m, act.Addr, order.Quarantine)
+		err = x.quarantine(ctx, m, act.Addr, order.Quarantine)
 	}
 	if err != nil {
-		task.wait()
+		task.wait(x.clock)
 		return repointResult{limited: o.limited, err: err}
 	}
 	// once begun, the exchange is finished
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.deadlineFor(act.Addr))
+	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.instances.Deadline(act.Addr))
 	defer cancel()
 	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
-	d.e.passPoint(after)
-	o.kept = task.wait()
+	x.o.OnPoint(after)
+	o.kept = task.wait(x.clock)
 	o.keptFiles = task.savedFiles()
 	if err != nil {
 		return repointResult{limited: o.limited, err: err}
 	}
-	o.repointed, o.ended = true, time.Now()
+	o.repointed, o.ended = true, x.clock.Now()
 	if demote {
 		o.infoBefore = withOffsetAtLeast(o.infoBefore, had)
 	}
 	if unsaved := rewriteFailure(rewriteErr); unsaved != "" {
 		o.detail += "; " + unsaved
 	}
-	d.e.o.Log.Info("repointed", "master", m.Name, "instance", act.Addr.String(), "to", to.String(), "reason", o.detail,
+	x.log.Info("repointed", "master", m.Name, "instance", act.Addr.String(), "to", to.String(), "reason", o.detail,
 		"took_ms", ms(o.ended.Sub(o.began)))
 	if info, err = c.Info(ctx); err != nil {
 		o.err = fmt.Errorf("INFO after REPLICAOF: %w", err)
 		return o
 	}
-	s.recordInfo(act.Addr, info)
+	x.group.recordInfo(act.Addr, info)
 	return o
 }
 
 // recheckAction decides again how to reconfigure an instance, from its current INFO and the
 // master's. If the instance is a master, it first reads the committed master on a control
 // connection. It returns errChanged if the group has changed, or if its suspension forbids the command.
-func (d *duties) recheckAction(
+func (x *execution) recheckAction(
 	ctx context.Context,
-	s *group,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	info *detector.Info,
 ) (v observed.View, master *detector.Info, order topology.Action, err error) {
-	if master, err = d.masterInfo(ctx, s, m, info.Role == raftfsm.RoleMaster); err != nil {
+	if master, err = x.masterInfo(ctx, m, info.Role == raftfsm.RoleMaster); err != nil {
 		return v, nil, order, err
 	}
-	st := d.e.o.Cluster.State()
-	now, ok := st.Master(s.name)
+	st := x.cluster.State()
+	now, ok := st.Master(x.group.name)
 	if !ok || now.Generation != m.Generation {
 		return v, nil, order, errChanged
 	}
-	v = d.viewOf(s, st, now)
+	v = x.group.View(st, now)
 	if topology.IsSuspended(now) && topology.ReattachReason(v, a, info, master) == "" {
 		return v, nil, order, errChanged
 	}
@@ -225,17 +222,17 @@ func withOffsetAtLeast(was *detector.Info, had int64) *detector.Info {
 // masterInfo returns the INFO of the committed master. If ask is set, or there is no reading, it
 // reads the INFO on a control connection and fails unless the instance still has the master role.
 // Callers set ask before a demotion, which discards the demoted instance's data.
-func (d *duties) masterInfo(ctx context.Context, s *group, m *raftfsm.Master, ask bool) (*detector.Info, error) {
+func (x *execution) masterInfo(ctx context.Context, m *raftfsm.Master, ask bool) (*detector.Info, error) {
 	if !ask {
-		if o, ok := d.viewOf(s, d.e.o.Cluster.State(), m).Observe(m.Address); ok && o.Info != nil {
+		if o, ok := x.group.View(x.cluster.State(), m).Observe(m.Address); ok && o.Info != nil {
 			return o.Info, nil
 		}
 	}
-	c, info, err := d.openControl(ctx, s, m, m.Address)
+	c, info, err := x.openControl(ctx, m, m.Address)
 	if err != nil {
 		return nil, fmt.Errorf("cannot check master %s first: %w", m.Address, err)
 	}
-	s.keepConn(m.Address, c)
+	x.group.keepConn(m.Address, c)
 	if info.Role != raftfsm.RoleMaster {
 		return nil, fmt.Errorf("%s reports that it is not a master: %w", m.Address, errChanged)
 	}
@@ -246,16 +243,10 @@ func (d *duties) masterInfo(ctx context.Context, s *group, m *raftfsm.Master, as
 // includes the loss, as a step of that failover if it is still open, and otherwise as a correction
 // of its record. The state machine accepts an exact loss if the old master's process survived. From
 // a restarted process, it only concludes that an exact loss of 0 is doubtful.
-func (d *duties) recordDemotion(
-	ctx context.Context,
-	s *group,
-	m *raftfsm.Master,
-	a raftfsm.Addr,
-	o repointResult,
-) error {
+func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, o repointResult) error {
 	f := lastSwitchFrom(m, a)
 	if f == nil {
-		d.recordCorrection(ctx, s, m, a,
+		x.recordCorrection(ctx, m, a,
 			&raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
 		return nil
 	}
@@ -263,25 +254,25 @@ func (d *duties) recordDemotion(
 	loss := lineage.Loss(f, promoted, o.infoBefore)
 	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, describeLoss(loss),
 		keptSuffix(o.kept), o.infoBefore.Offset, o.infoBefore.ReplID)
-	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset",
+	x.log.Warn("old master demoted", "master", x.group.name, "epoch", f.Epoch, "instance", a.String(), "offset",
 		o.infoBefore.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	var stepErr error
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
-		s.memory.Follow.OldMaster = o.infoBefore
-		t := &stepLog{group: s, f: f}
-		if stepErr = d.recordStep(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); o.kept == "" {
+		x.group.memory.Follow.OldMaster = o.infoBefore
+		t := &stepLog{x: x, f: f}
+		if stepErr = x.recordStep(ctx, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); o.kept == "" {
 			return stepErr
 		}
 	}
 	c := &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(detail), Kept: sanitize(o.kept)}
-	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.TypedReasonsLevel {
+	if x.cluster.State().FeatureLevel() >= raftfsm.TypedReasonsLevel {
 		c.KeptFiles = o.keptFiles.Proto()
 	}
-	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.LossCorrectionLevel {
+	if x.cluster.State().FeatureLevel() >= raftfsm.LossCorrectionLevel {
 		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 	}
-	d.recordCorrection(ctx, s, m, a, c)
+	x.recordCorrection(ctx, m, a, c)
 	return stepErr
 }
 
@@ -311,22 +302,22 @@ func describeLoss(l raftfsm.Loss) string {
 
 // recordFollowing adds a step to the open failover for each instance that now replicates from the
 // new master.
-func (d *duties) recordFollowing(ctx context.Context, s *group, m *raftfsm.Master, following []raftfsm.Addr) error {
+func (x *execution) recordFollowing(ctx context.Context, m *raftfsm.Master, following []raftfsm.Addr) error {
 	f := m.Failover
 	if f == nil {
 		return nil
 	}
 	for _, a := range following {
-		began, repointed := s.memory.Follow.RepointedAt[a]
+		began, repointed := x.group.memory.Follow.RepointedAt[a]
 		if !repointed {
-			began = time.Now()
+			began = x.clock.Now()
 		}
-		t := &stepLog{group: s, f: f}
-		if err := d.recordStep(ctx, s, f,
+		t := &stepLog{x: x, f: f}
+		if err := x.recordStep(ctx, f,
 			t.newStep(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
 			return err
 		}
-		d.e.o.Log.Info("replica is in sync with the new master", "master", s.name, "epoch", f.Epoch,
+		x.log.Info("replica is in sync with the new master", "master", x.group.name, "epoch", f.Epoch,
 			"instance", a.String())
 	}
 	return nil

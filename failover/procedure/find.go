@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"context"
@@ -28,11 +28,11 @@ const findDeadline = 12 * time.Second
 // commit pauses the group if the search reports a reason to. If no master is committed, it records
 // the reason in the group's memory. It always returns nil, because the rules schedule the next
 // search.
-func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) error {
+func (x *execution) findMaster(ctx context.Context, m *raftfsm.Master) error {
 	found := Found{Address: m.Address}
-	if d.e.o.Find != nil {
-		limit, cancel := context.WithTimeout(ctx, findDeadline)
-		found = d.e.o.Find(limit, m)
+	if x.o.Find != nil {
+		limit, cancel := x.clock.WithTimeout(ctx, findDeadline)
+		found = x.o.Find(limit, m)
 		cancel()
 	}
 	settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation, PausedReason: sanitize(found.PauseReason)}
@@ -40,25 +40,25 @@ func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) er
 		settle.Found = found.Address.Proto()
 	}
 	if found.NotFoundReason == "" {
-		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
+		_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
 		if err == nil {
-			s.memory.Search.NotFoundReason, s.memory.Search.At, s.memory.Search.NoMasterSince = "",
+			x.group.memory.Search.NotFoundReason, x.group.memory.Search.At, x.group.memory.Search.NoMasterSince = "",
 				time.Time{}, time.Time{}
-			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused",
+			x.log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused",
 				found.PauseReason)
 			return nil
 		}
 		found.NotFoundReason = err.Error()
 	}
-	if s.memory.Search.NotFoundReason != found.NotFoundReason {
-		d.e.o.Log.Warn("master not found", "master", m.Name, "reason", found.NotFoundReason)
+	if x.group.memory.Search.NotFoundReason != found.NotFoundReason {
+		x.log.Warn("master not found", "master", m.Name, "reason", found.NotFoundReason)
 	}
-	s.memory.Search.NotFoundReason, s.memory.Search.At = sanitize(found.NotFoundReason), time.Now()
+	x.group.memory.Search.NotFoundReason, x.group.memory.Search.At = sanitize(found.NotFoundReason), x.clock.Now()
 	switch {
 	case !found.NoMasterResponds:
-		s.memory.Search.NoMasterSince = time.Time{}
-	case s.memory.Search.NoMasterSince.IsZero():
-		s.memory.Search.NoMasterSince = s.memory.Search.At
+		x.group.memory.Search.NoMasterSince = time.Time{}
+	case x.group.memory.Search.NoMasterSince.IsZero():
+		x.group.memory.Search.NoMasterSince = x.group.memory.Search.At
 	}
 	return nil
 }

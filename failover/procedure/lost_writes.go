@@ -1,4 +1,4 @@
-package executor
+package procedure
 
 import (
 	"bytes"
@@ -55,14 +55,14 @@ type keepTask struct {
 // keepWrites stops writes on a master that is about to be demoted, and starts to save the writes
 // that the committed master never had. It does neither if the point of divergence is unknown. It
 // returns when the task is done, or after keepTimeout. The caller must then call allowWrites.
-func (d *duties) keepWrites(
+func (x *execution) keepWrites(
 	ctx context.Context,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	c Conn,
 	old, master *detector.Info,
 ) *keepTask {
-	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
+	ctx, cancel := x.clock.WithTimeout(ctx, keepTimeout)
 	k := &keepTask{done: make(chan struct{})}
 	f := lastSwitchFrom(m, a)
 	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master)
@@ -71,15 +71,15 @@ func (d *duties) keepWrites(
 		if old.Offset >= offset {
 			_ = c.MarkDatabase(ctx, old.Database) // on failure, the database is reported as unknown
 		}
-		k.limited, stopErr = d.stopWrites(ctx, m, a, c)
+		k.limited, stopErr = x.stopWrites(ctx, m, a, c)
 	}
-	d.workers.Go(func() {
+	x.o.Workers.Go(func() {
 		defer cancel()
 		defer close(k.done)
 		var l lostWrites
 		switch {
 		case known:
-			l = d.saveWrites(ctx, m, a,
+			l = x.saveWrites(ctx, m, a,
 				redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
@@ -90,8 +90,8 @@ func (d *duties) keepWrites(
 		}
 		k.complete = l.err == nil && l.Commands+l.Deletions > 0
 		k.files = l.files()
-		if k.text = l.describe(d.e.o.Cluster.State().NodeName(d.e.o.Cluster.Self())); k.text != "" {
-			d.e.o.Log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
+		if k.text = l.describe(x.cluster.State().NodeName(x.cluster.Self())); k.text != "" {
+			x.log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
 		}
 	})
 	<-ctx.Done()
@@ -103,14 +103,16 @@ const diskTimeout = 5 * time.Second
 
 // wait waits for the task, and returns a description of what was saved, or "" if no writes were
 // lost. After diskTimeout, it returns a note that the result is still pending.
-func (k *keepTask) wait() string {
+func (k *keepTask) wait(clock Clock) string {
 	if k == nil {
 		return ""
 	}
+	limit, cancel := clock.WithTimeout(context.Background(), diskTimeout)
+	defer cancel()
 	select {
 	case <-k.done:
 		return k.text
-	case <-time.After(diskTimeout):
+	case <-limit.Done():
 		return "not yet: the leader's disk does not respond; see that node's log for the result"
 	}
 }
@@ -145,11 +147,11 @@ func (k *keepTask) savedAll() bool {
 // allowWrites lifts the write pause that stopWrites has set, even if ctx is canceled, and only logs
 // a failure. It does not restore min-replicas-to-write. Call it after a demotion too, because a
 // paused replica does not apply its master's writes.
-func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
+func (x *execution) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
+	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.o.Deadline)
 	defer cancel()
 	if err := c.Unpause(ctx); err != nil {
-		d.e.o.Log.Debug("not unpaused", "master", m.Name, "instance", a.String(), "error", err)
+		x.log.Debug("not unpaused", "master", m.Name, "instance", a.String(), "error", err)
 	}
 }
 
@@ -160,29 +162,29 @@ const unreachableMinReplicas = 1000
 // it. If the pause is unavailable, before Redis 6.2 or without the ACL permission, it makes the
 // instance reject writes through min-replicas-to-write and returns true. In that case it first
 // commits the original settings, which are restored once the instance is a replica.
-func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
-	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+d.e.o.Deadline+candidates.PauseSlack))
+func (x *execution) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
+	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+x.o.Deadline+candidates.PauseSlack))
 	if refused == nil {
 		return false, err
 	}
 	if _, known := m.OriginalLimits(a); !known {
-		own, err := d.getLimits(ctx, a, c)
+		own, err := x.getLimits(ctx, a, c)
 		if err == nil {
 			found := &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: own.ToWrite, MaxLag: own.MaxLag}
-			err = d.commitLimits(ctx, m, m.Fence, []*raftlogv1.WriteLimits{found}, nil)
+			err = x.commitLimits(ctx, m, m.Fence, []*raftlogv1.WriteLimits{found}, nil)
 		}
 		if err != nil {
 			return false, fmt.Errorf("%w; %w", refused, err)
 		}
 	}
-	return true, d.setLimits(ctx, a, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
+	return true, x.setLimits(ctx, a, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
 }
 
 // saveWrites reads the lost writes of an instance from position p, on a new connection, and saves
 // them to files. After an error, which is in the result, the files may hold some of the writes. The
 // file name identifies the loss, so a second attempt to demote the instance, which finds the same
 // writes and possibly more, uses the same name.
-func (d *duties) saveWrites(
+func (x *execution) saveWrites(
 	ctx context.Context,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
@@ -192,14 +194,14 @@ func (d *duties) saveWrites(
 	if f := lastSwitchFrom(m, a); f != nil {
 		epoch = f.Epoch
 	}
-	c, err := d.dial(ctx, m, a)
+	c, err := x.Dial(ctx, m, a)
 	if err != nil {
 		return lostWrites{err: err}
 	}
 	defer func() { _ = c.Close() }()
 	name := fmt.Sprintf("%s-%d-%s-%d-%d", m.Name, epoch, a.Host, a.Port, p.Offset)
 	var deletions bytes.Buffer
-	l.file, err = d.e.o.Keep(fileName(name), func(out io.Writer) error {
+	l.file, err = x.o.Keep(fileName(name), func(out io.Writer) error {
 		l.Writes, l.err = c.ReadWrites(ctx, p, out, &deletions)
 		if l.Commands == 0 {
 			return errNoWrites
@@ -211,7 +213,7 @@ func (d *duties) saveWrites(
 		return l
 	}
 	if deletions.Len() > 0 {
-		l.deletionsFile, err = d.e.o.Keep(fileName(name+"-deletions"), func(out io.Writer) error {
+		l.deletionsFile, err = x.o.Keep(fileName(name+"-deletions"), func(out io.Writer) error {
 			_, err := deletions.WriteTo(out)
 			return err
 		})
