@@ -17,12 +17,12 @@ type Memory struct {
 	// Master and Open record when the current conditions began. Every rule may read them.
 	Master Master
 	Open   OpenFailover
-	// Reach holds the last reachability check of each instance. The executor records it.
+	// Reach holds the last reachability check of each instance.
 	Reach map[raftfsm.Addr]Reach
 	// Counts holds the last count of each quarantined instance's live keys. The executor records it.
 	Counts map[raftfsm.Addr]Count
 
-	// Each remaining field belongs to the rules named next to it. The executor records the results
+	// Each remaining field belongs to the rules named next to it. Package procedure records the results
 	// of those rules' steps in the field.
 	Search       Search       // findMaster
 	Attempts     Attempts     // beginIfDue, and continueFailover when it replaces the candidate

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -42,23 +43,20 @@ func (x *execution) findMaster(ctx context.Context, m *raftfsm.Master) error {
 	if found.NotFoundReason == "" {
 		_, err := x.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
 		if err == nil {
-			x.group.memory.Search.NotFoundReason, x.group.memory.Search.At, x.group.memory.Search.NoMasterSince = "",
-				time.Time{}, time.Time{}
+			x.result.search = &observed.Search{}
 			x.log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused",
 				found.PauseReason)
 			return nil
 		}
 		found.NotFoundReason = err.Error()
 	}
-	if x.group.memory.Search.NotFoundReason != found.NotFoundReason {
+	last, now := x.group.memory.Search, x.clock.Now()
+	if last.NotFoundReason != found.NotFoundReason {
 		x.log.Warn("master not found", "master", m.Name, "reason", found.NotFoundReason)
 	}
-	x.group.memory.Search.NotFoundReason, x.group.memory.Search.At = sanitize(found.NotFoundReason), x.clock.Now()
-	switch {
-	case !found.NoMasterResponds:
-		x.group.memory.Search.NoMasterSince = time.Time{}
-	case x.group.memory.Search.NoMasterSince.IsZero():
-		x.group.memory.Search.NoMasterSince = x.group.memory.Search.At
+	x.result.search = &observed.Search{
+		NotFoundReason: sanitize(found.NotFoundReason), At: now,
+		NoMasterSince: observed.TrueSince(found.NoMasterResponds, last.NoMasterSince, now),
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package procedure
 
 import (
-	"fmt"
 	"sync"
 	"time"
 
@@ -237,28 +236,4 @@ func (g *Group) CloseConns() {
 		_ = c.Close() // no command is in flight
 	}
 	clear(g.conns)
-}
-
-// notePromotionFailure counts a failed promotion of an instance, and delays the next command to it.
-func (g *Group) notePromotionFailure(a raftfsm.Addr, why string) {
-	failed := g.memory.Attempts.Failed[a] + 1
-	g.memory.Attempts.Failed = observed.With(g.memory.Attempts.Failed, a, failed)
-	g.memory.Attempts.LastFailedAt, g.memory.Attempts.LastError = g.leader.clock.Now(), fmt.Sprintf("%s: %s", a, why)
-	g.delayRetry(a, backoff(failed))
-}
-
-// noteRepointFailure counts a failed attempt to repoint an instance, and delays the next one by up
-// to 10 g.
-func (g *Group) noteRepointFailure(a raftfsm.Addr) {
-	g.repointFailures[a]++
-	g.delayRetry(a, min(10*time.Millisecond<<min(g.repointFailures[a], 11), 10*time.Second))
-}
-
-func (g *Group) delayRetry(a raftfsm.Addr, wait time.Duration) {
-	g.memory.Follow.RetryAt = observed.With(g.memory.Follow.RetryAt, a, g.leader.clock.Now().Add(wait))
-}
-
-// noteRepointed records when an instance was repointed to the master.
-func (g *Group) noteRepointed(a raftfsm.Addr, at time.Time) {
-	g.memory.Follow.RepointedAt = observed.With(g.memory.Follow.RepointedAt, a, at)
 }

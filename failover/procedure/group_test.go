@@ -31,10 +31,11 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 		s.keepConn(a, conns[a])
 		s.noteLockout(a, errors.New("refused"))
 		s.recordInfo(a, &detector.Info{})
-		s.noteRepointFailure(a)
-		s.noteRepointed(a, now)
-		s.newExecution().delayLimitsRetry(a)
-		s.memory.Fence.HasOwnLimits = observed.With(s.memory.Fence.HasOwnLimits, a, true)
+		only := []raftfsm.Addr{a}
+		s.remember(result{
+			notReconfigured: only, limitsFailed: only, limitsRestored: only,
+			repointedAt: map[raftfsm.Addr]time.Time{a: now},
+		}, now)
 		s.redialAt[a] = now
 	}
 	shared := s.memory

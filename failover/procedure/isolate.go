@@ -23,10 +23,10 @@ func (x *execution) isolate(ctx context.Context, m *raftfsm.Master, step steps.I
 	case ctx.Err() != nil:
 		return err
 	case err != nil:
-		x.group.noteRepointFailure(a)
+		x.result.notReconfigured = append(x.result.notReconfigured, a)
 		x.log.Warn("cannot isolate the instance", "master", m.Name, "instance", a.String(), "error", err)
 	default:
-		delete(x.group.repointFailures, a)
+		x.result.reconfigured = append(x.result.reconfigured, a)
 	}
 	return nil
 }

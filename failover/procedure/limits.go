@@ -20,7 +20,7 @@ import (
 func (x *execution) limitWrites(ctx context.Context, m *raftfsm.Master, step steps.LimitWrites) error {
 	c, info, err := x.openControl(ctx, m, m.Address)
 	if err != nil {
-		x.delayLimitsRetry(m.Address)
+		x.result.failLimits(m.Address)
 		return err
 	}
 	defer x.group.keepConn(m.Address, c)
@@ -31,11 +31,11 @@ func (x *execution) limitWrites(ctx context.Context, m *raftfsm.Master, step ste
 		}
 	}
 	if err := x.setLimits(ctx, m.Address, c, step.Limits); err != nil {
-		x.delayLimitsRetry(m.Address)
+		x.result.failLimits(m.Address)
 		return fmt.Errorf("configure the fence on %s: %w", m.Address, err)
 	}
 	was := x.group.memory.Fence.Applied
-	x.group.memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: step.Limits, At: x.clock.Now()}
+	x.result.applied = &observed.AppliedLimits{RunID: info.RunID, WriteLimits: step.Limits, At: x.clock.Now()}
 	level := slog.LevelInfo
 	if was.WriteLimits == step.Limits {
 		level = slog.LevelDebug
@@ -52,10 +52,6 @@ func (x *execution) limitWrites(ctx context.Context, m *raftfsm.Master, step ste
 // limitsRetry is the delay after the min-replicas settings of an instance could not be read or
 // changed. The instance may still be promoted.
 const limitsRetry = 5 * time.Second
-
-func (x *execution) delayLimitsRetry(a raftfsm.Addr) {
-	x.group.memory.Fence.RetryAt = observed.With(x.group.memory.Fence.RetryAt, a, x.clock.Now().Add(limitsRetry))
-}
 
 // getLimits reads the min-replicas settings of the instance behind c.
 func (x *execution) getLimits(ctx context.Context, a raftfsm.Addr, c Conn) (raftfsm.WriteLimits, error) {
@@ -79,13 +75,13 @@ func (x *execution) allowWritesWithoutReplicas(ctx context.Context, m *raftfsm.M
 	if !hasRecordedLimits(m, a) || !m.Options.Fence {
 		return
 	}
-	x.group.memory.Fence.Applied, x.group.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
+	x.result.applied, x.result.limitsChanged = &observed.AppliedLimits{}, true
 	noReplicas := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
 	if err := x.setLimits(ctx, a, c, noReplicas); err != nil {
 		x.log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance",
 			a.String(), "error", err)
 	} else if o, ok := x.group.Observe(a); ok && o.Info != nil {
-		x.group.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: x.clock.Now()}
+		x.result.applied = &observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: x.clock.Now()}
 	}
 }
 
@@ -122,7 +118,7 @@ func (x *execution) readLimits(ctx context.Context, m *raftfsm.Master, instances
 			x.group.keepConn(a, c)
 		}
 		if err != nil {
-			x.delayLimitsRetry(a)
+			x.result.failLimits(a)
 			x.log.Warn("cannot set up the fence", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
@@ -140,7 +136,7 @@ func (x *execution) readLimits(ctx context.Context, m *raftfsm.Master, instances
 	for _, f := range found {
 		// below feature level 9 there may be no room for them
 		if a := raftfsm.AddrOf(f.GetInstance()); ok && !hasRecordedLimits(m, a) {
-			x.delayLimitsRetry(a)
+			x.result.failLimits(a)
 		}
 	}
 	return nil
@@ -160,12 +156,12 @@ func (x *execution) putBackLimits(ctx context.Context, m *raftfsm.Master, instan
 	var back []*raftlogv1.Address
 	for _, a := range instances {
 		if err := x.putBackInstanceLimits(ctx, m, a); err != nil {
-			x.delayLimitsRetry(a)
+			x.result.failLimits(a)
 			x.log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance",
 				a.String(), "error", err)
 			continue
 		}
-		x.group.memory.Fence.HasOwnLimits = observed.With(x.group.memory.Fence.HasOwnLimits, a, true)
+		x.result.limitsRestored = append(x.result.limitsRestored, a)
 		back = append(back, a.Proto())
 	}
 	if m.Options.Fence || len(back) == 0 {

@@ -31,7 +31,7 @@ const maxMoveAttempts = 10
 // If some nodes did not know of the switch yet and may have sent clients back, moveClients notes in
 // the memory that a second pass is needed.
 func (x *execution) moveClients(ctx context.Context, m *raftfsm.Master, f *raftfsm.Failover) error {
-	mem := &x.group.memory.Move
+	mem := x.group.memory.Move
 	again := mem.Epoch == f.Epoch
 	if !again {
 		x.group.lastClient = 0
@@ -43,11 +43,12 @@ func (x *execution) moveClients(ctx context.Context, m *raftfsm.Master, f *raftf
 	if _, failed := splitRefusal(err); failed != nil && mem.Failures+1 < maxMoveAttempts {
 		mem.Failures++
 		mem.RetryAt = x.clock.Now().Add(backoff(mem.Failures))
+		x.result.move = &mem
 		x.log.Warn("cannot disconnect the clients from the old master; retrying", "master", m.Name,
 			"epoch", f.Epoch, "instance", f.From.String(), "closed", closed, "error", err)
 		return nil
 	}
-	*mem = observed.Move{Epoch: f.Epoch, Early: !again && len(x.cluster.Behind(f.SwitchedIndex)) > 0}
+	x.result.move = &observed.Move{Epoch: f.Epoch, Early: !again && len(x.cluster.Behind(f.SwitchedIndex)) > 0}
 	if _, failed := splitRefusal(err); again && closed == 0 && failed == nil {
 		return nil
 	}

@@ -39,7 +39,8 @@ const (
 // execution is one attempt at one step. The procedures are its methods.
 type execution struct {
 	*Leader
-	group *Group
+	group  *Group
+	result result
 }
 
 func (g *Group) newExecution() *execution { return &execution{Leader: g.leader, group: g} }
@@ -52,6 +53,7 @@ func (g *Group) Perform(ctx context.Context, step steps.Step) error {
 	within, cancel := x.clock.WithTimeout(ctx, StepTimeout)
 	defer cancel()
 	err := x.perform(within, step)
+	g.remember(x.result, x.clock.Now())
 	if err == nil {
 		g.failures = 0
 	} else if ctx.Err() == nil {
@@ -178,7 +180,7 @@ func (x *execution) perform(ctx context.Context, step steps.Step) error {
 func (x *execution) checkReach(ctx context.Context, a raftfsm.Addr) bool {
 	voters := x.o.VotersReaching(ctx, a, x.cluster.Heard())
 	reach := x.group.memory.Reach[a].Renew(x.clock.Now(), voters)
-	x.group.memory.Reach = observed.With(x.group.memory.Reach, a, reach)
+	x.result.reach = observed.With(x.result.reach, a, reach)
 	return reach.IsMajority(x.cluster.State())
 }
 
@@ -257,9 +259,4 @@ func (x *execution) adopt(ctx context.Context, m *raftfsm.Master, step steps.Ado
 func stepName(s steps.Step) string {
 	name := fmt.Sprintf("%T", s)
 	return strings.ToLower(name[strings.LastIndexByte(name, '.')+1:])
-}
-
-// backoff returns the delay after consecutive failures. It doubles from 10 ms up to 2 s.
-func backoff(failures int) time.Duration {
-	return min(10*time.Millisecond<<min(failures-1, 8), 2*time.Second)
 }

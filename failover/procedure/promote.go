@@ -36,7 +36,7 @@ func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.P
 	switch {
 	case why != "":
 		x.group.keepConn(f.To, c)
-		x.group.notePromotionFailure(f.To, why)
+		x.result.failPromotion(f.To, why)
 		x.log.Warn("candidate cannot be promoted", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(),
 			"reason", why)
 		return nil
@@ -48,7 +48,7 @@ func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.P
 			break
 		}
 		if c == nil {
-			x.group.notePromotionFailure(f.To, "the connection to it was lost")
+			x.result.failPromotion(f.To, "the connection to it was lost")
 			return nil
 		}
 		fallthrough
@@ -56,7 +56,7 @@ func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.P
 		x.allowWritesWithoutReplicas(ctx, m, f.To, c)
 		if info, err = x.promoteCandidate(ctx, c, f, stepLog); err != nil {
 			_ = c.Close()
-			x.group.notePromotionFailure(f.To, err.Error())
+			x.result.failPromotion(f.To, err.Error())
 			x.log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate",
 				f.To.String(), "error", err)
 			return nil
@@ -65,7 +65,7 @@ func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.P
 	x.group.keepConn(f.To, c)
 	if v := x.group.View(x.cluster.State(), m); lineage.CandidateIsEmpty(v, f, info) ||
 		lineage.SyncCandidateLostData(v, info) {
-		x.group.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
+		x.result.failPromotion(f.To, "it resynced from the master after the master lost its data")
 		x.log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch",
 			f.Epoch, "candidate", f.To.String())
 		return nil
@@ -92,7 +92,7 @@ func (x *execution) controlCandidate(
 		if ctx.Err() == nil && x.verifyLeadership(ctx) != nil {
 			return nil, nil, err // leadership failed, not the candidate
 		}
-		x.group.notePromotionFailure(f.To, err.Error())
+		x.result.failPromotion(f.To, err.Error())
 		x.log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate",
 			f.To.String(), "error", err)
 		return nil, nil, nil
@@ -238,10 +238,10 @@ func (x *execution) saveMasterConfig(ctx context.Context, m *raftfsm.Master, f *
 	}
 	x.o.OnPoint(AfterSave)
 	if _, refused := errors.AsType[redisconn.ReplyError](err); err != nil && !refused {
-		x.group.memory.Follow.SaveFailures++
+		x.result.saveFailed = true
 		return fmt.Errorf("save the configuration of %s: %w", f.To, err)
 	}
-	x.group.memory.Follow.SavedEpoch = f.Epoch
+	x.result.savedEpoch = f.Epoch
 	if err != nil {
 		x.log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance",
 			f.To.String(), "error", err)

@@ -46,14 +46,14 @@ func (x *execution) repoint(ctx context.Context, m *raftfsm.Master, actions []st
 	for i, o := range outcomes {
 		a := actions[i].Addr
 		if o.repointed && !o.quarantined {
-			x.group.noteRepointed(a, o.ended)
-			delete(x.group.repointFailures, a)
+			x.result.repointedAt = observed.With(x.result.repointedAt, a, o.ended)
+			x.result.reconfigured = append(x.result.reconfigured, a)
 		}
 		if o.limited {
-			x.group.memory.Fence.HasOwnLimits = nil
+			x.result.limitsChanged = true
 		}
 		if o.err != nil && ctx.Err() == nil {
-			x.group.noteRepointFailure(a)
+			x.result.notReconfigured = append(x.result.notReconfigured, a)
 			x.log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(),
 				"error", o.err)
 		}
@@ -259,7 +259,7 @@ func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raf
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	var stepErr error
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
-		x.group.memory.Follow.OldMaster = o.infoBefore
+		x.result.oldMaster = o.infoBefore
 		t := &stepLog{x: x, f: f}
 		if stepErr = x.recordStep(ctx, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); o.kept == "" {
 			return stepErr

@@ -2,7 +2,6 @@ package procedure
 
 import (
 	"context"
-	"maps"
 
 	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -43,7 +42,7 @@ func (x *execution) forceResync(ctx context.Context, m *raftfsm.Master, a raftfs
 	if err := x.tryForceResync(ctx, m, a); err != nil {
 		x.log.Warn("cannot begin a full resync", "master", m.Name, "instance", a.String(), "error", err)
 	}
-	x.group.memory.Sync.ResyncAt = x.clock.Now().Add(fence.ResyncInterval)
+	x.result.resyncAt = x.clock.Now().Add(fence.ResyncInterval)
 }
 
 // tryForceResync begins the full resync, if the state and the INFO from the control connection still allow it.
@@ -62,10 +61,8 @@ func (x *execution) tryForceResync(ctx context.Context, m *raftfsm.Master, a raf
 	if err := c.ForceFullResync(ctx, info.MasterHost, info.MasterPort); err != nil {
 		return err
 	}
-	resyncs := map[raftfsm.Addr]observed.ForcedResync{}
-	maps.Copy(resyncs, x.group.memory.Sync.Resyncs)
-	resyncs[a] = observed.ForcedResync{RunID: info.RunID, At: x.clock.Now(), ErrorReplies: info.ErrorReplies}
-	x.group.memory.Sync.Resyncs = resyncs
+	x.result.resyncs = observed.With(x.result.resyncs, a,
+		observed.ForcedResync{RunID: info.RunID, At: x.clock.Now(), ErrorReplies: info.ErrorReplies})
 	x.log.Info("began a full resync of a replica that may have skipped writes before its restart",
 		"master", m.Name, "instance", a.String())
 	return nil

@@ -30,7 +30,7 @@ const (
 func (x *execution) changeSyncSet(ctx context.Context, m *raftfsm.Master, step steps.ChangeSyncSet) error {
 	next := raftfsm.SyncSet{Replicas: step.Replicas}
 	if step.Base.HasMemberOutside(&next) && !x.checkReach(ctx, m.Address) {
-		x.group.memory.Sync.RetryAt = x.clock.Now().Add(fence.AckCheckInterval)
+		x.result.syncRetryAt = x.clock.Now().Add(fence.AckCheckInterval)
 		x.log.Debug("the in-sync set keeps its members, because most nodes cannot reach the master",
 			"master", m.Name)
 		return nil
@@ -64,10 +64,10 @@ func (x *execution) commitSyncSet(ctx context.Context, m *raftfsm.Master, change
 //
 // If a condition is not met yet, admit returns nil and the step is repeated later.
 func (x *execution) admit(ctx context.Context, m *raftfsm.Master, step steps.Admit) error {
-	x.group.memory.Sync.AdmitAt = x.clock.Now().Add(fence.AckCheckInterval)
+	x.result.admitAt = x.clock.Now().Add(fence.AckCheckInterval)
 	master, err := x.lockOutProxies(ctx, m, step)
 	if err != nil {
-		x.group.memory.Sync.AdmitAt = x.clock.Now().Add(limitsRetry)
+		x.result.admitAt = x.clock.Now().Add(limitsRetry)
 		return fmt.Errorf("lock outdated proxies out of %s: %w", m.Address, err)
 	}
 	if master == nil || master.RunID != step.Set.MasterRunID || master.Role != raftfsm.RoleMaster {
@@ -169,7 +169,7 @@ func (x *execution) prepareMember(
 	}
 	defer x.group.keepConn(r.Addr, c)
 	if err := x.closeLeftoverBarriers(ctx, m, c); err != nil {
-		x.group.memory.Sync.AdmitAt = x.clock.Now().Add(limitsRetry)
+		x.result.admitAt = x.clock.Now().Add(limitsRetry)
 		x.log.Warn("a replica cannot join the in-sync set until its barrier connections are listed and closed",
 			"master", m.Name, "instance", r.Addr.String(), "error", err)
 		return false

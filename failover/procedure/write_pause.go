@@ -17,13 +17,13 @@ const pauseTimeout = 250 * time.Millisecond
 // even if the command fails, because the restart guard works without the pause.
 func (x *execution) pauseWrites(ctx context.Context, m *raftfsm.Master, step steps.PauseWrites) {
 	x.sendToMaster(ctx, m, func(ctx context.Context, c Conn) error { return c.PauseWrites(ctx, step.For) })
-	x.group.memory.WritePause = observed.WritePause{RunID: step.RunID, PausedAt: x.clock.Now()}
+	x.result.writePause = &observed.WritePause{RunID: step.RunID, PausedAt: x.clock.Now()}
 }
 
 // unpauseWrites lifts the pause that pauseWrites has set. If this fails, the pause expires.
 func (x *execution) unpauseWrites(ctx context.Context, m *raftfsm.Master) {
 	x.sendToMaster(ctx, m, func(ctx context.Context, c Conn) error { return c.Unpause(ctx) })
-	x.group.memory.WritePause = observed.WritePause{}
+	x.result.writePause = &observed.WritePause{}
 }
 
 // sendToMaster runs send on a new connection to the master, and only logs a failure. The command
