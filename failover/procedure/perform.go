@@ -15,6 +15,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// ErrUnknownStep means that a step has no procedure, which is a bug.
+var ErrUnknownStep = errors.New("no procedure performs this step")
+
 var (
 	// errChanged means that the group changed between a decision and its execution, so the decision
 	// must be made again.
@@ -171,6 +174,8 @@ func (x *execution) perform(ctx context.Context, step steps.Step) error {
 		x.checkReach(ctx, step.Instance)
 	case steps.Transfer:
 		return x.transfer(ctx, st, m, step)
+	default:
+		return fmt.Errorf("%w: %T", ErrUnknownStep, step)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
@@ -140,5 +141,16 @@ func TestLostWritesFileName(t *testing.T) {
 		if got := fileName(name); got != want {
 			t.Errorf("%q: got %q, want %q", name, got, want)
 		}
+	}
+}
+
+func TestUnknownStepFailsAndDelaysTheGroup(t *testing.T) {
+	type unknown struct{ steps.Step }
+	g := newLeader(t).NewGroup("m")
+	if err := g.Perform(t.Context(), unknown{}); !errors.Is(err, ErrUnknownStep) {
+		t.Errorf("got %v, want %v", err, ErrUnknownStep)
+	}
+	if !g.NotBefore().After(stoppedClock{}.Now()) {
+		t.Error("the step would be repeated without a delay")
 	}
 }
