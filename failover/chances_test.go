@@ -25,7 +25,7 @@ func isDown(_ *cluster, w eventArgs) bool { r := w.redis(0); return !r.up && !r.
 
 func isMaster(c *cluster, w eventArgs) bool {
 	r := w.redis(0)
-	return r.responds() && !r.loads(c.now) && r.role == raftfsm.RoleMaster
+	return r.responds() && !r.loads(c.now) && !r.isPaused(c.now) && r.role == raftfsm.RoleMaster
 }
 
 func hasNoReplica(c *cluster, w eventArgs) bool {

@@ -18,28 +18,29 @@ import (
 // perform the steps that Next returns.
 type cluster struct {
 	*scene
+	// events are those that [cluster.play] knows.
+	events  []event
 	servers []*redis
 	nodes   []*node
 	leader  *node
-	pinged  time.Time
+	// leadership is the current term, whose node is leader.
+	leadership *leadership
+	pinged     time.Time
 	// wait is why the leader is waiting, or "" if there is nothing to do.
 	wait string
 	// observing is set if the next step depends on observations. evaluateAt is when the group is evaluated
 	// again in any case, and index is the state's index at the last evaluation.
 	observing bool
 	// settled is the last evaluation if it found the group settled, and nil otherwise.
-	settled    *settledGroup
-	evaluateAt time.Time
-	index      uint64
-	idleRounds int // rounds in which nothing has happened
-	backup     *raftfsm.State
-	// dieAt is the leader's last action before it dies, or "" if it survives.
-	dieAt string
+	settled      *settledGroup
+	evaluateAt   time.Time
+	index        uint64
+	idleRounds   int // rounds in which nothing has happened
+	backup       *raftfsm.State
+	interruption interruption
 	// leaderless is set while no node leads.
 	leaderless bool
-	churning   bool      // the leader changes after every step
-	failures   int       // consecutive failed steps
-	notBefore  time.Time // when the next step may be tried
+	churning   bool // the leader changes after every step
 	// brokenLinks holds the pairs of instances, nodes or zones that cannot reach each other.
 	brokenLinks [][2]string
 	nodeZones   map[string]string
@@ -50,8 +51,6 @@ type cluster struct {
 	// log lists what the cluster did. If once is set, the cluster stops after the first entry.
 	log  strings.Builder
 	once bool
-	// steppedDown is set if the old master of the open failover stepped down first.
-	steppedDown bool
 	// emptyChosen is set if the last hold reported an empty master, and an operator chose that
 	// master anyway.
 	emptyChosen bool
@@ -77,7 +76,7 @@ const warmUp = 15 * time.Second
 // newCluster returns a healthy cluster whose master is the first of the servers.
 func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...string) *cluster {
 	c := &cluster{scene: newNodes(t, nodes), servers: servers, proxies: map[string]*syncProxy{}}
-	c.nodeZones = map[string]string{}
+	c.events, c.nodeZones = allEvents, map[string]string{}
 	if level > 1 {
 		c.raise(level)
 	}
@@ -109,14 +108,6 @@ func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...s
 	c.pass(start.Sub(c.now))
 	c.log.Reset()
 	return c
-}
-
-// leads makes a node the leader, with an empty memory.
-func (c *cluster) leads(n *node) {
-	c.newLeader()
-	c.settled = nil
-	c.failures, c.notBefore, c.ledSince = 0, time.Time{}, c.now
-	c.leader, c.obs, c.v.Self, c.v.Leader, c.observing = n, n.obs, n.id, n.id, true
 }
 
 func (c *cluster) server(a raftfsm.Addr) *redis {
@@ -256,7 +247,7 @@ func (c *cluster) act() {
 		c.wait = "there is no leader"
 		return
 	}
-	if c.now.Before(c.notBefore) {
+	if c.now.Before(c.leadership.group.NotBefore()) {
 		return
 	}
 	m := c.master()
@@ -268,14 +259,14 @@ func (c *cluster) act() {
 	}
 	defer func() { c.index = c.st.Index() }()
 	for range 100 {
-		if !c.step() || c.once && c.log.Len() > 0 {
+		if !c.hasLeader() || !c.step() || c.once && c.log.Len() > 0 {
 			return
 		}
 		c.now = c.now.Add(time.Millisecond)
 		c.observeAll()
 	}
 	if !c.churning { // each new leader makes its first attempt immediately, so only elections set the pace
-		c.t.Fatalf("the leader never runs out of steps: %#v", c.next())
+		c.t.Fatalf("the leader never runs out of steps: %#v", failover.Next(c.view()))
 	}
 }
 
@@ -286,54 +277,59 @@ func (c *cluster) step() bool {
 			c.refreshInfo(in.Addr)
 		}
 	}
-	c.v.TransferredAt = c.leader.transferredAt
 	c.countLiveKeys()
-	v := c.view()
-	step := failover.Next(v)
+	l := c.leadership
+	step, v := l.group.Next(c.st, c.master(), l.counts)
 	c.checkSettled(v, step)
-	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
-		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}
-	}
 	c.wait, c.observing, c.evaluateAt = "", failover.DependsOnObservations(c.master()), c.now.Add(5*time.Second)
+	if steps.OnlyWaits(step) {
+		if chore := c.beginWait(step); chore != nil {
+			_ = l.perform(chore, v) // It schedules its own retry.
+		}
+		return false
+	}
+	c.checkFailbackTarget(step)
+	if err := l.perform(step, v); err != nil && l == c.leadership {
+		c.observing = true
+		return false
+	}
+	if c.churning && c.st.Index() != v.State.Index() && !isRepeatedByEachLeader(step) {
+		c.elect()
+	}
+	return true
+}
+
+// isRepeatedByEachLeader reports whether a new leader would begin with the same step again.
+func isRepeatedByEachLeader(step steps.Step) bool {
+	switch step.(type) {
+	case steps.Save, steps.Move:
+		return true
+	}
+	return false
+}
+
+// beginWait schedules the next evaluation after a step that only waits, and requests its readings. It returns
+// the step to perform meanwhile, or nil.
+func (c *cluster) beginWait(step steps.Step) steps.Step {
 	switch step := step.(type) {
 	case steps.Rest:
 		c.wait = step.Reason
 		if step.For > 0 {
 			c.evaluateAt = c.now.Add(min(step.For, 5*time.Second))
 		}
-		return false
 	case steps.Measure:
 		c.wait, c.observing = step.Reason, true
 		c.refreshInfo(step.Instances...)
 		c.readProfiles(step.Profiles...)
-		return false
 	case steps.Prepare:
 		c.wait, c.observing = "a failover may be imminent", true
 		c.refreshInfo(step.Instances...)
-		return false
-	case steps.Transfer:
-		c.leader.transferredAt = c.now
+		if c.leadership.group.NeedsPredial(step) {
+			return step
+		}
 	}
-	index, failures := c.st.Index(), c.failures
-	was := c.master()
-	c.checkFailbackTarget(step)
-	c.perform(step)
-	c.checkPromise(was)
-	c.rememberMembers(was)
-	c.updateProxies()
-	if c.failures > failures {
-		return false
+	if correction, at := c.leadership.group.PendingCorrection(); !c.now.Before(at) {
+		return correction
 	}
-	c.failures = 0
-	if c.churning && c.st.Index() != index {
-		c.elect()
-	}
-	return true
-}
-
-// fail delays the next step after a failed one.
-func (c *cluster) fail() {
-	c.failures++
-	c.notBefore = c.now.Add(min(10*time.Millisecond<<min(c.failures-1, 8), 2*time.Second))
-	c.observing = true
+	return nil
 }

@@ -1,6 +1,7 @@
 package failover_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -12,36 +13,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// countLiveKeys performs the counts that are due, as the executor does in the background. They take no time.
+// countLiveKeys performs the counts that are due. They take no time.
 func (c *cluster) countLiveKeys() {
 	if !slices.ContainsFunc(c.master().Instances, func(in raftfsm.Instance) bool { return in.Quarantine != nil }) {
 		return
 	}
+	l := c.leadership
 	due, _ := topology.DueCounts(c.view())
 	for _, request := range due {
-		c.v.Memory.Counts = with(c.v.Memory.Counts, request.Instance, c.count(request))
+		l.counts = observed.With(l.counts, request.Instance, l.group.Count(context.Background(), c.master(), request))
 	}
-}
-
-// count returns the result of one count.
-func (c *cluster) count(request observed.CountRequest) observed.Count {
-	result := observed.Count{CountRequest: request, BegunAt: c.now, EndedAt: c.now}
-	r, ok := c.reach(request.Instance)
-	if !ok {
-		result.Failure = observed.CountFailed
-		return result
-	}
-	switch i := r.info(c.servers, c.now); {
-	case !i.ReplicatesFromUnusedAddr() || i.Loading || observed.DataVersionOf(i) != request.Data:
-		result.Failure = observed.CountFailed
-		c.refreshInfo(r.addr)
-	case r.deniesScan:
-		result.Failure = observed.CountDenied
-	default:
-		result.Live = r.liveKeys(c.now)
-		result.Complete = result.Live <= request.Limit
-	}
-	return result
 }
 
 // liveKeys counts the keys that have not expired.

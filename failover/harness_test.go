@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -258,18 +259,7 @@ func (s *scene) commit(b steps.Begin) *raftfsm.Failover {
 
 // beginning returns the command that opens a failover.
 func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
-	c := &raftlogv1.BeginFailover{
-		Master: "m", Generation: b.Generation, OperationId: fmt.Sprint(s.st.Index()), Kind: b.Kind,
-		From:      b.From.Proto(),
-		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID,
-		Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
-		DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: b.FirstReason, InSync: b.InSync,
-		Failback: b.Failback,
-	}
-	for _, x := range b.Candidates {
-		c.Candidates = append(c.Candidates, x.Proto())
-	}
-	return &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: c}}
+	return &raftlogv1.Command{Op: procedure.BeginCommand("m", fmt.Sprint(s.st.Index()), "", b).GetOp()}
 }
 
 // hold commits that the group is held.

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // endpoint is an instance or a node. A broken link names either the endpoint or its zone.
@@ -109,4 +111,10 @@ func (c *cluster) electFirst(suitable func(*node) bool) {
 	if i := slices.IndexFunc(c.nodes, suitable); i >= 0 {
 		c.leads(c.nodes[i])
 	}
+}
+
+// reach returns the server at an address, if the leader can reach it.
+func (c *cluster) reach(a raftfsm.Addr) (*redis, bool) {
+	r := c.server(a)
+	return r, r != nil && c.reaches(c.leader, r)
 }

@@ -288,3 +288,14 @@ func (c *cluster) state(n *node) {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: facts}})
 	}
 }
+
+func (c *cluster) node(id string) *node {
+	return c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return n.id == id })]
+}
+
+// refreshInfo requests a new INFO from the instances in the next round.
+func (c *cluster) refreshInfo(all ...raftfsm.Addr) {
+	for _, a := range all {
+		c.leader.asked[a] = true
+	}
+}

@@ -1,12 +1,11 @@
 package failover_test
 
 import (
-	"strings"
+	"errors"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover"
-	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -21,53 +20,32 @@ func (c *cluster) measure() {
 	c.readProfiles(c.view().AllAddrs()...)
 }
 
-// order begins a manual failover, as the executor does.
+// order begins a manual failover.
 func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
-	c.orderWith(failover.Preflight, kind, to)
+	c.beginOrder(failover.Order{Kind: kind, To: to})
 }
 
 // forceSwitchover begins a switchover with --force.
 func (c *cluster) forceSwitchover(to raftfsm.Addr) {
-	c.orderWith(failover.PreflightForced, raftfsm.KindPlanned, to)
+	c.beginOrder(failover.Order{Kind: raftfsm.KindPlanned, To: to, Force: true})
 }
 
-// orderWith is [cluster.order] with the given checks for a switchover.
-func (c *cluster) orderWith(
-	preflight func(observed.View, raftfsm.Addr) (candidates.Selection, []failover.Blocker),
-	kind raftfsm.FailoverKind,
-	to raftfsm.Addr,
-) {
+// beginOrder reads the instances, and commits the failover for an operator's request.
+func (c *cluster) beginOrder(o failover.Order) {
+	o.Master = c.master().Name
+	if o.Kind == raftfsm.KindPlanned {
+		o.MaxWait = 10 * time.Second
+	}
 	c.measure()
-	v := c.view()
-	sel, why := candidates.SelectManual(v, to), ""
-	switch {
-	case kind == raftfsm.KindPlanned:
-		var blockers []failover.Blocker
-		sel, blockers = preflight(v, to)
-		for _, b := range blockers {
-			why += "; " + b.Detail
-		}
-	case !to.IsZero():
-		sel = candidates.SelectNamed(v, to)
-	}
-	if why == "" && !sel.OK {
-		for _, x := range sel.Candidates {
-			why += "; " + x.Addr.String() + " " + x.Detail
-		}
-	}
-	if why == "" && !sel.OK {
-		why = "the master has no replica"
-	}
-	if why != "" {
-		c.logf("the command is rejected: %s", strings.TrimPrefix(why, "; "))
+	b, err := procedure.PlanOrder(c.leadership.view(c.st, c.master(), c.leadership.Observe), o)
+	if refusal, refused := errors.AsType[raftfsm.Refusal](err); refused {
+		c.logf("the command is rejected: %s", refusal.Detail)
 		return
 	}
-	b := failover.NewBegin(v, sel, kind, "requested by an operator")
-	if kind == raftfsm.KindPlanned {
-		b.MaxWait = 10 * time.Second
-	}
 	c.logf("failover from %s to %s: %s", b.From, b.To, b.Reason)
-	c.submit(c.beginning(b))
+	if c.submit(c.beginning(b)) {
+		c.leadership.group.ClaimFailover(c.master().Failover.Epoch, c.now)
+	}
 }
 
 // until returns the time d from now in Unix milliseconds, or 0 for no limit.
@@ -189,6 +167,7 @@ func (c *cluster) powerFails() {
 func (c *cluster) dies(n *node) {
 	n.up = false
 	if n == c.leader {
+		c.leadership.crashed = true
 		c.elect()
 	}
 }
@@ -196,4 +175,17 @@ func (c *cluster) dies(n *node) {
 // elect makes the first other running node the leader. If there is none, the cluster has no leader.
 func (c *cluster) elect() {
 	c.electFirst(func(n *node) bool { return n.up && n != c.leader })
+}
+
+func (c *cluster) endQuarantine(a raftfsm.Addr, reason raftfsm.QuarantineEnd) *raftlogv1.Command {
+	return &raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: &raftlogv1.EndQuarantine{
+		Master: "m", Generation: c.master().Generation, Instance: a.Proto(), Reason: reason,
+	}}}
+}
+
+// choose records which master an operator has chosen for a held group.
+func (c *cluster) choose(master raftfsm.Addr) {
+	if m := c.master(); m.Hold != nil {
+		c.emptyChosen = master == m.Address && m.HeldForEmptyMaster()
+	}
 }

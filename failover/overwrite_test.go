@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -27,6 +28,8 @@ type ledger struct {
 	replacements []replacement
 	// exposures has an entry for each replica that a leader could isolate now.
 	exposures map[*redis]exposure
+	// saved lists the writes that keep-lost-writes has saved to files.
+	saved []string
 	// restores lists the data restores that have begun.
 	restores []restoreRecord
 	// ordinary is set if no quarantine is allowed.
@@ -155,10 +158,13 @@ func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
 	}
 }
 
-// onlyCopies returns the writes in had, the data of r, that neither the master nor another instance has.
+// onlyCopies returns the writes in had, the data of r, that no other instance and no lost-writes file has.
 // It omits the writes that a data restore has made obsolete.
 func (c *cluster) onlyCopies(r *redis, had *data, master *redis) []string {
 	return slices.DeleteFunc(had.writesUnknownTo(&master.data), func(w string) bool {
+		if slices.Contains(c.ledger.saved, w) {
+			return true
+		}
 		return c.isObsoleteAfterRestore(w, master) || slices.ContainsFunc(c.servers, func(other *redis) bool {
 			return other != r && (other.up || other.aof) && slices.Contains(other.writes, w)
 		})
@@ -197,16 +203,54 @@ func (c *cluster) wasPromotedTwice(master *redis) bool {
 		!slices.ContainsFunc(c.master().Lineage, func(b raftfsm.Branch) bool { return b.ReplID == master.former })
 }
 
-// checkQuarantine fails if r is about to be quarantined after ordinary events.
-func (c *cluster) checkQuarantine(r *redis) {
-	if c.ledger.ordinary {
-		c.t.Fatalf("%s is quarantined, although nothing unusual has happened", r.addr)
-	}
-}
-
 // backUpData copies an RDB file of an instance.
 func (c *cluster) backUpData(r *redis) {
 	copied := *r
 	copied.save()
 	c.dataBackup = copied.rdb
+}
+
+// lead makes an instance replicate from a master, and checks that this loses no data unless an
+// operator asked for it.
+func (c *cluster) lead(r, master *redis) {
+	in, _ := c.master().Instance(r.addr)
+	c.checkOverwrite(r, &r.data, master)
+	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
+		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) && !c.hasOnlyObsoleteWrites(r, master) {
+		c.t.Fatalf("%s has %d keys, but is repointed to %s, which is empty", r.addr, r.keys, master.addr)
+	}
+	r.follow(master.addr)
+}
+
+func (c *cluster) hasQuarantinedCopy(r *redis) bool {
+	return slices.ContainsFunc(c.servers, func(other *redis) bool {
+		return c.master().Quarantined(other.addr) && r.keysUnknownTo(&other.data, c.now) == 0
+	})
+}
+
+// checkPromotion fails if r is about to replace a restarted master that has loaded more data.
+func (c *cluster) checkPromotion(r *redis) {
+	f := c.master().Failover
+	if f == nil || f.To != r.addr || f.InSync || r.flushed {
+		return
+	}
+	old := c.server(f.From)
+	loaded := old.keys - old.written
+	if f.LostRunID != "" && f.LostRunID == old.runID && r.keys < loaded &&
+		old.keysUnknownTo(&r.data, c.now) > old.written {
+		c.t.Fatalf("%s has only %d keys, but replaces the restarted master %s, which loaded %d", r.addr, r.keys,
+			old.addr, loaded)
+	}
+}
+
+// checkProposal checks a command that begins or ends a quarantine, before it is applied.
+func (c *cluster) checkProposal(command *raftlogv1.Command) {
+	if q := command.GetQuarantine(); q != nil && c.ledger.ordinary {
+		c.t.Fatalf("%s is quarantined, although nothing unusual has happened", raftfsm.AddrOf(q.GetInstance()))
+	}
+	end := command.GetEndQuarantine()
+	if end.GetReason() == raftfsm.EndKeysExpired || end.GetReason() == raftfsm.EndWritesSaved {
+		r := c.server(raftfsm.AddrOf(end.GetInstance()))
+		c.checkOverwrite(r, &r.data, c.server(c.master().Address))
+	}
 }

@@ -4,10 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/fence"
-	"github.com/raftsentinel/raftsentinel/failover/steps"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -18,10 +15,13 @@ type syncProxy struct {
 	stale bool
 	// master is the server that the barrier connection leads to, or nil. turns is the server's count
 	// of restarts and role changes when the connection was opened.
-	master *redis
-	turns  int
-	set    *raftfsm.SyncSet
+	master   *redis
+	turns    int
+	set      *raftfsm.SyncSet
+	clientID int64
 }
+
+var proxyNames = []string{"P", "Q"}
 
 // hasBarrier reports whether the proxy's barrier connection is open.
 func (p *syncProxy) hasBarrier() bool {
@@ -41,8 +41,9 @@ func (c *cluster) proxy(name string) *syncProxy {
 // open a barrier connection.
 func (c *cluster) updateProxies() {
 	m := c.master()
-	for _, p := range c.proxies {
-		if p.stale || !c.hasLeader() {
+	for _, name := range proxyNames {
+		p := c.proxies[name]
+		if p == nil || p.stale || !c.hasLeader() {
 			continue
 		}
 		r := c.server(m.Address)
@@ -51,7 +52,32 @@ func (c *cluster) updateProxies() {
 			p.master = nil
 			continue
 		}
+		if p.master != r || !p.hasBarrier() {
+			p.clientID = r.newClientID()
+		}
 		p.master, p.turns, p.set = r, r.turns, m.Sync
+	}
+}
+
+// barriersOn returns the names of the barrier connections on a server, by client ID.
+func (c *cluster) barriersOn(r *redis) map[int64]string {
+	c.updateProxies()
+	names := map[int64]string{}
+	for name, p := range c.proxies {
+		if p.hasBarrier() && p.master == r {
+			names[p.clientID] = redisconn.BarrierName(p.set.Version, name)
+		}
+	}
+	return names
+}
+
+// closeBarrier closes the barrier connection with a client ID, if the server has one.
+func (c *cluster) closeBarrier(r *redis, id int64) {
+	for name, p := range c.proxies {
+		if p.hasBarrier() && p.master == r && p.clientID == id {
+			c.logf("the barrier connection of proxy %s is closed", name)
+			p.master = nil
+		}
 	}
 }
 
@@ -63,7 +89,7 @@ func (c *cluster) writeThrough(name string) {
 	p := c.proxy(name)
 	r := p.master
 	blocked := p.set != nil && c.master().Options.SyncReplication == raftfsm.SyncStrict && len(p.set.Members()) == 0
-	if !p.hasBarrier() || r.hangs || blocked {
+	if !p.hasBarrier() || r.hangs || r.isPaused(c.now) || blocked {
 		c.logf("proxy %s does not reply", name)
 		return
 	}
@@ -122,55 +148,6 @@ func (c *cluster) restartPromise() {
 	c.acknowledged = nil
 	for _, p := range c.proxies {
 		p.master = nil
-	}
-}
-
-// changeSyncSet commits a change of the in-sync set, as the executor does.
-func (c *cluster) changeSyncSet(step steps.ChangeSyncSet) {
-	m := c.master()
-	if step.Base.HasMemberOutside(&raftfsm.SyncSet{Replicas: step.Replicas}) && !c.checkReach(m.Address) {
-		c.v.Memory.Sync.RetryAt = c.now.Add(fence.AckCheckInterval)
-		return
-	}
-	set := &raftlogv1.SyncSet{
-		Master: m.Name, Generation: m.Generation, Version: step.Base.Version, MasterRunId: step.MasterRunID,
-	}
-	for _, r := range step.Replicas {
-		set.Replicas = append(set.Replicas, r.Proto())
-	}
-	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SyncSet{SyncSet: set}})
-	if e := c.lastEvent(); e.Index == c.st.Index() {
-		c.logf("%s", e.Detail)
-	}
-}
-
-// admit makes joining replicas members, as the executor does.
-func (c *cluster) admit(step steps.Admit) {
-	c.v.Memory.Sync.AdmitAt = c.now.Add(fence.AckCheckInterval)
-	master, ok := c.reach(c.master().Address)
-	if !ok || master.runID != step.Set.MasterRunID || master.role != raftfsm.RoleMaster {
-		return
-	}
-	c.updateProxies()
-	for _, name := range []string{"P", "Q"} {
-		if p := c.proxies[name]; p != nil && p.hasBarrier() && p.master == master && p.set.Version != step.Set.Version {
-			if !step.LockOut {
-				return
-			}
-			c.logf("the barrier connection of proxy %s is closed", name)
-			p.master = nil
-		}
-	}
-	replicas := slices.Clone(step.Set.Replicas)
-	for i, joining := range replicas {
-		r, ok := c.reach(joining.Addr)
-		if ok && slices.Contains(step.Replicas, joining) && r.runID == joining.RunID && r.link &&
-			candidates.CaughtUp(master.info(c.servers, c.now), r.info(c.servers, c.now)) {
-			replicas[i].Joining = false
-		}
-	}
-	if !slices.Equal(replicas, step.Set.Replicas) {
-		c.changeSyncSet(steps.ChangeSyncSet{Base: step.Set, MasterRunID: master.runID, Replicas: replicas})
 	}
 }
 

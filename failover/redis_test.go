@@ -1,11 +1,13 @@
 package failover_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -84,6 +86,14 @@ type redis struct {
 	// exiting is called before a new process replaces the current one. It may be nil.
 	exiting func(*redis)
 
+	// controls has the names of the leaders' connections by client ID, and clients counts all connections.
+	controls map[int64]string
+	clients  int64
+	// roleTerm is the term of the last leader that has changed its role.
+	roleTerm uint64
+	// pausedUntil is the end of CLIENT PAUSE WRITE.
+	pausedUntil time.Time
+
 	saving, rewriting bool
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
@@ -106,6 +116,13 @@ func (r *redis) responds() bool { return r.up && !r.hangs && !r.cut }
 
 func (r *redis) loads(now time.Time) bool { return now.Before(r.loaded) }
 
+func (r *redis) isPaused(now time.Time) bool { return now.Before(r.pausedUntil) }
+
+func (r *redis) newClientID() int64 {
+	r.clients++
+	return r.clients
+}
+
 // begin starts a new replication history at the current offset.
 func (r *redis) begin(former string, end int64) {
 	r.histories++
@@ -118,6 +135,7 @@ func (r *redis) start(now time.Time) {
 		r.exiting(r)
 	}
 	r.starts++
+	r.controls, r.pausedUntil = map[int64]string{}, time.Time{}
 	r.formerRunID, r.hadID, r.hadOffset = r.runID, r.id, r.offset
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
 	r.turns++
@@ -258,6 +276,20 @@ func (r *redis) refuses(all []*redis, now time.Time) bool {
 		}
 	}
 	return r.limits.MaxLag > 0 && good < r.limits.ToWrite
+}
+
+// writesInBacklog returns the writes that PSYNC would send from a position on.
+func (r *redis) writesInBacklog(p redisconn.StreamPosition) (writes []string, err error) {
+	if p.ReplID != r.id || p.Offset <= r.offset && (!r.backlog || p.Offset <= r.backlogStart) {
+		return nil, errors.New("the backlog does not have the position")
+	}
+	for d := &r.data; d.previous != nil && d.previous.offset >= p.Offset-1; d = d.previous {
+		if d.previous.id != r.id && d.previous.id != r.former {
+			break
+		}
+		writes = append(writes, d.writes[len(d.writes)-1])
+	}
+	return writes, nil
 }
 
 // save writes the RDB file.

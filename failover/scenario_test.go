@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -292,9 +293,11 @@ var events = []event{
 
 	{form("the last node is upgraded"), func(c *cluster, _ eventArgs) { c.upgrade() }},
 	{form("the leader crashes"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
-	{form("the leader will crash after promoting a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
+	{form("the leader will crash after promoting a replica"), func(c *cluster, _ eventArgs) {
+		c.interruptAt(procedure.AfterPromote, "the leader crashes")
+	}},
 	{form("the leader will crash after demoting the old master"), func(c *cluster, _ eventArgs) {
-		c.dieAt = demoted
+		c.interruptAt(procedure.AfterStepDown, "the leader crashes")
 	}},
 	{form("there is no leader for T"), func(c *cluster, w eventArgs) {
 		c.leaderless = true
@@ -465,7 +468,7 @@ func form(s string) *regexp.Regexp {
 
 // play applies one event.
 func (c *cluster) play(line string) {
-	for _, e := range allEvents {
+	for _, e := range c.events {
 		if m := e.form.FindStringSubmatch(line); m != nil {
 			c.idleRounds = 0
 			e.do(c, eventArgs{c, m[1:]})

@@ -24,7 +24,7 @@ var (
 )
 
 // TestSchedules plays random schedules of scenario events. Safety is checked in [cluster.lead],
-// [cluster.promote] and [cluster.checkPromise], progress in [cluster.checkProgress], and the recovery
+// [cluster.checkPromotion] and [cluster.checkPromise], progress in [cluster.checkProgress], and the recovery
 // in [cluster.converge], [cluster.rescue] and [cluster.predict]. A schedule that violates an invariant
 // is minimized, and printed as a scenario for testdata. To play more schedules, run
 // `go test ./failover -run TestSchedules -schedules 10000`.

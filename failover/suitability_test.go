@@ -8,9 +8,6 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/fence"
-	"github.com/raftsentinel/raftsentinel/failover/observed"
-	"github.com/raftsentinel/raftsentinel/failover/steps"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -74,28 +71,6 @@ func (c *cluster) restartWith(r *redis, change func()) {
 	}
 	change()
 	r.start(c.now)
-}
-
-// setCompatibility commits the records of the instances, as the executor does.
-func (c *cluster) setCompatibility(step steps.SetCompatibility) {
-	set := &raftlogv1.SetCompatibility{Master: c.master().Name, Generation: step.Generation}
-	for _, in := range step.Instances {
-		set.Instances = append(set.Instances,
-			&raftlogv1.InstanceCompatibility{Address: in.Addr.Proto(), Compatibility: in.Compatibility.Proto()})
-	}
-	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SetCompatibility{SetCompatibility: set}})
-}
-
-// forceResync begins a full resync, as the executor does.
-func (c *cluster) forceResync(a raftfsm.Addr) {
-	r, ok := c.reach(a)
-	if ok && !r.unfit && fence.MayForceResync(c.view(), a, r.info(c.servers, c.now)) {
-		c.logf("%s is made to resync in full", a)
-		r.forceFullResync()
-		c.v.Memory.Sync.Resyncs = with(c.v.Memory.Sync.Resyncs, a,
-			observed.ForcedResync{RunID: r.runID, At: c.now, ErrorReplies: r.errorReplies})
-	}
-	c.v.Memory.Sync.ResyncAt = c.now.Add(fence.ResyncInterval)
 }
 
 // excuseUnseenErrors is called before a restart erases a server's count of rejected commands.
@@ -192,10 +167,10 @@ func restartedReplica(t *testing.T) (*cluster, *detector.Info) {
 	c.set("sync-replication", "on")
 	c.set("down-after-milliseconds", "30000")
 	c.pass(5 * time.Second)
-	c.v.Memory.Sync.ResyncAt = c.now.Add(time.Hour)
+	c.play("B rejects REPLICAOF NO ONE")
 	c.play("B restarts with a module")
 	c.pass(15 * time.Second)
-	c.v.Memory.Sync.ResyncAt = time.Time{}
+	c.play("B accepts REPLICAOF NO ONE again")
 	i := c.servers[1].info(c.servers, c.now)
 	if !fence.MayForceResync(c.view(), c.servers[1].addr, i) {
 		t.Fatal("the replica is not due for a full resync")
@@ -218,10 +193,23 @@ func TestForcedResyncKeepsKeysOfWritableReplica(t *testing.T) {
 // A replica reports its link as up for a minute after its master's host has failed. It then has the only copy.
 func TestForcedResyncNeedsResponsiveMaster(t *testing.T) {
 	c, i := restartedReplica(t)
-	c.v.Memory.Sync.ResyncAt = c.now.Add(5 * time.Second)
+	c.play("B rejects REPLICAOF NO ONE")
 	c.play("A hangs")
+	c.pass(5 * time.Second)
+	c.play("B accepts REPLICAOF NO ONE again")
 	c.pass(10 * time.Second)
 	if got := c.servers[1].info(c.servers, c.now); got.ReplID != i.ReplID {
 		t.Errorf("the replica has given up the replication ID of its master, and has %s", got.ReplID)
 	}
+}
+
+// with returns a copy of m in which a maps to v.
+func with[K comparable, V any](m map[K]V, a K, v V) map[K]V {
+	out := map[K]V{a: v}
+	for k, old := range m {
+		if k != a {
+			out[k] = old
+		}
+	}
+	return out
 }

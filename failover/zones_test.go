@@ -57,12 +57,6 @@ func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SuspendFailback{SuspendFailback: command}})
 }
 
-func (c *cluster) commitDetached(a raftfsm.Addr, detached bool) {
-	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Detach{Detach: &raftlogv1.Detach{
-		Master: "m", Generation: c.master().Generation, Instance: a.Proto(), End: !detached,
-	}}})
-}
-
 // upgrade raises the feature level to that of this build.
 func (c *cluster) upgrade() {
 	c.apply(&raftlogv1.Command{
