@@ -2,8 +2,9 @@
 package release
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // Release is the version of a server, as INFO reports it. It is unknown if Redis is empty.
@@ -55,9 +56,16 @@ func (r Release) HasRedis7Commands() bool { return !r.IsOlderThan(Release{Redis:
 
 // majorMinor returns the first two numbers of a version. A missing number is 0.
 func majorMinor(version string) []int {
-	n := make([]int, 2)
-	_, _ = fmt.Sscanf(version, "%d.%d", &n[0], &n[1])
-	return n
+	major, rest := cutNumber(version)
+	minor, _ := cutNumber(strings.TrimPrefix(rest, "."))
+	return []int{major, minor}
+}
+
+// cutNumber returns the number at the start of s, or 0, and the text after it.
+func cutNumber(s string) (n int, rest string) {
+	rest = strings.TrimLeft(s, "0123456789")
+	n, _ = strconv.Atoi(s[:len(s)-len(rest)])
+	return n, rest
 }
 
 // MissingModules returns the modules of a master that are not among those of a replica.
