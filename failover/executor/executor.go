@@ -271,8 +271,8 @@ func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 // baseView returns the view of a group without the leader's memory.
 func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe procedure.Observer) observed.View {
 	v := observed.View{
-		State: s, Master: m, Observe: memoize(observe, len(m.Instances)), Now: time.Now(), Self: e.o.Cluster.Self(),
-		Renewed:   e.o.Cluster.Renewed(),
+		State: s, Master: m, Observe: procedure.Memoize(observe, len(m.Instances)), Now: time.Now(),
+		Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
 		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(),
 		BrakeReason: e.o.Fleet.Braked(), ReadingDelay: e.readingDelay(m),
 	}
@@ -283,28 +283,6 @@ func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe procedu
 		v.NotProbing = append(v.NotProbing, v.Self)
 	}
 	return v
-}
-
-// memoize wraps observe so that it always returns the same observation for an instance. Otherwise a
-// reading that arrives during a decision would make the decision mix two moments. The result is not
-// safe for concurrent use.
-func memoize(observe procedure.Observer, instances int) procedure.Observer {
-	type seen struct {
-		of raftfsm.Addr
-		o  detector.Observation
-		ok bool
-	}
-	all := make([]seen, 0, instances)
-	return func(a raftfsm.Addr) (detector.Observation, bool) {
-		for i := range all {
-			if all[i].of == a {
-				return all[i].o, all[i].ok
-			}
-		}
-		o, ok := observe(a)
-		all = append(all, seen{a, o, ok})
-		return o, ok
-	}
 }
 
 // saveInputs stores the inputs of the last decision about a group, for [Executor.explainView].
