@@ -32,12 +32,13 @@ type cluster struct {
 	// again in any case, and index is the state's index at the last evaluation.
 	observing bool
 	// settled is the last evaluation if it found the group settled, and nil otherwise.
-	settled      *settledGroup
-	evaluateAt   time.Time
-	index        uint64
-	idleRounds   int // rounds in which nothing has happened
-	backup       *raftfsm.State
-	interruption interruption
+	settled    *settledGroup
+	evaluateAt time.Time
+	index      uint64
+	idleRounds int // rounds in which nothing has happened
+	backup     *raftfsm.State
+	// interruptions are the events that wait for a step.
+	interruptions []interruption
 	// leaderless is set while no node leads.
 	leaderless bool
 	churning   bool // the leader changes after every step
@@ -76,7 +77,7 @@ const warmUp = 15 * time.Second
 // newCluster returns a healthy cluster whose master is the first of the servers.
 func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...string) *cluster {
 	c := &cluster{scene: newNodes(t, nodes), servers: servers, proxies: map[string]*syncProxy{}}
-	c.events, c.nodeZones = allEvents, map[string]string{}
+	c.events, c.nodeZones = slices.Concat(allEvents, interruptionEvents), map[string]string{}
 	if level > 1 {
 		c.raise(level)
 	}
@@ -247,7 +248,7 @@ func (c *cluster) act() {
 		c.wait = "there is no leader"
 		return
 	}
-	if c.now.Before(c.leadership.group.NotBefore()) {
+	if l := c.leadership; l.step != nil || c.now.Before(l.group.NotBefore()) {
 		return
 	}
 	m := c.master()

@@ -142,11 +142,11 @@ func (c *controlConn) Demote(_ context.Context, a raftfsm.Addr) (int64, error) {
 
 func (c *controlConn) replicaOf(a raftfsm.Addr, disconnect bool) {
 	c.checkTerm()
-	if a == raftfsm.QuarantineAddr {
-		c.r.follow(a)
-	} else {
-		c.l.c.lead(c.r, c.l.c.server(a))
+	// An old master that steps down can resync only after the promotion, which has its own check.
+	if to := c.l.c.server(a); to != nil && to.of != c.r.addr {
+		c.l.c.checkRepoint(c.r, to)
 	}
+	c.r.follow(a)
 	if disconnect {
 		c.disconnectOthers()
 	}

@@ -32,6 +32,7 @@ type leadership struct {
 	// lastState is the state at the end of the term, or nil before then. A step in progress continues with it.
 	lastState *raftfsm.State
 	crashed   bool
+	fault     callFault
 }
 
 var errNotLeader = errors.New("the node is not the leader")

@@ -210,16 +210,14 @@ func (c *cluster) backUpData(r *redis) {
 	c.dataBackup = copied.rdb
 }
 
-// lead makes an instance replicate from a master, and checks that this loses no data unless an
-// operator asked for it.
-func (c *cluster) lead(r, master *redis) {
+// checkRepoint fails if r would lose data as a replica of master, unless an operator asked for that.
+func (c *cluster) checkRepoint(r, master *redis) {
 	in, _ := c.master().Instance(r.addr)
 	c.checkOverwrite(r, &r.data, master)
 	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
 		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) && !c.hasOnlyObsoleteWrites(r, master) {
 		c.t.Fatalf("%s has %d keys, but is repointed to %s, which is empty", r.addr, r.keys, master.addr)
 	}
-	r.follow(master.addr)
 }
 
 func (c *cluster) hasQuarantinedCopy(r *redis) bool {
@@ -228,15 +226,19 @@ func (c *cluster) hasQuarantinedCopy(r *redis) bool {
 	})
 }
 
-// checkPromotion fails if r is about to replace a restarted master that has loaded more data.
+// checkPromotion fails if r is about to replace a master that has more data, either in a switchover or after
+// a restart.
 func (c *cluster) checkPromotion(r *redis) {
 	f := c.master().Failover
-	if f == nil || f.To != r.addr || f.InSync || r.flushed {
+	if f == nil || f.To != r.addr || r.role == raftfsm.RoleMaster {
 		return
 	}
 	old := c.server(f.From)
+	if f.Kind == raftfsm.KindPlanned && !f.Switched && len(old.writesUnknownTo(&r.data)) > 0 {
+		c.t.Fatalf("a switchover promotes %s, which is missing writes of %s", r.addr, old.addr)
+	}
 	loaded := old.keys - old.written
-	if f.LostRunID != "" && f.LostRunID == old.runID && r.keys < loaded &&
+	if f.LostRunID != "" && f.LostRunID == old.runID && !f.InSync && !r.flushed && r.keys < loaded &&
 		old.keysUnknownTo(&r.data, c.now) > old.written {
 		c.t.Fatalf("%s has only %d keys, but replaces the restarted master %s, which loaded %d", r.addr, r.keys,
 			old.addr, loaded)

@@ -29,6 +29,10 @@ func (c *cluster) checkProgress() {
 	if c.churning {
 		c.perturb("the leader stops changing")
 	}
+	// The crash of a leader at a failpoint stays scheduled, because another node takes over without delay.
+	if slices.ContainsFunc(c.interruptions, func(x interruption) bool { return x.at == "" }) {
+		c.perturb("no more steps are interrupted")
+	}
 	if c.restore != nil {
 		c.perturb("the restore is killed")
 	}

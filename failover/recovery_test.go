@@ -21,6 +21,7 @@ func (c *cluster) repairAll() {
 		}
 	}
 	addIf(len(c.brokenLinks) > 0, "all links are repaired")
+	addIf(len(c.interruptions) > 1, "no more steps are interrupted") // Two crashes would end the majority.
 	addIf(c.churning, "the leader stops changing")
 	for _, n := range c.nodes {
 		addIf(!n.up, "node %s starts", n.id)

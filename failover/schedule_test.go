@@ -23,7 +23,7 @@ var (
 	seed      = flag.Uint64("seed", 1, "the seed of the first schedule; it is incremented for each further one")
 )
 
-// TestSchedules plays random schedules of scenario events. Safety is checked in [cluster.lead],
+// TestSchedules plays random schedules of scenario events. Safety is checked in [cluster.checkRepoint],
 // [cluster.checkPromotion] and [cluster.checkPromise], progress in [cluster.checkProgress], and the recovery
 // in [cluster.converge], [cluster.rescue] and [cluster.predict]. A schedule that violates an invariant
 // is minimized, and printed as a scenario for testdata. To play more schedules, run
@@ -40,7 +40,7 @@ func TestSchedules(t *testing.T) {
 				if n >= uint64(*schedules) {
 					return
 				}
-				s := withUsers(random(*seed+n), *seed+n)
+				s := withUsers(withInterruptions(random(*seed+n), *seed+n), *seed+n)
 				_, f := s.play()
 				if f == nil {
 					continue

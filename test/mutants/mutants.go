@@ -136,6 +136,18 @@ var mutants = []mutant{
 		"failover/procedure/switchover.go",
 		"h.waitForCatchUp(ctx, h.limits.FinalCheck)", "h.readBoth(ctx)",
 	},
+	{
+		"a member that resyncs just before its promotion becomes the master", "failover/procedure/promote.go",
+		"lineage.SyncCandidateLostData(v, info) {", "false {",
+	},
+	{
+		"an old master is quarantined although all of its lost writes are saved", "failover/procedure/repoint.go",
+		"case task.savedAll():", "case false:",
+	},
+	{
+		"the demotion of a quarantined master is not recorded", "failover/procedure/repoint.go",
+		"case o.demoted:", "case o.demoted && !o.quarantined:",
+	},
 
 	{
 		"a replica joins the in-sync set without the lock-out of outdated proxies", "failover/procedure/sync_set.go",

@@ -33,7 +33,7 @@ func (m mutant) mutatedSource(root string) (string, error) {
 }
 
 // testPackage returns the package whose tests must catch m. That is m's own package, except that
-// the tests of failover also cover the pure packages below it.
+// the tests of failover also cover the packages below it that the scenarios run.
 func (m mutant) testPackage() string {
 	dir := path.Dir(m.file)
 	if strings.HasPrefix(dir, "failover/") && dir != "failover/executor" {
