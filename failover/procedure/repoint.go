@@ -1,6 +1,7 @@
 package procedure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,18 +18,19 @@ import (
 
 // repointResult is the result of repointing one instance.
 type repointResult struct {
-	repointed   bool // it accepted REPLICAOF, to the master or, if quarantined, to nowhere
-	quarantined bool
-	began       time.Time
-	ended       time.Time
-	infoBefore  *detector.Info // its INFO before the command
-	demoted     bool
-	taken       bool // an outside master had taken it from this group
-	detail      string
-	kept        string // describes the writes that the demotion lost; "" if there were none
-	keptFiles   raftfsm.KeptFiles
-	limited     bool // its min-replicas-to-write was changed and must be restored
-	err         error
+	repointed  bool // it accepted REPLICAOF
+	isolated   bool // that command named the unused address instead of the master
+	allSaved   bool // it needs no quarantine, because all of its lost writes are saved
+	began      time.Time
+	ended      time.Time
+	infoBefore *detector.Info // its INFO before the command
+	demoted    bool
+	taken      bool // an outside master had taken it from this group
+	detail     string
+	kept       string // describes the writes that the demotion lost; "" if there were none
+	keptFiles  raftfsm.KeptFiles
+	limited    bool // its min-replicas-to-write was changed and must be restored
+	err        error
 }
 
 // repoint makes the instances replicate from the committed master, and records the results. An
@@ -45,7 +47,7 @@ func (x *execution) repoint(ctx context.Context, m *raftfsm.Master, actions []st
 	var failed error
 	for i, o := range outcomes {
 		a := actions[i].Addr
-		if o.repointed && !o.quarantined {
+		if o.repointed && !o.isolated {
 			x.result.repointedAt = observed.With(x.result.repointedAt, a, o.ended)
 			x.result.reconfigured = append(x.result.reconfigured, a)
 		}
@@ -62,6 +64,11 @@ func (x *execution) repoint(ctx context.Context, m *raftfsm.Master, actions []st
 				failed = err
 			}
 		}
+		// The exemption covers any data until the resync. It must therefore wait until the instance accepts no
+		// more writes, and the history names the files.
+		if o.allSaved && len(x.group.uncommitted) == 0 {
+			failed = cmp.Or(x.endQuarantine(ctx, m, a, raftfsm.EndWritesSaved), failed)
+		}
 	}
 	return failed
 }
@@ -76,7 +83,7 @@ func (x *execution) recordRepoint(ctx context.Context, a raftfsm.Addr, o repoint
 		return nil
 	case o.demoted:
 		return x.recordDemotion(ctx, m, a, o)
-	case m.Failover != nil, o.quarantined:
+	case m.Failover != nil, o.isolated:
 		return nil
 	}
 	x.recordCorrection(ctx, m, a,
@@ -102,7 +109,7 @@ func (x *execution) repointOne(ctx context.Context, m *raftfsm.Master, act steps
 
 // repointOnConn repoints, demotes or quarantines the instance behind c, if its current INFO and the
 // master's still call for that. Before a demotion, it saves the lost writes if keep-lost-writes is
-// on. If all of them are saved, the instance needs no quarantine.
+// on. If all of them are saved, the instance is isolated without a quarantine, and a later step repoints it.
 func (x *execution) repointOnConn(
 	ctx context.Context,
 	m *raftfsm.Master,
@@ -148,19 +155,18 @@ func (x *execution) repointOnConn(
 	switch {
 	case order.Quarantine == nil:
 	case task.savedAll():
-		err = x.endQuarantine(ctx, m, act.Addr, raftfsm.EndWritesSaved)
+		to, o.isolated, o.allSaved = raftfsm.QuarantineAddr, true, true
 	default:
-		to, o.quarantined, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; it is quarantined"
-		err = x.quarantine(ctx, m, act.Addr, order.Quarantine)
-	}
-	if err != nil {
-		task.wait(x.clock)
-		return repointResult{limited: o.limited, err: err}
+		to, o.isolated, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; it is quarantined"
+		if err := x.quarantine(ctx, m, act.Addr, order.Quarantine); err != nil {
+			task.wait(x.clock)
+			return repointResult{limited: o.limited, err: err}
+		}
 	}
 	// once begun, the exchange is finished
 	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.instances.Deadline(act.Addr))
 	defer cancel()
-	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
+	had, rewriteErr, err := c.Follow(ctx, to, demote || o.isolated)
 	x.o.OnPoint(after)
 	o.kept = task.wait(x.clock)
 	o.keptFiles = task.savedFiles()

@@ -146,7 +146,7 @@ var mutants = []mutant{
 	},
 	{
 		"the demotion of a quarantined master is not recorded", "failover/procedure/repoint.go",
-		"case o.demoted:", "case o.demoted && !o.quarantined:",
+		"case o.demoted:", "case o.demoted && !o.isolated:",
 	},
 
 	{
