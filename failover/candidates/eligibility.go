@@ -46,7 +46,7 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 	return "", ""
 }
 
-// checkInfo is the part of [checkReplica] that examines the replica's INFO. The executor repeats it
+// checkInfo is the part of [checkReplica] that examines the replica's INFO. The promotion repeats it
 // on the connection over which it promotes the replica.
 func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	code, detail = checkData(v, in, i)

@@ -138,10 +138,10 @@ type Repoint struct{ Actions []Follow }
 func (Repoint) step() {}
 
 // Follow names one instance that must replicate from the committed master. If its data must be
-// kept, the executor quarantines it instead.
+// kept, the step quarantines it instead.
 type Follow struct {
 	Addr raftfsm.Addr
-	// Demote is set if the instance reports the master role. The executor then records its offset
+	// Demote is set if the instance reports the master role. The step then records its offset
 	// first, and disconnects its clients.
 	Demote bool
 	Reason string

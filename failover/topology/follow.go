@@ -328,7 +328,7 @@ type Action struct {
 }
 
 // ActionFor decides whether to repoint or to quarantine the instance at address a, from its current
-// INFO and the master's. The result is zero if no command may be sent. The executor calls it
+// INFO and the master's. The result is zero if no command may be sent. The step calls it
 // immediately before it sends the command.
 func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action {
 	if reason := ReattachReason(v, a, i, master); reason != "" {

@@ -19,7 +19,7 @@ func QuarantineEnabled(v observed.View) bool {
 	return v.Master.Options.Quarantine && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }
 
-// NextQuarantine returns a Repoint, which the executor turns into a quarantine, for the first
+// NextQuarantine returns a Repoint, which its procedure turns into a quarantine, for the first
 // instance that needs one and satisfies among. It returns a Measure first if an INFO is stale. It
 // returns nil if no instance qualifies, quarantine is disabled, the group is suspended or the
 // master is not serving.
