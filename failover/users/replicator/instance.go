@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
@@ -37,11 +39,11 @@ var errSkipped = errors.New("it does not respond, or does not belong to the grou
 
 // instance is the leader's state for one instance. It is used by one goroutine at a time.
 type instance struct {
-	group *group
-	addr  raftfsm.Addr
+	env  Env
+	addr raftfsm.Addr
 	// conn is nil if there is no connection. It stays open, so that it still works after a change that locks
 	// out the nodes. isExclusive is set once it is the only connection of a replicator.
-	conn        *redisconn.Conn
+	conn        Conn
 	connName    string
 	connOptions raftfsm.Options
 	isExclusive bool
@@ -80,7 +82,7 @@ func (in *instance) disconnect() {
 
 // read lists the users of the process that this node's probes have identified as a member of the group.
 func (in *instance) read(ctx context.Context, m *raftfsm.Master) error {
-	v := observed.View{State: in.group.cluster.State(), Master: m, Observe: in.group.observe, Now: time.Now()}
+	v := observed.View{State: in.env.Log.State(), Master: m, Observe: in.env.Instances.Observe, Now: in.env.Scheduler.Now()}
 	o, _ := v.Observe(in.addr)
 	if !v.Responds(in.addr) || o.Info == nil || o.UnresponsiveFor(v.Now) > maxSilence ||
 		lineage.IsForeign(v, *m.InstanceRef(in.addr), o.Info) {
@@ -89,7 +91,7 @@ func (in *instance) read(ctx context.Context, m *raftfsm.Master) error {
 	if !users.IsSupported(o.Info.Release()) {
 		return fmt.Errorf("it runs %s, but the option needs Redis 7.0 or later", o.Info.Release())
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	if in.conn != nil && in.process.RunID == o.Info.RunID && in.connOptions.Equal(m.Options) {
 		if err := in.list(ctx); err == nil || ctx.Err() != nil || isReply(err) {
@@ -115,7 +117,7 @@ func (in *instance) list(ctx context.Context) (err error) {
 func (in *instance) connect(ctx context.Context, m *raftfsm.Master) error {
 	in.disconnect()
 	name := namePrefix + rand.Text()
-	conn, err := in.group.dialer.Dial(ctx, redisconn.TargetOf(m, in.addr), name)
+	conn, err := in.env.Instances.Dial(ctx, redisconn.TargetOf(m, in.addr), name)
 	if err != nil {
 		return err
 	}
@@ -138,17 +140,17 @@ func (in *instance) lockOutOthers(ctx context.Context) error {
 	if in.isExclusive {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	if err := in.conn.SetName(ctx, in.connName); err != nil {
 		return err
 	}
-	if err := in.group.cluster.Verify(ctx, in.group.term); err != nil {
+	if err := in.env.Log.Verify(ctx); err != nil {
 		return err
 	}
 	clients, err := in.conn.ControlClients(ctx, namePrefix)
-	for id, name := range clients {
-		if name != in.connName {
+	for _, id := range slices.Sorted(maps.Keys(clients)) {
+		if clients[id] != in.connName {
 			err = cmp.Or(err, in.conn.KillClient(ctx, id))
 		}
 	}
@@ -159,9 +161,9 @@ func (in *instance) lockOutOthers(ctx context.Context) error {
 	return err
 }
 
-// update brings the committed users to an instance that has been read, and saves them.
-func (in *instance) update(ctx context.Context) error {
-	m := in.group.master()
+// update brings the committed users to an instance that has been read, and saves them. m is the latest state
+// of the group, or nil if the replication of its users has stopped during the round.
+func (in *instance) update(ctx context.Context, m *raftfsm.Master) error {
 	if m == nil {
 		return nil
 	}
@@ -179,9 +181,10 @@ func (in *instance) update(ctx context.Context) error {
 		}
 		return nil
 	}
-	retries := !time.Now().Before(in.retryAt)
+	now := in.env.Scheduler.Now()
+	retries := !now.Before(in.retryAt)
 	if retries {
-		in.process, in.retryAt = in.process.WithoutRejections(), time.Now().Add(retryInterval)
+		in.process, in.retryAt = in.process.WithoutRejections(), now.Add(retryInterval)
 	}
 	if !isSource {
 		if err := in.receive(ctx, m); err != nil {
@@ -189,7 +192,7 @@ func (in *instance) update(ctx context.Context) error {
 		}
 	}
 	if !in.isSaved && !in.isDangerous && (in.saveErr == nil || retries) {
-		limited, cancel := context.WithTimeout(ctx, readTimeout)
+		limited, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
 		defer cancel()
 		in.saveErr = in.conn.SaveUsers(limited)
 		in.isSaved = in.saveErr == nil
@@ -225,7 +228,7 @@ func (in *instance) receive(ctx context.Context, m *raftfsm.Master) error {
 		return nil
 	}
 	c := in.process.MakeSource(m, plan)
-	return in.group.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: c}})
+	return in.env.Log.Commit(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: c}})
 }
 
 // carryOutPlan sends the writes of the next plan, and records the changes that they have reverted.
@@ -237,7 +240,7 @@ func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.
 		}
 		plan = in.process.Plan(m, in.listed.Users)
 	}
-	rejections, err := in.write(ctx, plan.Writes)
+	rejections, err := in.write(ctx, m, plan.Writes)
 	if err != nil {
 		return plan, err
 	}
@@ -249,16 +252,18 @@ func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.
 	for _, name := range plan.Reverted {
 		c.Names = append(c.Names, []byte(name))
 	}
-	return plan, in.group.propose(ctx,
+	return plan, in.env.Log.Commit(ctx,
 		&raftlogv1.Command{Op: &raftlogv1.Command_RevertedRedisUsers{RevertedRedisUsers: c}})
 }
 
 // write sends the writes and the fallbacks for the rejected ones, and then lists the users again.
-func (in *instance) write(ctx context.Context, writes []users.Write) (rejections []string, err error) {
+func (in *instance) write(
+	ctx context.Context, m *raftfsm.Master, writes []users.Write,
+) (rejections []string, err error) {
 	if len(writes) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout+time.Duration(len(writes))*timePerWrite)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout+time.Duration(len(writes))*timePerWrite)
 	defer cancel()
 	var commands, fallbacks [][]string
 	for _, w := range writes {
@@ -282,7 +287,7 @@ func (in *instance) write(ctx context.Context, writes []users.Write) (rejections
 	}
 	changes := raftfsm.DescribeUserChanges(before, in.listed.Users)
 	if in.isSaved = wasSaved && changes == ""; changes != "" {
-		in.group.log.Info("updated the Redis users", "master", in.group.name, "instance", in.addr.String(),
+		in.env.Logger.Info("updated the Redis users", "master", m.Name, "instance", in.addr.String(),
 			"changes", changes)
 	}
 	return rejections, nil
@@ -294,12 +299,12 @@ func (in *instance) addProblem(kind users.ProblemKind, detail string) {
 
 // finishRound returns the problems of the instance. A failure is one only if it lasts.
 func (in *instance) finishRound() []users.Problem {
-	switch {
+	switch now := in.env.Scheduler.Now(); {
 	case in.err == nil || errors.Is(in.err, errSkipped):
 		in.failingSince = time.Time{}
 	case in.failingSince.IsZero():
-		in.failingSince = time.Now()
-	case time.Since(in.failingSince) >= failureGrace:
+		in.failingSince = now
+	case now.Sub(in.failingSince) >= failureGrace:
 		in.addProblem(users.Inaccessible, describe(in.err))
 	}
 	return in.problems

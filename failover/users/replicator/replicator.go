@@ -34,8 +34,7 @@ type Cluster interface {
 // Replicator replicates users while [Replicator.Duties] runs.
 type Replicator struct {
 	cluster Cluster
-	observe func(raftfsm.Addr) (detector.Observation, bool)
-	dialer  *redisconn.Dialer
+	network network
 	log     *slog.Logger
 	// requests passes the calls of [Replicator.Sync] to the duties.
 	requests chan request
@@ -56,7 +55,7 @@ func New(
 	c Cluster, observe func(raftfsm.Addr) (detector.Observation, bool), d *redisconn.Dialer, log *slog.Logger,
 ) *Replicator {
 	return &Replicator{
-		cluster: c, observe: observe, dialer: d, log: log, requests: make(chan request),
+		cluster: c, network: network{observe, d}, log: log, requests: make(chan request),
 		problems: map[string][]users.Problem{},
 	}
 }
@@ -96,9 +95,9 @@ func (r *Replicator) Sync(ctx context.Context, master string, instance raftfsm.A
 // duties is the replicator's state for one term of leadership.
 type duties struct {
 	*Replicator
-	term uint64
-	// groups has the groups with the option, as of the log index seenIndex.
-	groups    map[string]*group
+	env Env
+	// workers has a worker for each group with the option, as of the log index seenIndex.
+	workers   map[string]*worker
 	seenIndex uint64
 	// switchIndex is the log index up to which new masters have been looked for.
 	switchIndex uint64
@@ -107,18 +106,19 @@ type duties struct {
 
 // Duties replicates users in the given term until ctx is done. It returns after all of its goroutines have exited.
 func (r *Replicator) Duties(ctx context.Context, term uint64) error {
-	d := &duties{Replicator: r, term: term, groups: map[string]*group{}}
+	env := Env{Log: termLog{r.cluster, term}, Instances: r.network, Scheduler: realScheduler{}, Logger: r.log}
+	d := &duties{Replicator: r, env: env, workers: map[string]*worker{}}
 	defer func() {
 		d.rounds.Wait()
-		for _, g := range d.groups {
-			g.close()
+		for _, w := range d.workers {
+			d.closeGroup(w)
 		}
 	}()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		var changed <-chan struct{}
-		if len(d.groups) > 0 {
+		if len(d.workers) > 0 {
 			changed = d.cluster.Changed()
 			d.startRoundsForNewMasters(ctx)
 		}
@@ -128,8 +128,8 @@ func (r *Replicator) Duties(ctx context.Context, term uint64) error {
 		case <-changed:
 		case <-tick.C:
 			d.trackGroups()
-			for _, g := range d.groups {
-				d.startRoundIfIdle(ctx, g)
+			for _, w := range d.workers {
+				d.startRoundIfIdle(ctx, w)
 			}
 		case req := <-r.requests:
 			d.trackGroups()
@@ -146,16 +146,16 @@ func (d *duties) trackGroups() {
 		return ok && m.Options.ReplicateUsers
 	}
 	for name := range st.ChangedSince(d.seenIndex) {
-		if d.groups[name] == nil && hasOption(name) {
-			d.groups[name] = newGroup(d, name)
+		if d.workers[name] == nil && hasOption(name) {
+			d.workers[name] = newWorker(d.env, name)
 		}
 	}
 	d.seenIndex = st.Index()
-	for name, g := range d.groups {
-		if !hasOption(name) && g.tryAcquire() { // A busy group is removed at a later tick.
-			g.close()
-			g.release()
-			delete(d.groups, name)
+	for name, w := range d.workers {
+		if !hasOption(name) && w.tryAcquire() { // A busy group is removed at a later tick.
+			d.closeGroup(w)
+			w.release()
+			delete(d.workers, name)
 		}
 	}
 }
@@ -166,35 +166,47 @@ func (d *duties) startRoundsForNewMasters(ctx context.Context) {
 	st := d.cluster.State()
 	for name := range st.ChangedSince(d.switchIndex) {
 		m, ok := st.Master(name)
-		if g := d.groups[name]; ok && g != nil && m.RedisUsers != nil && m.RedisUsers.SourceEpoch != m.Epoch &&
-			g.hastenedEpoch != m.Epoch {
-			g.hastenedEpoch = m.Epoch
+		if w := d.workers[name]; ok && w != nil && m.RedisUsers != nil && m.RedisUsers.SourceEpoch != m.Epoch &&
+			w.hastenedEpoch != m.Epoch {
+			w.hastenedEpoch = m.Epoch
 			d.startRequestedRound(ctx, request{master: name, done: make(chan error, 1)})
 		}
 	}
 	d.switchIndex = st.Index()
 }
 
-func (d *duties) startRoundIfIdle(ctx context.Context, g *group) {
-	if g.tryAcquire() {
+func (d *duties) startRoundIfIdle(ctx context.Context, w *worker) {
+	if w.tryAcquire() {
 		d.rounds.Go(func() {
-			defer g.release()
-			g.round(ctx)
+			defer w.release()
+			d.runRound(ctx, w)
 		})
 	}
 }
 
 // startRequestedRound begins a round after the running one, which may have read the master too early.
 func (d *duties) startRequestedRound(ctx context.Context, req request) {
-	g := d.groups[req.master]
-	if g == nil {
+	w := d.workers[req.master]
+	if w == nil {
 		req.done <- nil
 		return
 	}
 	d.rounds.Go(func() {
-		g.acquire()
-		defer g.release()
-		g.round(ctx)
-		req.done <- g.failure(req.instance)
+		w.acquire()
+		defer w.release()
+		d.runRound(ctx, w)
+		req.done <- w.group.Failure(req.instance)
 	})
+}
+
+// runRound runs a round with an acquired worker, and publishes its problems.
+func (d *duties) runRound(ctx context.Context, w *worker) {
+	w.group.Run(ctx)
+	d.setProblems(w.name, w.group.Problems())
+}
+
+// closeGroup closes the connections of a worker's group, and withdraws its problems.
+func (d *duties) closeGroup(w *worker) {
+	w.group.Close()
+	d.setProblems(w.name, nil)
 }
