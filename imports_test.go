@@ -245,6 +245,9 @@ var allowed = map[string][]string{
 	},
 	"failover/users": {"internal/redisacl", "internal/release", "proto/raftlog/v1", "raftfsm"},
 	"failover/users/replicator": {
+		"detector", "detector/redisconn", "failover/users", "failover/users/round", "proto/raftlog/v1", "raftfsm",
+	},
+	"failover/users/round": {
 		"detector", "detector/redisconn", "failover/lineage", "failover/observed", "failover/users",
 		"internal/redisacl", "proto/raftlog/v1", "raftfsm",
 	},

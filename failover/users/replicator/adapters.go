@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/failover/users/round"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -15,7 +16,7 @@ import (
 // proposeTimeout is only a safeguard. While this node leads, a commit takes milliseconds.
 const proposeTimeout = 5 * time.Second
 
-// termLog implements [Log] for one term of a Raft node.
+// termLog implements [round.Log] for one term of a Raft node.
 type termLog struct {
 	cluster Cluster
 	term    uint64
@@ -32,7 +33,7 @@ func (l termLog) Commit(ctx context.Context, c *raftlogv1.Command) error {
 	return cmp.Or(err, res.Err())
 }
 
-// network implements [Instances] with this node's probes and real connections.
+// network implements [round.Instances] with this node's probes and real connections.
 type network struct {
 	observe func(raftfsm.Addr) (detector.Observation, bool)
 	dialer  *redisconn.Dialer
@@ -40,7 +41,7 @@ type network struct {
 
 func (n network) Observe(a raftfsm.Addr) (detector.Observation, bool) { return n.observe(a) }
 
-func (n network) Dial(ctx context.Context, t redisconn.Target, clientName string) (Conn, error) {
+func (n network) Dial(ctx context.Context, t redisconn.Target, clientName string) (round.Conn, error) {
 	conn, err := n.dialer.Dial(ctx, t, clientName)
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (n network) Dial(ctx context.Context, t redisconn.Target, clientName string
 	return conn, nil
 }
 
-// realScheduler implements [Scheduler] with the system clock and one goroutine per task.
+// realScheduler implements [round.Scheduler] with the system clock and one goroutine per task.
 type realScheduler struct{}
 
 func (realScheduler) Now() time.Time { return time.Now() }

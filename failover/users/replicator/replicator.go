@@ -1,6 +1,5 @@
-// Package replicator carries out the decisions of package users on the leader: it polls the ACL users of
-// each group with the option replicate-users, commits the master's changes, and writes them to the other
-// instances.
+// Package replicator schedules the rounds of package round on the leader, for each group with the option
+// replicate-users. It connects them to the Raft node and the network.
 package replicator
 
 import (
@@ -13,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/failover/users"
+	"github.com/raftsentinel/raftsentinel/failover/users/round"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -95,7 +95,7 @@ func (r *Replicator) Sync(ctx context.Context, master string, instance raftfsm.A
 // duties is the replicator's state for one term of leadership.
 type duties struct {
 	*Replicator
-	env Env
+	env round.Env
 	// workers has a worker for each group with the option, as of the log index seenIndex.
 	workers   map[string]*worker
 	seenIndex uint64
@@ -106,7 +106,7 @@ type duties struct {
 
 // Duties replicates users in the given term until ctx is done. It returns after all of its goroutines have exited.
 func (r *Replicator) Duties(ctx context.Context, term uint64) error {
-	env := Env{Log: termLog{r.cluster, term}, Instances: r.network, Scheduler: realScheduler{}, Logger: r.log}
+	env := round.Env{Log: termLog{r.cluster, term}, Instances: r.network, Scheduler: realScheduler{}, Logger: r.log}
 	d := &duties{Replicator: r, env: env, workers: map[string]*worker{}}
 	defer func() {
 		d.rounds.Wait()

@@ -1,4 +1,4 @@
-package replicator
+package round
 
 import (
 	"cmp"

@@ -1,4 +1,6 @@
-package replicator
+// Package round performs the rounds that replicate the ACL users of one group. All of its effects go through
+// an [Env], so package replicator and the scenarios of package failover run the same code.
+package round
 
 import (
 	"context"
