@@ -291,13 +291,6 @@ func (c *cluster) runUserRound() (read []*redis) {
 	return read
 }
 
-// hasCommittedUsers reports whether the master lists exactly the committed users, or has accepted all of them.
-func (c *cluster) hasCommittedUsers(master *redis) bool {
-	m := c.master()
-	return m.IsUserSource(master.runID) && len(users.SourceProblems(m)) == 0 ||
-		m.RedisUsers != nil && slices.Equal(c.table(master).users(), m.RedisUsers.Users)
-}
-
 // connectForUsers reports whether the leader may read the users of a server, and has a connection to it.
 func (c *cluster) connectForUsers(r *redis, in raftfsm.Instance) bool {
 	m, o := c.master(), c.obs[r.addr]
@@ -340,62 +333,6 @@ func (c *cluster) commitUserChanges(master *redis) (isDangerous bool) {
 		c.commitUsers(command)
 	}
 	return len(problems) > 0
-}
-
-// commitUsers commits a command, and checks the committed users.
-func (c *cluster) commitUsers(command *raftlogv1.SetRedisUsers) {
-	was := c.master().RedisUsers
-	if !c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: command}}) {
-		c.t.Fatalf("the state machine refuses the Redis users")
-	}
-	if was == nil {
-		return
-	}
-	before, after := was.Users, c.master().RedisUsers.Users
-	if changes := raftfsm.DescribeUserChanges(before, after); changes != "" {
-		c.logf("users are committed: %s", changes)
-		c.checkUserChanges("a commit", before, after)
-	}
-	if c.aclOf(before).Accepts(replicationUser, replicationUser) &&
-		!c.aclOf(after).Accepts(replicationUser, replicationUser) {
-		c.t.Fatalf("a commit locks out the replicas")
-	}
-	for p := range redisacl.Pairs(before, after) {
-		if p.Old != p.New && !slices.Contains(c.table(c.server(c.master().Address)).edited, p.Name) {
-			c.t.Fatalf("a change to user %s is committed that no operator has made on the master", p.Name)
-		}
-		for _, hash := range usableHashes(p.Old) {
-			c.users.revoked[hash] = !slices.Contains(usableHashes(p.New), hash)
-		}
-	}
-}
-
-// aclOf returns a table with the given users.
-func (c *cluster) aclOf(list redisacl.Users) *fakeredis.ACL {
-	acl := fakeredis.NewACL()
-	for _, u := range list {
-		if err := acl.Change(append([]string{"SETUSER", u.Name}, u.Rules.Arguments()...)...); err != nil {
-			c.t.Fatal(err)
-		}
-	}
-	return &acl
-}
-
-// checkUserChanges checks the invariants of every commit and every write.
-func (c *cluster) checkUserChanges(cause string, before, after redisacl.Users) {
-	if c.acceptsNodes(c.aclOf(before)) && !c.acceptsNodes(c.aclOf(after)) {
-		c.t.Fatalf("%s locks out the nodes", cause)
-	}
-	if !c.aclOf(before).Accepts("default", "anything") && c.aclOf(after).Accepts("default", "anything") {
-		c.t.Fatalf("%s opens the default user", cause)
-	}
-	for p := range redisacl.Pairs(before, after) {
-		for _, hash := range usableHashes(p.New) {
-			if c.users.revoked[hash] && !slices.Contains(usableHashes(p.Old), hash) {
-				c.t.Fatalf("%s brings back a revoked password of user %s", cause, p.Name)
-			}
-		}
-	}
 }
 
 // updateUsers brings the committed users to a server, and saves them.
@@ -458,14 +395,6 @@ func (c *cluster) carryOutUserPlan(r *redis) users.Plan {
 	return plan
 }
 
-func (c *cluster) checkMayWriteUsers(r *redis) {
-	m := c.master()
-	isCandidate := m.Failover != nil && m.Failover.Kind == raftfsm.KindPlanned && m.Failover.To == r.addr
-	if m.InMaintenance(r.addr) || m.Pause != nil && !isCandidate || !detector.IsRedis7OrLater(r.version) {
-		c.t.Fatalf("the users of %s are written during a pause, in maintenance, or on Redis 6", r.addr)
-	}
-}
-
 // reportUserProblems logs the problems of a server that are new.
 func (c *cluster) reportUserProblems(r *redis, problems []users.Problem) {
 	p := c.users.processes[r.addr]
@@ -499,57 +428,4 @@ func (c *cluster) syncUsers(old, candidate *redis) string {
 		}
 	}
 	return ""
-}
-
-// hasUser reports whether a server has a user with the given rules. If it rejects them, it must only have no
-// other password.
-func (c *cluster) hasUser(r *redis, name string, want redisacl.Rules) bool {
-	t := c.table(r)
-	has := t.users().Rules(name)
-	if t.UnknownRule != "" && slices.Contains(want.Arguments(), t.UnknownRule) {
-		return want.IsOpen() || !slices.ContainsFunc(usableHashes(has), func(hash string) bool {
-			return !slices.Contains(usableHashes(want), hash)
-		})
-	}
-	withoutFlag := strings.NewReplacer(" sanitize-payload", "")
-	return withoutFlag.Replace(string(has)) == withoutFlag.Replace(string(want))
-}
-
-// checkUsersConverge checks that every instance that the nodes can read has the committed users, and that
-// further rounds change nothing.
-func (c *cluster) checkUsersConverge() {
-	if c.users == nil {
-		return
-	}
-	c.pass(3 * time.Second)
-	read, m := c.runUserRound(), c.master()
-	if m.RedisUsers == nil {
-		return
-	}
-	for _, r := range slices.DeleteFunc(read, func(r *redis) bool { return m.Pause != nil || m.InMaintenance(r.addr) }) {
-		for p := range redisacl.Pairs(c.table(r).users(), m.RedisUsers.Users) {
-			if !c.hasUser(r, p.Name, p.New) && !c.mayWithhold(r, p) {
-				c.t.Fatalf("%s never gets the committed user %s", r.addr, p.Name)
-			}
-			if want, changed := c.users.expected[p.Name]; changed && c.isTrusted(r) && !c.hasUser(r, p.Name, want) {
-				c.t.Fatalf("a change to user %s on the master is undone", p.Name)
-			}
-		}
-	}
-	index, logged := c.st.Index(), c.log.Len()
-	if c.runUserRound(); c.st.Index() != index || c.log.Len() != logged {
-		c.t.Fatalf("the users keep changing")
-	}
-}
-
-// mayWithhold reports whether there is a reported reason why a user of a server differs from the committed one.
-func (c *cluster) mayWithhold(r *redis, p redisacl.Pair) bool {
-	isReported := slices.ContainsFunc(c.users.processes[r.addr].problems, func(x users.Problem) bool {
-		return x.User == p.Name
-	})
-	if !isReported || slices.Contains(applicationUsers, p.Name) {
-		return false
-	}
-	written := c.aclOf(c.table(r).users().With(redisacl.Users{{Name: p.Name, Rules: p.New}}))
-	return r.addr == c.master().Address || p.New.IsOpen() || !c.acceptsNodes(written)
 }
