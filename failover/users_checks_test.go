@@ -1,14 +1,15 @@
 package failover_test
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/users"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -22,12 +23,8 @@ func (c *cluster) hasCommittedUsers(master *redis) bool {
 		m.RedisUsers != nil && slices.Equal(c.table(master).users(), m.RedisUsers.Users)
 }
 
-// commitUsers commits a command, and checks the committed users.
-func (c *cluster) commitUsers(command *raftlogv1.SetRedisUsers) {
-	was := c.master().RedisUsers
-	if !c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: command}}) {
-		c.t.Fatalf("the state machine refuses the Redis users")
-	}
+// checkUserCommit logs and checks the commit that has replaced the users in was.
+func (c *cluster) checkUserCommit(was *raftfsm.RedisUsers) {
 	if was == nil {
 		return
 	}
@@ -86,6 +83,21 @@ func (c *cluster) checkMayWriteUsers(r *redis) {
 	}
 }
 
+// checkCandidateUsers checks the candidate of a switchover, after a round that has allowed the handover.
+func (c *cluster) checkCandidateUsers(old, candidate *redis, read []*redis) {
+	if !slices.Contains(read, old) || !slices.Contains(read, candidate) {
+		c.t.Fatalf("a switchover proceeds although the users of an instance were not read")
+	}
+	if !c.isTrusted(old) {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.users.expected)) {
+		if !c.hasUser(candidate, name, c.users.expected[name]) {
+			c.t.Fatalf("the candidate of a switchover is missing a change to user %s", name)
+		}
+	}
+}
+
 // hasUser reports whether a server has a user with the given rules. If it rejects them, it must only have no
 // other password.
 func (c *cluster) hasUser(r *redis, name string, want redisacl.Rules) bool {
@@ -107,7 +119,8 @@ func (c *cluster) checkUsersConverge() {
 		return
 	}
 	c.pass(3 * time.Second)
-	read, m := c.runUserRound(), c.master()
+	read, m := c.runUserRound().read, c.master()
+	c.checkUsersAreRead(read)
 	if m.RedisUsers == nil {
 		return
 	}
@@ -127,10 +140,26 @@ func (c *cluster) checkUsersConverge() {
 	}
 }
 
+// checkUsersAreRead checks that a round in a recovered group has not skipped an instance without a reason.
+func (c *cluster) checkUsersAreRead(read []*redis) {
+	if !users.MayCommit(c.master()) {
+		return
+	}
+	for _, in := range c.master().Instances {
+		r, reachable := c.reach(in.Addr)
+		if !reachable || slices.Contains(read, r) || lineage.IsForeign(c.view(), in, r.info(c.servers, c.now)) {
+			continue
+		}
+		if detector.IsRedis7OrLater(r.version) && c.acceptsNodes(&c.table(r).ACL) {
+			c.t.Fatalf("the users of %s are never read", r.addr)
+		}
+	}
+}
+
 // mayWithhold reports whether there is a reported reason why a user of a server differs from the committed one.
 func (c *cluster) mayWithhold(r *redis, p redisacl.Pair) bool {
-	isReported := slices.ContainsFunc(c.users.processes[r.addr].problems, func(x users.Problem) bool {
-		return x.User == p.Name
+	isReported := slices.ContainsFunc(c.users.term.group.Problems(), func(x users.Problem) bool {
+		return x.Instance == r.addr && x.User == p.Name
 	})
 	if !isReported || slices.Contains(applicationUsers, p.Name) {
 		return false

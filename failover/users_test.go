@@ -3,24 +3,17 @@ package failover_test
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
-	"github.com/raftsentinel/raftsentinel/failover/observed"
-	"github.com/raftsentinel/raftsentinel/failover/users"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// This file simulates the option replicate-users. The rounds repeat those of package replicator, so change
-// both together.
+// This file simulates the Redis users of the instances, and the operators who change them.
 
 const (
 	// moduleRule is the rule that some instances reject.
@@ -40,10 +33,9 @@ type redisUsers struct {
 	// passwords numbers the passwords. No password is ever added twice.
 	passwords int
 
-	// processes is the memory of the leader that was elected at ledSince.
-	processes        map[raftfsm.Addr]*userProcess
-	leader           *node
-	ledSince, polled time.Time
+	// term is the latest leader that has run a round, or nil.
+	term   *userTerm
+	polled time.Time
 
 	// revoked has the hashes whose revocation has been committed.
 	revoked map[string]bool
@@ -66,18 +58,23 @@ type userTable struct {
 	runID  string
 	// edited has the users that an operator has changed on the process.
 	edited []string
+	// conns has all connections that rounds have opened to the process. The index is the client ID.
+	conns []*userConn
 }
 
 func (t *userTable) users() redisacl.Users { return redisacl.Parse(t.List()).Users }
 
-// userProcess is the leader's state for one process.
-type userProcess struct {
-	users.Process
-	// options are those with which the open connection has authenticated.
-	options  raftfsm.Options
-	isSaved  bool
-	retryAt  time.Time
-	problems []users.Problem
+// change runs ACL SETUSER or ACL DELUSER. Like Redis, it closes the connections of a deleted user.
+func (t *userTable) change(args ...string) error {
+	if err := t.Change(args...); err != nil {
+		return err
+	}
+	for _, conn := range t.conns {
+		if args[0] == "DELUSER" && conn.user == args[1] {
+			conn.closed = true
+		}
+	}
+	return nil
 }
 
 // userEvents are the events about Redis users. "The master" is the committed one.
@@ -186,7 +183,7 @@ func (c *cluster) table(r *redis) *userTable {
 	t := c.users.tables[r]
 	if t.runID != r.runID {
 		t.Load(t.file)
-		t.edited = nil
+		t.edited, t.conns = nil, nil
 		t.runID, t.ListsPayloadFlag = r.runID, t.ListsPayloadFlag || r.version == newRelease
 	}
 	return t
@@ -203,7 +200,7 @@ func (c *cluster) changeUser(w eventArgs, subcommand string, rules ...string) {
 	if w.text[1] != "master" {
 		r = w.redis(1)
 	}
-	if !r.responds() || c.table(r).Change(append([]string{subcommand, name}, rules...)...) != nil {
+	if !r.responds() || c.table(r).change(append([]string{subcommand, name}, rules...)...) != nil {
 		return
 	}
 	c.table(r).edited = append(c.table(r).edited, name)
@@ -248,184 +245,4 @@ func (c *cluster) acceptsNodes(acl *fakeredis.ACL) bool {
 	o := c.master().Options
 	return acl.Accepts(cmp.Or(o.AuthUser, "default"), o.AuthPass.Reveal()) ||
 		acl.Accepts(cmp.Or(o.FormerAuthUser, o.AuthUser, "default"), cmp.Or(o.FormerAuthPass, o.AuthPass).Reveal())
-}
-
-// pollUsers runs a round every second.
-func (c *cluster) pollUsers() {
-	if c.users != nil && c.hasLeader() && c.now.Sub(c.users.polled) >= time.Second {
-		c.users.polled = c.now
-		c.runUserRound()
-	}
-}
-
-// runUserRound reads every instance, commits the master's changes, and updates the instances. It returns the
-// servers that it has read.
-func (c *cluster) runUserRound() (read []*redis) {
-	u, m := c.users, c.master()
-	if u.leader != c.leader || !u.ledSince.Equal(c.ledSince) || !m.Options.ReplicateUsers {
-		u.leader, u.ledSince, u.processes = c.leader, c.ledSince, map[raftfsm.Addr]*userProcess{}
-	}
-	if m.RedisUsers == nil { // The master's users are imported again, as they are.
-		u.trusted = masterProcess{}
-		clear(u.revoked)
-	}
-	if !users.MayCommit(m) {
-		return nil
-	}
-	for _, in := range m.Instances {
-		if r, ok := c.reach(in.Addr); ok && c.connectForUsers(r, in) {
-			read = append(read, r)
-		}
-	}
-	master, isDangerous := c.server(m.Address), false
-	if slices.Contains(read, master) {
-		isDangerous = c.commitUserChanges(master)
-	}
-	for _, r := range read {
-		c.updateUsers(r, r == master && isDangerous)
-	}
-	if slices.Contains(read, master) && !c.isTrusted(master) && c.hasCommittedUsers(master) {
-		u.trusted = masterProcess{master.runID, m.Epoch}
-		clear(u.expected)
-	}
-	return read
-}
-
-// connectForUsers reports whether the leader may read the users of a server, and has a connection to it.
-func (c *cluster) connectForUsers(r *redis, in raftfsm.Instance) bool {
-	m, o := c.master(), c.obs[r.addr]
-	v := observed.View{State: c.st, Master: m, Now: c.now, Observe: func(a raftfsm.Addr) (detector.Observation, bool) {
-		seen, ok := c.obs[a]
-		return seen, ok
-	}}
-	if !v.Responds(r.addr) || o.Info == nil || o.Info.RunID != r.runID || lineage.IsForeign(v, in, o.Info) ||
-		!users.IsSupported(o.Info.Release()) {
-		return false
-	}
-	p := c.users.processes[r.addr]
-	isKnown := p != nil && p.RunID == r.runID
-	if !(isKnown && p.options.Equal(m.Options)) && !c.acceptsNodes(&c.table(r).ACL) {
-		return false
-	}
-	if !isKnown {
-		p = &userProcess{Process: users.Process{Addr: r.addr, RunID: r.runID}}
-		c.users.processes[r.addr] = p
-	}
-	p.options = m.Options
-	return true
-}
-
-// commitUserChanges commits the first users, or the changes on the source. It reports whether one is withheld.
-func (c *cluster) commitUserChanges(master *redis) (isDangerous bool) {
-	m, listed := c.master(), c.table(master).users()
-	var command *raftlogv1.SetRedisUsers
-	var problems []users.Problem
-	switch {
-	case m.RedisUsers == nil:
-		command, problems = users.Import(m, master.runID, listed)
-	case m.IsUserSource(master.runID):
-		login := users.ReplicationLogin{Instance: m.Address, Login: redisacl.NewLogin(replicationUser, replicationUser)}
-		command, problems = users.Commit(m, listed, []users.ReplicationLogin{login})
-		c.reportUserProblems(master, append(problems, users.SourceProblems(m)...))
-	}
-	if command != nil {
-		c.users.processes[master.addr].isSaved = false
-		c.commitUsers(command)
-	}
-	return len(problems) > 0
-}
-
-// updateUsers brings the committed users to a server, and saves them.
-func (c *cluster) updateUsers(r *redis, isDangerous bool) {
-	m, p, t := c.master(), c.users.processes[r.addr], c.table(r)
-	isSource, mayWrite := r.addr == m.Address && m.IsUserSource(r.runID), users.MayWrite(m, r.addr)
-	if mayWrite && !c.now.Before(p.retryAt) {
-		p.Process, p.retryAt = p.WithoutRejections(), c.now.Add(10*time.Second)
-	}
-	switch {
-	case isSource:
-		p.Process = p.AsSource(t.users())
-	case mayWrite || p.MayBecomeSourceUnchanged(m, t.users()):
-		c.receiveUsers(r)
-	}
-	if mayWrite && !p.isSaved && !isDangerous && !t.noFile {
-		c.checkMayWriteUsers(r)
-		t.file, p.isSaved = t.ACL, true
-	}
-}
-
-// receiveUsers writes the users that differ from the committed ones. It makes the master the source afterwards.
-func (c *cluster) receiveUsers(r *redis) {
-	m, p := c.master(), c.users.processes[r.addr]
-	plan := c.carryOutUserPlan(r)
-	if plan.IsPartial {
-		plan = c.carryOutUserPlan(r)
-	}
-	c.reportUserProblems(r, p.Problems(plan))
-	if r.addr == m.Address && !plan.IsPartial {
-		c.commitUsers(p.MakeSource(m, plan))
-	}
-}
-
-func (c *cluster) carryOutUserPlan(r *redis) users.Plan {
-	p, t := c.users.processes[r.addr], c.table(r)
-	before := t.users()
-	plan, after := p.Plan(c.master(), before), before
-	rejections := make([]string, len(plan.Writes))
-	for i, w := range plan.Writes {
-		c.checkMayWriteUsers(r)
-		if err := t.Change(w.Arguments()...); err != nil {
-			rejections[i] = err.Error()
-			if fallback := w.FallbackArguments(); fallback != nil {
-				_ = t.Change(fallback...) // The list shows the result.
-			}
-		}
-		previous := after
-		after = t.users()
-		c.checkUserChanges("a write", previous, after)
-	}
-	if changes := raftfsm.DescribeUserChanges(before, after); changes != "" {
-		p.isSaved = false
-		c.logf("%s receives users: %s", r.addr, changes)
-	}
-	if len(plan.Reverted) > 0 {
-		c.logf("changes on %s are reverted: %s", r.addr, raftfsm.JoinUserNames(plan.Reverted))
-	}
-	p.Process = p.After(plan, rejections, after)
-	return plan
-}
-
-// reportUserProblems logs the problems of a server that are new.
-func (c *cluster) reportUserProblems(r *redis, problems []users.Problem) {
-	p := c.users.processes[r.addr]
-	for _, x := range problems {
-		if !slices.Contains(p.problems, x) {
-			c.logf("problem with user %s on %s: %s", x.User, x.Instance, x.Detail)
-		}
-	}
-	p.problems = problems
-}
-
-// syncUsers runs the round before the handover of a switchover. It returns why the switchover must be rolled
-// back, or "".
-func (c *cluster) syncUsers(old, candidate *redis) string {
-	if c.users == nil || !users.MayCommit(c.master()) {
-		return ""
-	}
-	read := c.runUserRound()
-	if old.role != raftfsm.RoleMaster { // A handover that has begun continues.
-		return ""
-	}
-	if !slices.Contains(read, old) || !slices.Contains(read, candidate) ||
-		users.WhyNotReplicated(c.master(), candidate.addr) != "" {
-		return "the Redis users could not be replicated"
-	}
-	if c.isTrusted(old) {
-		for _, name := range slices.Sorted(maps.Keys(c.users.expected)) {
-			if !c.hasUser(candidate, name, c.users.expected[name]) {
-				c.t.Fatalf("the candidate of a switchover is missing a change to user %s", name)
-			}
-		}
-	}
-	return ""
 }
