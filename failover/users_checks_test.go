@@ -66,6 +66,10 @@ func (c *cluster) checkUserChanges(cause string, before, after redisacl.Users) {
 	if !c.aclOf(before).Accepts("default", "anything") && c.aclOf(after).Accepts("default", "anything") {
 		c.t.Fatalf("%s opens the default user", cause)
 	}
+	c.checkRevocations(cause, before, after)
+}
+
+func (c *cluster) checkRevocations(cause string, before, after redisacl.Users) {
 	for p := range redisacl.Pairs(before, after) {
 		for _, hash := range usableHashes(p.New) {
 			if c.users.revoked[hash] && !slices.Contains(usableHashes(p.Old), hash) {
@@ -118,6 +122,7 @@ func (c *cluster) checkUsersConverge() {
 	if c.users == nil {
 		return
 	}
+	c.users.fault = nil
 	c.pass(3 * time.Second)
 	read, m := c.runUserRound().read, c.master()
 	c.checkUsersAreRead(read)
@@ -125,6 +130,7 @@ func (c *cluster) checkUsersConverge() {
 		return
 	}
 	for _, r := range slices.DeleteFunc(read, func(r *redis) bool { return m.Pause != nil || m.InMaintenance(r.addr) }) {
+		c.checkUsersAreSaved(r)
 		for p := range redisacl.Pairs(c.table(r).users(), m.RedisUsers.Users) {
 			if !c.hasUser(r, p.Name, p.New) && !c.mayWithhold(r, p) {
 				c.t.Fatalf("%s never gets the committed user %s", r.addr, p.Name)
@@ -153,6 +159,17 @@ func (c *cluster) checkUsersAreRead(read []*redis) {
 		if detector.IsRedis7OrLater(r.version) && c.acceptsNodes(&c.table(r).ACL) {
 			c.t.Fatalf("the users of %s are never read", r.addr)
 		}
+	}
+}
+
+// checkUsersAreSaved checks that a restart of a server would not bring back a revoked password, unless a
+// problem of that server is reported.
+func (c *cluster) checkUsersAreSaved(r *redis) {
+	isReported := slices.ContainsFunc(c.users.term.group.Problems(), func(p users.Problem) bool {
+		return p.Instance == r.addr && (p.Kind == users.NotSaved || p.Kind == users.Withheld)
+	})
+	if t := c.table(r); !t.noFile && !isReported {
+		c.checkRevocations("the aclfile", t.users(), redisacl.Parse(t.file.List()).Users)
 	}
 }
 

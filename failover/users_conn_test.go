@@ -64,15 +64,17 @@ func (u *userConn) Close() error {
 }
 
 // send executes one command if it reaches the server.
-func (u *userConn) send(_ string, execute func(*userTable)) error {
-	switch {
-	case !u.c.reaches(u.term.node, u.server):
-		return os.ErrDeadlineExceeded
-	case !u.isOpen():
-		return io.EOF
-	}
-	execute(u.c.table(u.server))
-	return nil
+func (u *userConn) send(command string, execute func(*userTable)) error {
+	return u.term.request(command+" on "+u.server.name, func() error {
+		switch {
+		case !u.c.reaches(u.term.node, u.server):
+			return os.ErrDeadlineExceeded
+		case !u.isOpen():
+			return io.EOF
+		}
+		execute(u.c.table(u.server))
+		return nil
+	})
 }
 
 func (u *userConn) Info(context.Context) (*detector.Info, error) {

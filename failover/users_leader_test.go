@@ -32,6 +32,9 @@ func (c *cluster) syncUsers(old, candidate *redis) string {
 		return ""
 	}
 	term := c.runUserRound()
+	if term.hasEnded() {
+		return errUserTermEnded.Error()
+	}
 	if candidate == nil {
 		return ""
 	}
@@ -54,6 +57,9 @@ func (c *cluster) runUserRound() *userTerm {
 	}
 	term, master := u.term, c.server(m.Address)
 	term.runRound()
+	if term.wasInterrupted && !c.master().IsUserSource(master.runID) {
+		return term // The changes on a master are reverted until a round has made it the source.
+	}
 	if slices.Contains(term.read, master) && !c.isTrusted(master) && c.hasCommittedUsers(master) {
 		u.trusted = masterProcess{master.runID, m.Epoch}
 		clear(u.expected)
@@ -67,8 +73,13 @@ type userTerm struct {
 	node  *node
 	since time.Time
 	group *round.Group
-	// read has the servers whose users the latest round has listed.
-	read []*redis
+	// hasCrashed is set once the leader can send nothing more.
+	hasCrashed bool
+
+	// These fields describe the latest round. read has the servers whose users it has listed.
+	read           []*redis
+	requests       int
+	wasInterrupted bool
 }
 
 func newUserTerm(c *cluster) *userTerm {
@@ -83,8 +94,11 @@ func (t *userTerm) hasEnded() bool { return t.node != t.c.leader || !t.since.Equ
 // runRound runs a round, and logs the new problems.
 func (t *userTerm) runRound() {
 	known := t.group.Problems()
-	t.read = nil
+	t.read, t.requests, t.wasInterrupted = nil, 0, false
 	t.group.Run(context.Background())
+	if t.hasEnded() {
+		return
+	}
 	for _, p := range t.group.Problems() {
 		switch {
 		case slices.Contains(known, p):
@@ -103,11 +117,23 @@ func (t *userTerm) Observe(a raftfsm.Addr) (detector.Observation, bool) {
 
 func (t *userTerm) State() *raftfsm.State { return t.c.st }
 
-func (t *userTerm) Verify(context.Context) error { return nil }
+func (t *userTerm) Verify(context.Context) error {
+	return t.request("a leadership check", func() error {
+		if t.hasEnded() {
+			return errUserTermEnded
+		}
+		return nil
+	})
+}
 
 func (t *userTerm) Commit(_ context.Context, command *raftlogv1.Command) error {
-	t.c.commitUsers(command)
-	return nil
+	return t.request("a commit", func() error {
+		if t.hasEnded() {
+			return errUserTermEnded
+		}
+		t.c.commitUsers(command)
+		return nil
+	})
 }
 
 // commitUsers applies, logs and checks a command of a round.

@@ -36,6 +36,8 @@ type redisUsers struct {
 	// term is the latest leader that has run a round, or nil.
 	term   *userTerm
 	polled time.Time
+	// fault is the scheduled interruption of a round, or nil.
+	fault *userFault
 
 	// revoked has the hashes whose revocation has been committed.
 	revoked map[string]bool
@@ -107,7 +109,7 @@ var userEvents = []event{
 }
 
 // allEvents are the events that [cluster.play] knows.
-var allEvents = slices.Concat(events, userEvents)
+var allEvents = slices.Concat(events, userEvents, userFaultEvents())
 
 // userOptionValues is like [optionValues], for [withUsers].
 var userOptionValues = map[string][]string{raftfsm.ReplicateUsersOption: {"yes", "no", "no"}}
@@ -147,9 +149,15 @@ func withUsers(s schedule, seed uint64) schedule {
 			}
 		}
 	}
+	if d.IntN(4) == 0 {
+		first = append(first, d.userFault().event())
+	}
 	first = append(first, "an operator sets replicate-users to yes", "2s later")
 	for range 3 + d.IntN(12) {
 		lines := strings.Split(blanks.ReplaceAllStringFunc(d.pick(userChances...), d.fill), "\n")
+		if d.IntN(2) == 0 {
+			lines = slices.Insert(lines, 0, d.userFault().event())
+		}
 		// A group is damaged more and more, so early changes are more likely to be replicated.
 		earliest := slices.IndexFunc(s.events, func(line string) bool { return !isPlacement(line) })
 		s.events = slices.Insert(s.events, earliest+d.IntN(1+d.IntN(len(s.events)-earliest+1)), lines...)
