@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/users"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -43,6 +44,18 @@ func (c *cluster) checkUserCommit(was *raftfsm.RedisUsers) {
 		}
 		for _, hash := range usableHashes(p.Old) {
 			c.users.revoked[hash] = !slices.Contains(usableHashes(p.New), hash)
+		}
+	}
+}
+
+// checkRevertedUsers logs a report of reverted changes, and checks that an operator has made them.
+func (c *cluster) checkRevertedUsers(report *raftlogv1.RevertedRedisUsers) {
+	at := report.GetInstance()
+	r := c.server(raftfsm.Addr{Host: at.GetHost(), Port: uint16(at.GetPort())})
+	for _, name := range report.GetNames() {
+		c.logf("changes on %s are reverted: %s", r.addr, name)
+		if !slices.Contains(c.table(r).edited, string(name)) {
+			c.t.Fatalf("a change to user %s is reported as reverted, but no operator has made it", name)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package failover_test
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"slices"
@@ -143,9 +142,7 @@ func (c *cluster) commitUsers(command *raftlogv1.Command) {
 		c.t.Fatalf("the state machine refuses the Redis users")
 	}
 	if reverted := command.GetRevertedRedisUsers(); reverted != nil {
-		at := reverted.GetInstance()
-		c.logf("changes on %s:%d are reverted: %s", at.GetHost(), at.GetPort(),
-			bytes.Join(reverted.GetNames(), []byte(", ")))
+		c.checkRevertedUsers(reverted)
 	}
 	c.checkUserCommit(was)
 }

@@ -19,6 +19,8 @@ type Process struct {
 	last redisacl.Users
 	// outcomes has the users that the process listed differently after they were written, by name.
 	outcomes map[string]outcome
+	// unconfirmed has the names of the users that may have been written since last was listed.
+	unconfirmed map[string]bool
 }
 
 // outcome is how a process listed a user after it was sent the rules in wanted.
@@ -97,7 +99,7 @@ func (p Process) Plan(m *raftfsm.Master, listed redisacl.Users) Plan {
 		}
 		grantsLogin = g.grantsLogin(u)
 		plan.Writes = append(plan.Writes, Write{u, has != ""})
-		if p.last != nil && p.last.Rules(u.Name) != has {
+		if p.last != nil && p.last.Rules(u.Name) != has && !p.unconfirmed[u.Name] {
 			plan.Reverted = append(plan.Reverted, u.Name)
 		}
 	}
@@ -107,7 +109,7 @@ func (p Process) Plan(m *raftfsm.Master, listed redisacl.Users) Plan {
 // After returns the memory after a plan has been carried out. rejections has the error reply to each of
 // its writes, or "". listed is the list of the process afterwards.
 func (p Process) After(plan Plan, rejections []string, listed redisacl.Users) Process {
-	p.last, p.outcomes = plan.withWritesFrom(listed), maps.Clone(plan.settled)
+	p.last, p.outcomes, p.unconfirmed = plan.withWritesFrom(listed), maps.Clone(plan.settled), nil
 	for i, w := range plan.Writes {
 		// If an accepted user has other credentials, it was changed again after the write. That is no deviation.
 		if has := listed.Rules(w.Name); has != w.Rules && (rejections[i] != "" || haveSameCredentials(has, w.Rules)) {
@@ -116,6 +118,21 @@ func (p Process) After(plan Plan, rejections []string, listed redisacl.Users) Pr
 			}}
 		}
 	}
+	return p
+}
+
+// AfterFailure returns the memory after an unknown part of a plan has been carried out. The next plan does not
+// mistake those writes for direct changes on the process.
+func (p Process) AfterFailure(plan Plan) Process {
+	unconfirmed := map[string]bool{}
+	maps.Copy(unconfirmed, p.unconfirmed)
+	for _, w := range plan.Writes {
+		unconfirmed[w.Name] = true
+	}
+	for _, name := range plan.Reverted { // These direct changes have not been reported yet.
+		delete(unconfirmed, name)
+	}
+	p.unconfirmed = unconfirmed
 	return p
 }
 
@@ -148,7 +165,7 @@ func (p Process) MayBecomeSourceUnchanged(m *raftfsm.Master, listed redisacl.Use
 // AsSource returns the memory of the source, which lists the given users. When it becomes a replica, only
 // the later changes count as reverted.
 func (p Process) AsSource(listed redisacl.Users) Process {
-	p.last = listed
+	p.last, p.unconfirmed = listed, nil
 	return p
 }
 

@@ -242,6 +242,7 @@ func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.
 	}
 	rejections, err := in.write(ctx, m, plan.Writes)
 	if err != nil {
+		in.process = in.process.AfterFailure(plan)
 		return plan, err
 	}
 	in.process = in.process.After(plan, rejections, in.listed.Users)
