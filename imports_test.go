@@ -60,13 +60,13 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentinelctl/drain": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
-		"cmd/sentinelctl/render", "proto/sentinel/v1",
+		"cmd/sentinelctl/promotion", "cmd/sentinelctl/render", "proto/sentinel/v1",
 	},
 	"cmd/sentinelctl/drill": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/failback",
-		"cmd/sentinelctl/hook", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll", "cmd/sentinelctl/redislogin",
-		"cmd/sentinelctl/render", "cmd/sentinelctl/replay", "cmd/sentinelctl/roll", "cmd/sentinelctl/session",
-		"doctor", "proto/sentinel/v1",
+		"cmd/sentinelctl/hook", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll", "cmd/sentinelctl/promotion",
+		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/replay", "cmd/sentinelctl/roll",
+		"cmd/sentinelctl/session", "doctor", "proto/sentinel/v1",
 	},
 	"cmd/sentinelctl/exit": {"api/client"},
 	"cmd/sentinelctl/failback": {
@@ -82,7 +82,7 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentinelctl/operation": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
-		"cmd/sentinelctl/render", "cmd/sentinelctl/session", "proto/sentinel/v1",
+		"cmd/sentinelctl/render", "cmd/sentinelctl/session", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/plan": {"config", "config/options", "proto/sentinel/v1", "raftfsm"},
 	"cmd/sentinelctl/pod": {
@@ -92,7 +92,8 @@ var allowed = map[string][]string{
 		"detector", "failover/discard", "internal/atomicfile", "internal/dnscache", "internal/podsecret",
 		"internal/redisargs", "proto/sentinel/v1", "raftfsm",
 	},
-	"cmd/sentinelctl/poll": {"api/client", "cmd/sentinelctl/exit"},
+	"cmd/sentinelctl/poll":      {"api/client", "cmd/sentinelctl/exit"},
+	"cmd/sentinelctl/promotion": {"proto/sentinel/v1", "raftfsm"},
 	"cmd/sentinelctl/quarantine": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/render", "proto/sentinel/v1",
 	},
@@ -103,7 +104,7 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentinelctl/render": {"api/client", "doctor", "proto/sentinel/v1", "raftfsm"},
 	"cmd/sentinelctl/replay": {"internal/lostwrites"},
-	"cmd/sentinelctl/roll":   {"internal/release", "proto/sentinel/v1"},
+	"cmd/sentinelctl/roll":   {"cmd/sentinelctl/promotion", "internal/release", "proto/sentinel/v1"},
 	"cmd/sentinelctl/rolling": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/failback",
 		"cmd/sentinelctl/hook", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll", "cmd/sentinelctl/render",
@@ -310,7 +311,7 @@ var (
 		"failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl",
 		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/plan", "cmd/sentinelctl/roll",
 		"internal/text", "internal/frozen", "internal/release", "internal/redisacl", "failover/users",
-		"raftfsm/node/agreement",
+		"raftfsm/node/agreement", "cmd/sentinelctl/promotion",
 	}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec",

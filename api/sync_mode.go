@@ -111,13 +111,13 @@ func (s *adminService) checkStandaloneProxies(
 	return nil
 }
 
-// countPromotable returns how many replicas of m are in service, and are not known to be down or to
-// have priority 0. It omits those that cross-zone-failover would exclude under the wanted options.
+// countPromotable returns how many replicas of m are in service, and are not known to be down or
+// never promotable. It omits those that cross-zone-failover would exclude under the wanted options.
 func (s *adminService) countPromotable(m *raftfsm.Master, wanted raftfsm.Options) int {
 	after := *m
 	after.Options = wanted
 	return candidates.PossibleMembers(&after, m.Address, func(in raftfsm.Instance) bool {
-		return candidates.MayJoinSyncSet(in, s.reader.observe(in.Addr))
+		return candidates.MayJoinSyncSet(m, in, s.reader.observe(in.Addr))
 	})
 }
 

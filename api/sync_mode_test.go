@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -24,8 +25,10 @@ type syncRefusalCase struct {
 	name, mode string
 	// priorities has the replica-priority of each replica.
 	priorities []int
-	proxy      *sentinelv1.StandaloneProxy
-	oldWatch   bool
+	// firstHost, if set, is the host that the first replica announces.
+	firstHost string
+	proxy     *sentinelv1.StandaloneProxy
+	oldWatch  bool
 	// want is part of the refusal, or "" if the request is accepted.
 	want string
 }
@@ -34,7 +37,7 @@ type syncRefusalCase struct {
 func (c syncRefusalCase) start(t *testing.T) (r *harness, replicas []string) {
 	master := &detector.Info{Role: raftfsm.RoleMaster}
 	inspector, fleet := fakeInspector{"10.0.0.1:6379": {Info: master}}, fakeFleet{}
-	replicas = []string{"10.0.0.2", "10.0.0.3"}[:len(c.priorities)]
+	replicas = []string{cmp.Or(c.firstHost, "10.0.0.2"), "10.0.0.3"}[:len(c.priorities)]
 	for i, host := range replicas {
 		at, info := redisAt(host), &detector.Info{Role: raftfsm.RoleReplica, Priority: c.priorities[i]}
 		master.Replicas = append(master.Replicas, detector.ReplicaLine{Addr: at})
@@ -70,6 +73,10 @@ func TestSyncModeRequiresSuitableReplicasAndProxies(t *testing.T) {
 		{name: "strict with two replicas", mode: "strict", priorities: []int{100, 100}},
 		{name: "strict with one replica", mode: "strict", priorities: []int{100}, want: "master m has 1"},
 		{name: "strict with priority 0", mode: "strict", priorities: []int{100, 0}, want: "master m has 1"},
+		{
+			name: "strict with a wildcard address", mode: "strict", priorities: []int{100, 100}, firstHost: "0.0.0.0",
+			want: "master m has 1",
+		},
 		{name: "credentials", mode: "on", proxy: &sentinelv1.StandaloneProxy{Master: "m", HasCredentials: true}},
 		{name: "no credentials", mode: "on", proxy: &sentinelv1.StandaloneProxy{Master: "m"}, want: "has no Redis"},
 		{name: "proxy of another master", mode: "on", proxy: &sentinelv1.StandaloneProxy{Master: "other"}},

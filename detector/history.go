@@ -92,6 +92,15 @@ func (l History) DivergenceOffset(o History) (offset int64, ok bool) {
 	return offset, offset > 0
 }
 
+// ReplicaPriority returns the priority of a replica. It returns [raftfsm.UnknownPriority] if i is nil or
+// describes a master.
+func (i *Info) ReplicaPriority() int {
+	if i == nil || i.Role != raftfsm.RoleReplica {
+		return raftfsm.UnknownPriority
+	}
+	return i.Priority
+}
+
 // InSync reports whether the instance is a replica that has a complete dataset and is connected to
 // its master. Nodes record this in the Raft log as the replication ID under which the replica was
 // last in sync.

@@ -28,12 +28,13 @@ var zoneEntries = map[string]Entry{
 		Commands:  run("sentinelctl set {master} quorum={value}"),
 	},
 	"zone_no_replica": {
-		Severity:  Warning,
-		Effect:    effectNone,
-		Condition: "Zones are configured, and all replicas of a master are in its zone or have `replica-priority 0`.",
-		Why:       "if that zone is lost, no replica can replace the master",
-		Advice:    "add a replica in another zone, with a replica-priority above 0",
-		Commands:  run("sentinelctl explain --without-zone {value}"),
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "Zones are configured, and all replicas of a master are in its zone or can never be promoted, " +
+			"for example because of `replica-priority 0`.",
+		Why:      "if that zone is lost, no replica can replace the master",
+		Advice:   "add a replica in another zone, with a replica-priority above 0",
+		Commands: run("sentinelctl explain --without-zone {value}"),
 	},
 	"zone_strict_no_member": {
 		Severity: Warning,

@@ -331,7 +331,8 @@ func (w MasterView) bestZeroPriorityReplica() (best raftfsm.Addr) {
 		i := o.Info
 		available := i != nil && !o.Down && in.Maintenance == nil && in.Quarantine == nil
 		replicatesMaster := available && i.Role == raftfsm.RoleReplica && i.ReplID == master.ReplID
-		if replicatesMaster && i.Priority == 0 && i.Offset > most {
+		exclusion := raftfsm.ExclusionOf(in.Addr, w.Master.Address, i.ReplicaPriority())
+		if replicatesMaster && exclusion == raftfsm.ExcludedByPriority && i.Offset > most {
 			best, most = in.Addr, i.Offset
 		}
 	}

@@ -77,3 +77,14 @@ func TestEmergencyPriorityIsTemporary(t *testing.T) {
 		t.Errorf("got %q and %q, want %q and the advice to restore the priority", f.Commands, f.Advice, want)
 	}
 }
+
+func TestNoPriorityAdviceIfTheAddressPreventsPromotion(t *testing.T) {
+	for _, f := range masterFindings(func(s *scene) {
+		s.Address, s.Instances[0].Addr = at("127.0.0.1"), at("127.0.0.1")
+		s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
+	}) {
+		if commands := strings.Join(f.Commands, "; "); strings.Contains(commands, "replica-priority") {
+			t.Errorf("%s advises %s, which would not help", f.Code, commands)
+		}
+	}
+}

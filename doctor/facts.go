@@ -206,7 +206,7 @@ type Instance struct {
 	Clients                                             detector.Clients
 	// ChartConfigFile is that of [detector.Info].
 	ChartConfigFile bool
-	// Priority is the replica-priority that a replica reports, or -1 if it is unknown.
+	// Priority is the replica-priority that a replica reports, or [raftfsm.UnknownPriority].
 	Priority int
 	// Denied lists the commands that a failover needs but the ACL user may not run. Missing lists
 	// the needed commands that the instance does not recognize. Switchover lists the denied or

@@ -298,11 +298,12 @@ func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
 }
 
 // checkPromotableReplica decides whether the check for a promotable replica is shown as passed; it
-// never adds a finding. The check passes if an inspected replica has a nonzero priority and is not
+// never adds a finding. The check passes if an inspected replica may ever be promoted and is not
 // quarantined, and no_promotable is not already known. Otherwise it is marked as skipped.
 func checkPromotableReplica(rep *reporter, g Group) {
 	rep.skipped = !slices.ContainsFunc(g.Instances, func(in Instance) bool {
-		return in.Addr != g.Master.Address && in.inspected() && in.Priority != 0 && !g.Master.Quarantined(in.Addr)
+		return in.Addr != g.Master.Address && in.inspected() && g.Master.MayEverPromote(in.Addr, in.Priority) &&
+			!g.Master.Quarantined(in.Addr)
 	})
 	rep.skipIfKnown("no_promotable")
 }

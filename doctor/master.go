@@ -169,8 +169,7 @@ func adviseOnPriority(f *Finding, rep *reporter, w MasterView, excluded raftfsm.
 	var broken []string
 	for _, in := range w.Master.Replicas() {
 		i := w.Seen(in.Addr).Info
-		zeroPriority := i != nil && i.Role == raftfsm.RoleReplica && i.Priority == 0
-		if !zeroPriority && in.Maintenance == nil && in.Quarantine == nil {
+		if w.Master.MayEverPromote(in.Addr, i.ReplicaPriority()) && in.Maintenance == nil && in.Quarantine == nil {
 			broken = append(broken, in.Addr.String())
 		}
 	}

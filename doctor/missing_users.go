@@ -70,7 +70,7 @@ func checkMissingUsers(rep *reporter, g Group) {
 // mayBePromoted reports whether an instance is a replica that a failover could choose.
 func (g Group) mayBePromoted(in Instance) bool {
 	record, _ := g.Master.Instance(in.Addr)
-	return in.inspected() && in.Role == raftfsm.RoleReplica && in.Priority != 0 &&
+	return in.inspected() && in.Role == raftfsm.RoleReplica && g.Master.MayEverPromote(in.Addr, in.Priority) &&
 		record.Maintenance == nil && record.Quarantine == nil
 }
 

@@ -43,6 +43,9 @@ func TestUsersMissingOnPromotableReplicasAreReported(t *testing.T) {
 		{"the master denies ACL LIST", func(g *Group) { g.Instances[0].Users = nil }, nil},
 		{"the replica denies ACL LIST", func(g *Group) { g.Instances[1].Users = nil }, nil},
 		{"priority 0", func(g *Group) { g.Instances[1].Priority = 0 }, nil},
+		{"a wildcard address", func(g *Group) {
+			g.Master.Instances[1].Addr, g.Instances[1].Addr = at("0.0.0.0"), at("0.0.0.0")
+		}, nil},
 		{"maintenance", func(g *Group) { g.Master.Instances[1].Maintenance = &raftfsm.Pause{Actor: "eve"} }, nil},
 		{"quarantine", func(g *Group) { g.Master.Instances[1].Quarantine = &raftfsm.Quarantine{} }, nil},
 		{"Redis 6", func(g *Group) { g.Instances[2].Version = "6.2.14" }, []string{"r2 app " + diff}},

@@ -182,12 +182,12 @@ func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 
 // CheckCandidates returns the problems that the inspected replicas would cause if they were
 // promoted, by comparing their version, memory and persistence settings with the master's. It omits
-// warnings, and skips replicas that are quarantined or have priority 0.
+// warnings, and skips replicas that are quarantined or may never be promoted.
 func CheckCandidates(g Group) []Finding {
 	rep := &reporter{report: &report{examination: true}, subject: Subject{Master: g.Master.Name}, master: g.Master}
 	rep.noConfigFile = g.noConfigFile
 	for _, in := range g.Instances {
-		if in.Priority != 0 && !g.Master.Quarantined(in.Addr) {
+		if g.Master.MayEverPromote(in.Addr, in.Priority) && !g.Master.Quarantined(in.Addr) {
 			checkReplicaAgainstMaster(rep, g.master(), in)
 		}
 	}

@@ -127,7 +127,7 @@ func joinMembers(all []raftfsm.SyncReplica) string {
 }
 
 func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
-	return candidates.MayJoinSyncSet(in, w.Seen(in.Addr)) && !w.Master.NeedsManualFailover(in.Addr)
+	return candidates.MayJoinSyncSet(w.Master, in, w.Seen(in.Addr)) && !w.Master.NeedsManualFailover(in.Addr)
 }
 
 // reportSyncRestart reports a master whose replies are held because it has restarted. causes are the
@@ -169,7 +169,8 @@ func (w MasterView) bestManualMember() (best raftfsm.Addr) {
 		o := w.Seen(r.Addr)
 		switch i := o.Info; {
 		case o.Down || !lineage.HasAcknowledgedWrites(w.observed(), r.Addr, i):
-		case i.Priority > 0 && !w.Master.NeedsManualFailover(r.Addr):
+		case i.Role == raftfsm.RoleReplica && w.Master.MayEverPromote(r.Addr, i.Priority) &&
+			!w.Master.NeedsManualFailover(r.Addr):
 			return raftfsm.Addr{}
 		case i.Offset > most:
 			best, most = r.Addr, i.Offset

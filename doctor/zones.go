@@ -135,7 +135,7 @@ func checkReplicaPlacement(rep *reporter, w MasterView) {
 	m := w.Master
 	total, byZone := 0, map[string]int{}
 	for _, in := range m.Instances {
-		if i := w.Seen(in.Addr).Info; i == nil || i.Role != raftfsm.RoleReplica || i.Priority > 0 {
+		if m.MayEverPromote(in.Addr, w.Seen(in.Addr).Info.ReplicaPriority()) {
 			total++
 			byZone[in.Zone]++
 		}

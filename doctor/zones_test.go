@@ -85,6 +85,10 @@ func zoneCases() []findingCase {
 		{"zones that only Valkey reports", zoneFindings(voters("", "", ""), replicaIn("a")), "", ""},
 		{"all instances in one zone", zoneFindings(replicaIn("a")), "zone_no_replica/", "outside zone a"},
 		{
+			"a remote replica on loopback",
+			zoneFindings(func(s *scene) { s.Instances[1].Addr = at("127.0.0.1") }), "zone_no_replica/", "",
+		},
+		{
 			"a remote replica with priority 0",
 			zoneFindings(func(s *scene) { s.replica.Info.Priority = 0 }), "zone_no_replica/", "",
 		},

@@ -200,7 +200,7 @@ func isFitForFailback(v observed.View, a raftfsm.Addr) bool {
 		line, listed = observed.ReplicaLine(master, v.State.ResolvedAddr(a))
 	}
 	stalled := listed && (line.State != observed.Online || line.Lag > maxAckLag) || candidates.IsLagging(v, o)
-	capable := o.Info.Priority > 0 && len(o.Denied) == 0
+	capable := v.Master.MayEverPromote(a, o.Info.ReplicaPriority()) && len(o.Denied) == 0
 	return topology.Follows(v, a, o.Info, master) && !stalled && capable
 }
 

@@ -52,7 +52,8 @@ func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
 
 // quarantineUnpromotable returns the step that quarantines a replica that has the data which a
 // restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless
-// priority 0 or cross-zone-failover rules out all that have the data. It returns nil if there is nothing to do yet.
+// a [raftfsm.Exclusion] or cross-zone-failover rules out all that have the data. It returns nil if
+// there is nothing to do yet.
 func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Step {
 	if lost.RunID == "" {
 		return nil
@@ -60,7 +61,7 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 	sel := candidates.Select(v, raftfsm.Addr{})
 	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a)
-		return (i.Priority > 0 || i.Role == raftfsm.RoleMaster) && !v.Master.NeedsManualFailover(a) &&
+		return v.Master.MayEverPromote(a, i.ReplicaPriority()) && !v.Master.NeedsManualFailover(a) &&
 			!slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
 				return c.Addr == a && c.Rejection == candidates.RejectBehindRemote
 			})

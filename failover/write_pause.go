@@ -50,6 +50,7 @@ func mayBeReplaced(v observed.View, master *detector.Info) bool {
 	return master.Role == raftfsm.RoleMaster && lineage.GuardEnabled(v) &&
 		slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 			i, _ := v.Info(in.Addr)
-			return i != nil && i.Priority > 0 && in.Maintenance == nil
+			return i != nil && i.Role == raftfsm.RoleReplica && in.Maintenance == nil &&
+				v.Master.MayEverPromote(in.Addr, i.Priority)
 		})
 }

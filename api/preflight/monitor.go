@@ -124,7 +124,7 @@ func (c *Checker) checkNewMaster(
 	if err := c.checkNewMasterUsers(ctx, v, name, a, seen.Info, o); err != nil {
 		return err
 	}
-	return c.checkSyncReplicas(ctx, v, name, seen.Info, o)
+	return c.checkSyncReplicas(ctx, v, name, a, seen.Info, o)
 }
 
 // respondsWithOppositeTLS reports whether an instance responds if the TLS option is inverted. An

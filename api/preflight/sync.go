@@ -30,11 +30,12 @@ func (v *Report) CheckStrictReplicas(name string, o raftfsm.Options, promotable 
 
 // checkSyncReplicas checks the replicas that a new master in synchronous mode lists in its INFO. They
 // must grant the ACL permissions, and strict mode needs enough of them. A replica that does not
-// respond counts as promotable, because the master is connected to it.
+// respond counts unless its address excludes it, because the master is connected to it.
 func (c *Checker) checkSyncReplicas(
 	ctx context.Context,
 	v *Report,
 	name string,
+	masterAddr raftfsm.Addr,
 	master *detector.Info,
 	o raftfsm.Options,
 ) error {
@@ -43,8 +44,10 @@ func (c *Checker) checkSyncReplicas(
 	}
 	replicas := listedReplicas(master)
 	found, promotable := c.inspectAll(ctx, replicas, o), 0
-	for _, f := range found {
-		if info := f.inspection.Info; info == nil || info.Priority != 0 {
+	for i, f := range found {
+		info := f.inspection.Info
+		isReplica := info == nil || info.Role == raftfsm.RoleReplica
+		if isReplica && raftfsm.ExclusionOf(replicas[i].Addr, masterAddr, info.ReplicaPriority()) == raftfsm.NotExcluded {
 			promotable++
 		}
 	}

@@ -58,7 +58,7 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
 		o, _ := f.Observe(in.Addr)
 		available := o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil
-		return available && o.InSyncUntil(exited) && o.Info.Priority > 0
+		return available && o.InSyncUntil(exited) && m.MayEverPromote(in.Addr, o.Info.ReplicaPriority())
 	})
 }
 

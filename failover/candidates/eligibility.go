@@ -50,18 +50,19 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 // on the connection over which it promotes the replica.
 func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	code, detail = checkData(v, in, i)
+	exclusion := raftfsm.ExclusionOf(in.Addr, v.Master.Address, i.ReplicaPriority())
 	switch {
 	case code != "" && lineage.FallbackRelation(v, in, i) == lineage.None:
 		return code, detail
 	case lineage.HasNoneOfLostData(v, in.Addr):
 		return RejectHistory, "it has none of the data that the restarted master lost"
-	case in.Addr.IsLoopback() != v.Master.Address.IsLoopback():
+	case exclusion == raftfsm.ExcludedByLoopback:
 		return RejectLoopback, fmt.Sprintf("master %s and replica %s mix loopback and non-loopback addresses; "+
 			"use addresses that every machine can reach", v.Master.Address, in.Addr)
-	case raftfsm.IsUnusableWildcard(in.Addr.Host, v.Master.Address.Host):
+	case exclusion == raftfsm.ExcludedByWildcard:
 		return RejectWildcard, "it has a wildcard address; set its replica-announce-ip to an address that " +
 			"every machine can reach"
-	case i.Priority == 0 && i.Role == raftfsm.RoleReplica:
+	case exclusion == raftfsm.ExcludedByPriority:
 		return RejectPriority, "replica-priority is 0"
 	case lineage.NeedsFullResync(v, in.Addr, i):
 		return RejectUnsuitable, unsuitableReason(v, in.Addr, i)

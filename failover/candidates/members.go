@@ -9,11 +9,11 @@ import (
 // CrossZoneAdvice is the fix for a strict group without a possible member in the master's zone.
 const CrossZoneAdvice = "Add replicas in that zone, or set " + raftfsm.CrossZoneOption + "=" + raftfsm.CrossZoneAuto
 
-// MayJoinSyncSet reports whether a replica with the observation o can join the in-sync set without an
+// MayJoinSyncSet reports whether a replica of m with the observation o can join the in-sync set without an
 // operator's help. It ignores zones.
-func MayJoinSyncSet(in raftfsm.Instance, o detector.Observation) bool {
-	zeroPriority := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && o.Info.Priority == 0
-	return !o.Down && !zeroPriority && in.Maintenance == nil && in.Quarantine == nil
+func MayJoinSyncSet(m *raftfsm.Master, in raftfsm.Instance, o detector.Observation) bool {
+	return !o.Down && in.Maintenance == nil && in.Quarantine == nil &&
+		m.MayEverPromote(in.Addr, o.Info.ReplicaPriority())
 }
 
 // PossibleMembers returns how many instances could join the in-sync set if the instance at master
@@ -51,7 +51,7 @@ func noMemberReason(v observed.View, to raftfsm.Addr) string {
 	m := v.Master
 	mayJoin := func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)
-		return in.Addr == m.Address || MayJoinSyncSet(in, o) && o.CurrentCause() != raftfsm.CauseRefused
+		return in.Addr == m.Address || MayJoinSyncSet(m, in, o) && o.CurrentCause() != raftfsm.CauseRefused
 	}
 	if m.Options.SyncReplication != raftfsm.SyncStrict || PossibleMembers(m, to, mayJoin) > 0 {
 		return ""

@@ -33,12 +33,13 @@ var ReappointReasons = map[lineage.Relation]string{
 // ReappointRelation classifies the data of a committed master that has become a replica. It returns
 // None if that instance must not be promoted again automatically.
 func ReappointRelation(v observed.View, master *detector.Info) lineage.Relation {
+	excluded := !v.Master.MayEverPromote(v.Master.Address, master.Priority)
 	switch {
-	case lineage.HasOutsideData(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
+	case lineage.HasOutsideData(v, v.Master.Address, master), v.Master.Unverified && excluded:
 		return lineage.None
 	case lineage.HasAllData(v, master):
 		return lineage.Current
-	case master.Priority == 0:
+	case excluded:
 		return lineage.None
 	}
 	return lineage.FallbackRelation(v, v.MasterRecord(), master)
@@ -50,7 +51,7 @@ func ReappointObstacle(v observed.View, master *detector.Info) string {
 	if _, is := lineage.OutsideMaster(v, v.Master.Address, master); is {
 		return fmt.Sprintf("its data comes from a master outside group %s", v.Master.Name)
 	}
-	if master.Priority == 0 && v.Master.Unverified {
+	if v.Master.Unverified && !v.Master.MayEverPromote(v.Master.Address, master.Priority) {
 		return "its replica-priority is 0"
 	}
 	if master.Keys == 0 && ReappointRelation(v, master) == lineage.None && !lineage.NoneHasData(v) {

@@ -19,9 +19,6 @@ const (
 	RejectNeverSynced  = "never-synced"  // it never had a complete copy of the master's data
 	RejectOtherMaster  = "other-master"  // it replicates from an instance outside the group
 	RejectHistory      = "lineage"       // its data belongs to another replication history
-	RejectLoopback     = "loopback"      // it or the master, but not both, is on loopback
-	RejectWildcard     = "wildcard"      // its address is 0.0.0.0 or ::
-	RejectPriority     = "priority"      // its replica-priority is 0
 	RejectFence        = "fence"         // the master may accept writes without it
 	RejectNotInSync    = "not-in-sync"   // it may be missing acknowledged writes (synchronous mode)
 	RejectUnsuitable   = "unsuitable"    // it may have skipped writes that it acknowledged (synchronous mode)
@@ -36,6 +33,13 @@ const (
 	RejectNoMember     = "no-member"     // switchover only: its in-sync set could keep no (suitable) member
 	RejectSaving       = "saving"        // switchover only: it is writing its data to disk
 	RejectHarmful      = "harmful"       // failback and harmless switchover only: it has [Harms]
+)
+
+// The reasons why a replica is never chosen. See [raftfsm.ExclusionOf].
+const (
+	RejectLoopback = string(raftfsm.ExcludedByLoopback) // it or the master, but not both, is on loopback
+	RejectWildcard = string(raftfsm.ExcludedByWildcard) // its address is 0.0.0.0 or ::
+	RejectPriority = string(raftfsm.ExcludedByPriority) // its replica-priority is 0
 )
 
 // rejectNotRequested returns the rejection of a replica other than the one at address to, which the

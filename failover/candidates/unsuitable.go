@@ -27,7 +27,7 @@ func OnlyUnsuitableAfter(v observed.View, to raftfsm.Addr) string {
 	master := lineage.CurrentCompatibility(v, to, nil)
 	var reasons []string
 	suitable := PossibleMembers(v.Master, to, func(in raftfsm.Instance) bool {
-		if o, _ := v.Observe(in.Addr); !MayJoinSyncSet(in, o) {
+		if o, _ := v.Observe(in.Addr); !MayJoinSyncSet(v.Master, in, o) {
 			return false
 		}
 		u := lineage.CurrentCompatibility(v, in.Addr, nil).Unsuitability(master)

@@ -180,7 +180,7 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	all := slices.Concat(kept, added)
 	if !slices.ContainsFunc(all, func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return o.Info.Priority > 0
+		return o.Info.Role == raftfsm.RoleReplica && m.MayEverPromote(a, o.Info.Priority)
 	}) {
 		kept, all = nil, nil
 	}

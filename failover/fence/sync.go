@@ -170,10 +170,10 @@ func hasLostData(v observed.View, r raftfsm.SyncReplica) bool {
 	return o.Info != nil && !o.InfoAt.Before(v.Memory.Sync.Since) && !lineage.KeepsSyncedData(v, r, o.Info)
 }
 
-// isUnpromotable reports whether a replica is quarantined or has priority 0.
+// isUnpromotable reports whether a replica is quarantined or may never be promoted.
 func isUnpromotable(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
-	return v.Master.Quarantined(a) || i != nil && i.Role == raftfsm.RoleReplica && i.Priority == 0
+	return v.Master.Quarantined(a) || !v.Master.MayEverPromote(a, i.ReplicaPriority())
 }
 
 // isAmbiguous reports whether several connections acknowledge under one listed address, as they can

@@ -64,7 +64,8 @@ func findGuardedLoss(v observed.View) RestartLoss {
 			continue
 		}
 		out.Holders = append(out.Holders, in.Addr)
-		promotable := o.Info.Priority > 0 && (inSync || o.Info.SyncInProgress)
+		promotable := o.Info.Role == raftfsm.RoleReplica && m.MayEverPromote(in.Addr, o.Info.Priority) &&
+			(inSync || o.Info.SyncInProgress)
 		if !readSinceRestart(v, in.Addr) {
 			out.Stale = append(out.Stale, in.Addr)
 		} else if promotable && !replyOverdue(v, o) && (ready == nil || o.Info.Offset > ready.Offset) {

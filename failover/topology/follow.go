@@ -199,15 +199,16 @@ func IgnoredForMaintenance(in raftfsm.Instance, i *detector.Info) bool {
 func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
 	connected := i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress
 	return connected && i.History().SameHistory(master.History()) &&
-		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master) && !mayUseProxy(v, i)
+		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master) && !mayUseProxy(v, a, i)
 }
 
 // mayUseProxy reports whether a replica is configured with the address of an announced proxy. In
 // synchronous mode, any address but the master's counts for a promotable replica. Such a replica cannot
 // join the in-sync set, because a proxy would hold the replication stream until the replica
 // acknowledged it.
-func mayUseProxy(v observed.View, i *detector.Info) bool {
-	return lineage.NamesProxy(v, i) || v.Master.Sync != nil && i.Priority > 0 && !lineage.NamesMaster(v, i)
+func mayUseProxy(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	return lineage.NamesProxy(v, i) ||
+		v.Master.Sync != nil && v.Master.MayEverPromote(a, i.ReplicaPriority()) && !lineage.NamesMaster(v, i)
 }
 
 // listedElsewhere reports whether the instance at address a is missing from the master's list of
@@ -260,7 +261,7 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && lineage.NamesProxy(v, i):
 		return fmt.Sprintf("it was replicating through the proxy at %s, which announce-proxy returns to "+
 			"Sentinel clients; start it with the address from sentinelctl get-master-addr", at), true
-	case i.MasterLinkUp && i.History().SameHistory(master.History()) && mayUseProxy(v, i):
+	case i.MasterLinkUp && i.History().SameHistory(master.History()) && mayUseProxy(v, a, i):
 		return fmt.Sprintf("it was replicating from %s:%d, but synchronous mode needs the master's own address",
 			i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:

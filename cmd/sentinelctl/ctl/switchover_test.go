@@ -247,6 +247,28 @@ func TestAwaitInSyncWaitsUntilReplicaCatchesUp(t *testing.T) {
 	}
 }
 
+func TestAwaitInSyncAcceptsReplicasThatAreNeverPromoted(t *testing.T) {
+	at := &sentinelv1.Address{Host: "10.0.0.2", Port: 6379}
+	m := &sentinelv1.Master{Name: "m", SyncSet: &sentinelv1.SyncSet{}, Instances: []*sentinelv1.Instance{
+		{Address: at, Observation: &sentinelv1.Observation{LinkUp: true}},
+	}}
+	for _, rejection := range []string{"priority", "wildcard", "loopback"} {
+		t.Run(rejection, func(t *testing.T) {
+			nodes := &cluster{masters: []*sentinelv1.Master{m}, explain: &sentinelv1.ExplainMasterResponse{
+				PlannedCandidates: []*sentinelv1.Candidate{{Address: at, Rejection: rejection}},
+			}}
+			a := newApp(nil, nil, nil)
+			a.session.Settings.Endpoints, a.session.Settings.Timeout = nodes.serve(t), time.Minute
+			defer a.session.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if _, err := a.tracker(true).AwaitInSync(ctx, "m", func(string) bool { return true }); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // TestSwitchoverPromptsIfTheTargetWouldHarmClients checks that only a user at a terminal is asked,
 // and only about the target.
 func TestSwitchoverPromptsIfTheTargetWouldHarmClients(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -58,7 +59,7 @@ func notReplicating(masters []*sentinelv1.Master, instances []*sentinelv1.Addres
 				continue
 			}
 			o := in.GetObservation()
-			joining := o.GetPriority() > 0 && in.GetMaintenance() == nil && render.AwaitsMembership(m, in)
+			joining := promotion.IsEverPossible(m, in) && in.GetMaintenance() == nil && render.AwaitsMembership(m, in)
 			if joining || o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {
 				left = append(left, client.HostPort(a))
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/hook"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/replay"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/roll"
@@ -149,7 +150,7 @@ func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
 			"Switch that master over first", text.JoinFirstFew(others, ", "))
 	}
 	survives := func(in *sentinelv1.Instance) bool {
-		return isCandidate(in) && in.GetQuarantine() == nil && !roll.IsOn(in, host)
+		return isCandidate(m, in) && in.GetQuarantine() == nil && !roll.IsOn(in, host)
 	}
 	if !slices.ContainsFunc(m.GetInstances(), survives) {
 		return fmt.Sprintf("Every replica of %s that could take over is also on %s, so all data could be lost. "+
@@ -158,12 +159,10 @@ func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
 	return ""
 }
 
-// isCandidate reports whether an instance is a replica that is not in maintenance mode and whose
-// priority is above 0 or not yet known. It does not check health, lag or quarantine.
-func isCandidate(in *sentinelv1.Instance) bool {
-	o := in.GetObservation()
-	return in.GetRole() != sentinelv1.Role_ROLE_MASTER && in.GetMaintenance() == nil &&
-		(o.GetFollows() == nil || o.GetPriority() > 0)
+// isCandidate reports whether an instance is a replica of m that is not in maintenance mode and may
+// ever be promoted. It does not check health, lag or quarantine.
+func isCandidate(m *sentinelv1.Master, in *sentinelv1.Instance) bool {
+	return in.GetRole() != sentinelv1.Role_ROLE_MASTER && in.GetMaintenance() == nil && promotion.IsEverPossible(m, in)
 }
 
 // originalRunID returns the run ID of the process at the original master's address, or "" if no
@@ -194,7 +193,7 @@ func (d *Runner) awaitWritesSafe(ctx context.Context, master *replay.Server) err
 	}
 	goal, _ := strconv.ParseInt(has["master_repl_offset"], 10, 64)
 	for _, in := range d.original.GetInstances() {
-		if !isCandidate(in) {
+		if !isCandidate(d.original, in) {
 			continue
 		}
 		replica, err := d.Redis.Dial(ctx, d.original, in.GetAddress(), "slave")

@@ -37,6 +37,7 @@ func TestHostCrashRiskReportsColocatedReplicasAndMasters(t *testing.T) {
 		{"only replica on the host", []*instance{{Address: here}}, there, noReplica},
 		{"same host by name", []*instance{{Address: addr("redis-a", 6380), ResolvedIp: "10.0.0.1"}}, there, noReplica},
 		{"priority 0", []*instance{{Address: here}, {Address: there, Observation: priority(0)}}, there, noReplica},
+		{"wildcard", []*instance{{Address: addr("0.0.0.0", 6380), Observation: priority(100)}}, there, noReplica},
 		{"maintenance", []*instance{{Address: there, Maintenance: &sentinelv1.Pause{}}}, there, noReplica},
 		{"quarantine", []*instance{{Address: there, Quarantine: &sentinelv1.Quarantine{}}}, there, noReplica},
 		{"another master", []*instance{{Address: there}}, here, "The master of other is on the same host"},

@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // switchoverWait is the time within which a switchover of roll or drill must promote its replica.
@@ -40,7 +41,8 @@ func (t *Tracker) AwaitInSync(
 			if !wanted(at) || in.GetMaintenance() != nil || in.GetQuarantine() != nil {
 				continue
 			}
-			hidesLink := c.GetRejection() == "priority" || c.GetRejection() == "unsuitable"
+			excluded := raftfsm.IsExclusion(c.GetRejection())
+			hidesLink := excluded || c.GetRejection() == "unsuitable"
 			if !hidesLink && !slices.Contains([]string{"", "outranked", "too-far", "no-member"}, c.GetRejection()) {
 				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name,
 					render.RejectionReason(c), text.Args(name))
@@ -52,14 +54,14 @@ func (t *Tracker) AwaitInSync(
 			// A replica without lag therefore counts as caught up.
 			caughtUp := c.GetBehindBytes() == 0 || goal >= 0 && c.GetOffsetBytes() >= goal
 			// The leader has just measured the replica, but does not report the link of a replica
-			// that it rejects for its priority or as unsuitable. The contacted node's observation can be
+			// that it rejects as excluded or as unsuitable. The contacted node's observation can be
 			// up to 10 seconds old.
 			o := in.GetObservation()
 			if hidesLink && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
 				return poll.NotYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name,
 					text.Args(name))
 			}
-			if c.GetRejection() != "priority" && render.AwaitsMembership(m, in) {
+			if !excluded && render.AwaitsMembership(m, in) {
 				return poll.NotYet("replica %s of %s has not joined the in-sync set; see sentinelctl replicas %s", at,
 					name, text.Args(name))
 			}

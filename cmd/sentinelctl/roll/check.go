@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -116,8 +117,7 @@ func (p *planner) isExcluded(in *sentinelv1.Instance) bool {
 // conditions such as lag. An instance in the master role reports no priority, so it is assumed to
 // be eligible.
 func (p *planner) mayBeMaster(in *instance) bool {
-	return !p.isExcluded(in.Instance) &&
-		(in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
+	return !p.isExcluded(in.Instance) && promotion.IsEverPossible(in.group.Master, in.Instance)
 }
 
 // CheckVersions returns an error if an instance of m runs an older release than the instance at the

@@ -51,6 +51,8 @@ func master(line string) *sentinelv1.Master {
 				in.Zone = value
 			case "strict":
 				m.Options = &sentinelv1.MasterOptions{SyncReplication: new("strict"), CrossZoneFailover: new("manual")}
+			case "wildcard":
+				in.Address.Host = "0.0.0.0"
 			case "ip":
 				in.ResolvedIp = value
 			case "priority":
@@ -236,6 +238,7 @@ func TestNewPlansRestartsAndSwitchovers(t *testing.T) {
 			Options{Host: []string{"a"}},
 			"", "runs Valkey 8.1.1",
 		},
+		{"only a wildcard replica", []string{"m a1 b1,wildcard"}, Options{}, "", "no replica of m can take over"},
 		{"no replica", []string{"m a1"}, Options{}, "", "no replica of m can take over"},
 		{"all on one host", []string{"m a1 a2 a3"}, Options{}, "", "no replica of m can take over"},
 		{

@@ -39,7 +39,7 @@ func (i Inspector) CheckUp(
 ) doctor.Instance {
 	c := checkUp{
 		visit: v, managed: !m.PausedOrHeld(), syncMaster: m.Sync != nil && a == m.Address,
-		out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Observation.Symptoms},
+		out: doctor.Instance{Addr: a, Priority: raftfsm.UnknownPriority, Symptoms: v.Observation.Symptoms},
 	}
 	target := redisconn.TargetOf(m, a)
 	limited, cancel := context.WithTimeout(ctx, checkUpTimeout)
