@@ -100,6 +100,14 @@ func (c *cluster) checkMayWriteUsers(r *redis) {
 	}
 }
 
+// checkUserWriter records a write to a table, and checks that the latest leader has locked out its predecessors.
+func (c *cluster) checkUserWriter(t *userTable, writer *userTerm) {
+	if latest := c.users.term; t.writer == latest && writer != latest {
+		c.t.Fatalf("a former leader writes a user after its successor")
+	}
+	t.writer = writer
+}
+
 // checkCandidateUsers checks the candidate of a switchover, after a round that has allowed the handover.
 func (c *cluster) checkCandidateUsers(old, candidate *redis, read []*redis) {
 	if !slices.Contains(read, old) || !slices.Contains(read, candidate) {

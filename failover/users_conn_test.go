@@ -98,7 +98,10 @@ func (u *userConn) Users(context.Context) (redisacl.List, error) {
 func (u *userConn) ChangeUsers(_ context.Context, arguments [][]string) ([]string, error) {
 	rejections := make([]string, len(arguments))
 	for i, args := range arguments {
-		err := u.send("ACL "+args[0], func(*userTable) { rejections[i] = u.c.writeUser(u.server, args) })
+		err := u.send("ACL "+args[0], func(t *userTable) {
+			u.c.checkUserWriter(t, u.term)
+			rejections[i] = u.c.writeUser(u.server, args)
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -62,6 +62,8 @@ type userTable struct {
 	edited []string
 	// conns has all connections that rounds have opened to the process. The index is the client ID.
 	conns []*userConn
+	// writer is the term that has last written a user, or nil.
+	writer *userTerm
 }
 
 func (t *userTable) users() redisacl.Users { return redisacl.Parse(t.List()).Users }
