@@ -150,7 +150,10 @@ func (c *cluster) checkUsersConverge() {
 	if m.RedisUsers == nil {
 		return
 	}
-	for _, r := range slices.DeleteFunc(read, func(r *redis) bool { return m.Pause != nil || m.InMaintenance(r.addr) }) {
+	for _, r := range read {
+		if m.Pause != nil || m.InMaintenance(r.addr) {
+			continue
+		}
 		c.checkUsersAreSaved(r)
 		for p := range redisacl.Pairs(c.table(r).users(), m.RedisUsers.Users) {
 			if !c.hasUser(r, p.Name, p.New) && !c.mayWithhold(r, p) {

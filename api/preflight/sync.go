@@ -47,7 +47,8 @@ func (c *Checker) checkSyncReplicas(
 	for i, f := range found {
 		info := f.inspection.Info
 		isReplica := info == nil || info.Role == raftfsm.RoleReplica
-		if isReplica && raftfsm.ExclusionOf(replicas[i].Addr, masterAddr, info.ReplicaPriority()) == raftfsm.NotExcluded {
+		exclusion := raftfsm.ExclusionOf(replicas[i].Addr, masterAddr, info.ReplicaPriority())
+		if isReplica && exclusion == raftfsm.NotExcluded {
 			promotable++
 		}
 	}

@@ -82,7 +82,9 @@ func (in *instance) disconnect() {
 
 // read lists the users of the process that this node's probes have identified as a member of the group.
 func (in *instance) read(ctx context.Context, m *raftfsm.Master) error {
-	v := observed.View{State: in.env.Log.State(), Master: m, Observe: in.env.Instances.Observe, Now: in.env.Scheduler.Now()}
+	v := observed.View{
+		State: in.env.Log.State(), Master: m, Observe: in.env.Instances.Observe, Now: in.env.Scheduler.Now(),
+	}
 	o, _ := v.Observe(in.addr)
 	if !v.Responds(in.addr) || o.Info == nil || o.UnresponsiveFor(v.Now) > maxSilence ||
 		lineage.IsForeign(v, *m.InstanceRef(in.addr), o.Info) {
