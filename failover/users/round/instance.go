@@ -49,6 +49,8 @@ type instance struct {
 	isExclusive bool
 
 	process users.Process
+	// listed is the latest list that has been read.
+	listed redisacl.List
 	// isSaved is set if the aclfile, if any, has the users of the process. saveErr is the last failure to write it.
 	isSaved      bool
 	saveErr      error
@@ -57,7 +59,6 @@ type instance struct {
 
 	// These fields describe the present round. The login is read only if the source has changes. isDangerous is
 	// set for a source with a withheld change.
-	listed        redisacl.List
 	login         redisacl.Login
 	err, loginErr error
 	problems      []users.Problem
@@ -110,9 +111,17 @@ func (in *instance) read(ctx context.Context, m *raftfsm.Master) error {
 	return in.list(ctx)
 }
 
-func (in *instance) list(ctx context.Context) (err error) {
-	in.listed, err = in.conn.Users(ctx)
-	return err
+// list reads the users. Every change makes the aclfile outdated, including one that the leader has not written.
+func (in *instance) list(ctx context.Context) error {
+	listed, err := in.conn.Users(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(listed.Users, in.listed.Users) {
+		in.isSaved = false
+	}
+	in.listed = listed
+	return nil
 }
 
 // connect replaces the connection, and forgets everything about an earlier process.
@@ -272,8 +281,7 @@ func (in *instance) write(
 	for _, w := range writes {
 		commands = append(commands, w.Arguments())
 	}
-	before, wasSaved := in.listed.Users, in.isSaved
-	in.isSaved = false
+	before := in.listed.Users
 	if rejections, err = in.conn.ChangeUsers(ctx, commands); err != nil {
 		return nil, err
 	}
@@ -288,8 +296,7 @@ func (in *instance) write(
 	if err := in.list(ctx); err != nil {
 		return nil, err
 	}
-	changes := raftfsm.DescribeUserChanges(before, in.listed.Users)
-	if in.isSaved = wasSaved && changes == ""; changes != "" {
+	if changes := raftfsm.DescribeUserChanges(before, in.listed.Users); changes != "" {
 		in.env.Logger.Info("updated the Redis users", "master", m.Name, "instance", in.addr.String(),
 			"changes", changes)
 	}
