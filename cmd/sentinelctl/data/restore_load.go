@@ -1,9 +1,7 @@
 package data
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -15,7 +13,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
-	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -27,39 +24,6 @@ const (
 	// respond while it frees its old data.
 	unresponsiveLimit = 5 * time.Minute
 )
-
-// listen opens the socket that will serve the file. By default, it uses the local address from which
-// the target is reached.
-func (r *Restore) listen(ctx context.Context, p *restorePlan) (*listener, error) {
-	conn, options, err := dialRaw(ctx, p.target)
-	if err != nil {
-		return nil, err
-	}
-	local := net.JoinHostPort(ipOf(conn.LocalAddr()).String(), "0")
-	_ = conn.Close() // Nothing was sent.
-	var config *tls.Config
-	setting := p.target.setting(ctx, "tls-replication")
-	if setting == "yes" || setting == "" && options.TLSConfig != nil {
-		if r.Redis.Pair.Cert == "" {
-			return nil, exit.Usagef("%s replicates over TLS, so it needs a server certificate that it trusts; "+
-				"specify one with --redis-cert FILE and --redis-key FILE", p.target)
-		}
-		store, err := certs.New(certs.Files{Server: r.Redis.Pair, CAFile: r.Redis.CAFile})
-		if err != nil {
-			return nil, exit.Usagef("%w", err)
-		}
-		config = store.ServerWithoutClientAuth()
-	}
-	socket, err := new(net.ListenConfig).Listen(ctx, "tcp", cmp.Or(r.Listen, local))
-	if err != nil {
-		return nil, exit.Usagef("cannot serve the file: %w; specify another address with --listen", err)
-	}
-	if r.Announce == nil && ipOf(socket.Addr()).IsUnspecified() {
-		_ = socket.Close()
-		return nil, exit.Usagef("--listen %s has no specific IP address, so --announce HOST:PORT is required", r.Listen)
-	}
-	return newListener(socket, config, p.file, r.Console), nil
-}
 
 // load makes the target replicate from the listener until it has the file's data, and then promotes
 // it. It returns the number of keys.

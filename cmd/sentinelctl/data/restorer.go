@@ -1,0 +1,81 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// maintenanceReason is the reason of the maintenance mode of the replica that loads the file.
+const maintenanceReason = doctor.RestoreMaintenanceReason
+
+// replaceData makes the target load the file, and then makes it the master. It returns the number of
+// keys that were loaded. After an error, the caller must undo the changes.
+func (r *Restore) replaceData(ctx context.Context, p *restorePlan, l *listener) (keys int64, err error) {
+	p.reason = p.pauseReason()
+	name, reason := p.group.GetName(), p.reason
+	if p.usesMaintenance() {
+		if err := r.withdrawReplica(ctx, p); err != nil {
+			return 0, err
+		}
+	}
+	err = r.changeGroup(ctx, name, func(m *sentinelv1.Master) error {
+		if m.GetPause().GetReason() == reason { // The outcome of an earlier attempt was unknown.
+			return nil
+		}
+		if err := p.recheck(m); err != nil {
+			return err
+		}
+		if p.usesMaintenance() && !isWithdrawn(m, p.target) {
+			return refusef("%s was taken out of maintenance mode; run the command again", p.target)
+		}
+		p.begun = true
+		return r.pause(ctx, m, p.target, reason)
+	})
+	if err != nil {
+		return 0, err
+	}
+	r.Console.Progressf("paused automatic failover")
+	if keys, err = r.load(ctx, p, l); err != nil {
+		return 0, err
+	}
+	p.promoted = true
+	r.Console.Progressf("making %s the master", p.target)
+	return keys, r.changeGroup(ctx, name, func(m *sentinelv1.Master) error {
+		if m.GetPause() == nil && m.GetEpoch() > p.group.GetEpoch() && p.target.is(m.GetAddress()) {
+			return nil // The outcome of an earlier attempt was unknown.
+		}
+		// The switch permits the other instances to resync, unless they have the new master's committed
+		// replication ID. With an outdated ID, they would be quarantined instead.
+		seen := render.InstanceAt(m, p.target.at).GetReplId2()
+		if m.GetPause().GetReason() == reason {
+			if now, err := p.target.info(ctx); err != nil || now.fields["master_replid2"] != l.replID {
+				return exit.Failedf("%s has stopped or restarted; see its log", p.target)
+			}
+			if seen != l.replID {
+				return poll.NotYet("the cluster has not seen the promotion of %s", p.target)
+			}
+		}
+		// The group was running before, so the checks of a resume have nothing to protect.
+		_, err := r.Session.API.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{
+			Name: name, Adopt: p.target.at, FinishRestore: reason, Force: true, Incomplete: true,
+		})
+		return err
+	})
+}
+
+// pauseReason returns a reason that describes this restore and distinguishes it from any other.
+func (p *restorePlan) pauseReason() string {
+	const maxFileName = 200
+	return fmt.Sprintf("data restore from %s, started at %s",
+		text.Shorten(render.Printable(filepath.Base(p.file.Name())), maxFileName),
+		time.Now().UTC().Format("15:04:05.000000Z"))
+}
