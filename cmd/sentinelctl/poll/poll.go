@@ -28,7 +28,10 @@ func NotYet(format string, args ...any) error { return notYetError(fmt.Sprintf(f
 //
 // If ctx expires, Until returns the last NotYet error as a failed check, or else the last error. If
 // ctx is cancelled, it returns [context.Canceled].
-func Until(ctx context.Context, ask func() error) error {
+func Until(ctx context.Context, ask func() error) error { return UntilOn(ctx, SystemClock{}, ask) }
+
+// UntilOn is [Until] in the time of the given clock.
+func UntilOn(ctx context.Context, clock Clock, ask func() error) error {
 	var last error
 	for {
 		err := ask()
@@ -40,14 +43,11 @@ func Until(ctx context.Context, ask func() error) error {
 		if waits {
 			last = exit.Checkf("%w", err)
 		}
-		select {
-		case <-ctx.Done():
-			// The last error would wrongly report a timeout.
-			if errors.Is(ctx.Err(), context.Canceled) {
-				return ctx.Err()
-			}
+		switch done := clock.Sleep(ctx, Interval); {
+		case errors.Is(done, context.Canceled): // The last error would wrongly report a timeout.
+			return done
+		case done != nil:
 			return cmp.Or(last, err)
-		case <-time.After(Interval):
 		}
 	}
 }

@@ -31,22 +31,40 @@ func (s *Session) CommittedMasters(ctx context.Context) (map[string]*sentinelv1.
 // name a former master. It fails if there is no leader, or if a failover has not switched the
 // master yet.
 func (s *Session) CommittedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
+	m, err := s.LeaderMaster(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckSwitched(m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// ErrNoLeader means that a node responded, but no leader confirmed its state.
+var ErrNoLeader = exit.With(exit.Unreachable, errors.New("no leader is known; nothing was changed"))
+
+// LeaderMaster returns a master as confirmed by the leader, even during a failover. If there is no
+// leader, it returns [ErrNoLeader].
+func (s *Session) LeaderMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
 	r := s.LeaderReader()
 	resp, err := r.Master(ctx, name)
-	switch f := resp.GetMaster().GetFailover(); {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case r.IsLocal():
-		return nil, exit.With(exit.Unreachable, errors.New("no leader is known; nothing was changed"))
-	case f != nil && f.GetSwitchedAt() == nil:
-		return nil,
-			exit.With(exit.Refused,
-				fmt.Errorf(
-					"a failover of %s is in progress; nothing was changed. Run the command again when the failover has finished",
-					name,
-				))
+	}
+	if r.IsLocal() {
+		return nil, ErrNoLeader
 	}
 	return resp.GetMaster(), nil
+}
+
+// CheckSwitched refuses a master with a failover that has not switched the master yet.
+func CheckSwitched(m *sentinelv1.Master) error {
+	if f := m.GetFailover(); f != nil && f.GetSwitchedAt() == nil {
+		return exit.With(exit.Refused, fmt.Errorf("a failover of %s is in progress; nothing was changed. "+
+			"Run the command again when the failover has finished", m.GetName()))
+	}
+	return nil
 }
 
 // CurrentSettings reads the cluster-wide settings from the leader, even with --local. It falls back
