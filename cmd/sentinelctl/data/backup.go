@@ -99,7 +99,7 @@ func (b *Backup) save(ctx context.Context, name, dir string) (stored, error) {
 		return stored{}, exit.Failedf("cannot write to the backup directory: %w", err)
 	}
 	defer func() { _, _ = file.Close(), os.Remove(file.Name()) }()
-	m, err := download(ctx, source, file, b.Console)
+	m, err := b.download(ctx, source, file)
 	if err != nil {
 		return stored{}, err
 	}
@@ -140,7 +140,7 @@ func (b *Backup) writeToStdout(ctx context.Context, name string) error {
 	if err := os.Remove(file.Name()); err != nil { // The open file is freed even if the process is killed.
 		return exit.Failedf("%w", err)
 	}
-	m, err := download(ctx, source, file, b.Console)
+	m, err := b.download(ctx, source, file)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (b *Backup) findSource(ctx context.Context, name string) (source instance, 
 		return instance{}, "", err
 	}
 	at, err := chooseSource(resp.GetMaster(), b.From, b.AllowMaster)
-	return instance{b.Redis, resp.GetMaster(), at}, resp.GetClusterId(), err
+	return instance{dialedRedis{b.Redis}, resp.GetMaster(), at}, resp.GetClusterId(), err
 }
 
 // maxPreferredLag is the replication lag, in bytes, above which a replica is used only if all others

@@ -18,16 +18,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rdbfile"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
 )
 
 // download writes an RDB file with the data of source to out, and verifies it. It returns the
 // manifest without the fields that describe the cluster and the file's name.
-func download(ctx context.Context, source instance, out io.Writer, c *console.Console) (Manifest, error) {
+func (b *Backup) download(ctx context.Context, source instance, out io.Writer) (Manifest, error) {
 	before, err := source.info(ctx) // This prompts for the password if necessary.
 	if err != nil {
 		return Manifest{}, err
 	}
-	conn, options, err := dialRaw(ctx, source)
+	conn, options, err := dialRaw(ctx, b.Redis, source)
 	if err != nil {
 		return Manifest{}, err
 	}
@@ -46,7 +47,7 @@ func download(ctx context.Context, source instance, out io.Writer, c *console.Co
 		return Manifest{}, err
 	}
 	verifier := rdbfile.NewVerifier()
-	if err := receiveRDB(w, io.MultiWriter(out, verifier), c); err != nil {
+	if err := receiveRDB(w, io.MultiWriter(out, verifier), b.Console); err != nil {
 		return Manifest{}, cmp.Or(ctx.Err(), exit.Failedf("the download from %s failed: %w", source, err))
 	}
 	summary, err := verifier.Finish()
@@ -54,7 +55,7 @@ func download(ctx context.Context, source instance, out io.Writer, c *console.Co
 		return Manifest{}, exit.Failedf("the download from %s cannot be used: %w", source, err)
 	}
 	if !summary.HasChecksum {
-		c.Noticef("warning: %s has rdbchecksum set to no, so the download has no checksum to verify", source)
+		b.Console.Noticef("warning: %s has rdbchecksum set to no, so the download has no checksum to verify", source)
 	}
 	m.Source, m.Server, m.Modules = source.String(), now.release().String(), now.modules
 	m.Keys, m.Databases = now.keys, now.databases
@@ -64,8 +65,8 @@ func download(ctx context.Context, source instance, out io.Writer, c *console.Co
 
 // dialRaw opens a connection to an instance without sending anything. It also returns the options
 // with the operator's credentials.
-func dialRaw(ctx context.Context, in instance) (net.Conn, redis.Options, error) {
-	o, err := in.dialer.Options(in.group, in.at)
+func dialRaw(ctx context.Context, dialer *redislogin.Dialer, in instance) (net.Conn, redis.Options, error) {
+	o, err := dialer.Options(in.group, in.at)
 	if err != nil {
 		return nil, o, err
 	}

@@ -63,12 +63,18 @@ func checkAge(backups []stored, dir string, maxAge time.Duration) error {
 
 func age(t time.Time) string { return time.Since(t).Round(time.Second).String() }
 
+// FileInfo describes a verified RDB file.
+type FileInfo struct {
+	Path string
+	rdbfile.Summary
+	// Manifest is nil for a file from another tool.
+	Manifest *Manifest
+}
+
 // verifiedFile is an open RDB file that has passed all checks that need no server.
 type verifiedFile struct {
 	*os.File
-	rdbfile.Summary
-	// manifest is nil for a file from another tool.
-	manifest *Manifest
+	FileInfo
 }
 
 // openVerified opens an RDB file, and verifies its checksum and its manifest. The caller must close
@@ -78,7 +84,7 @@ func openVerified(c *console.Console, path string) (*verifiedFile, error) {
 	if err != nil {
 		return nil, exit.Failedf("%w", err)
 	}
-	f := &verifiedFile{File: file}
+	f := &verifiedFile{File: file, FileInfo: FileInfo{Path: path}}
 	if err := f.verify(c); err != nil {
 		_ = file.Close()
 		return nil, err
@@ -98,33 +104,33 @@ func (f *verifiedFile) verify(c *console.Console) error {
 	if f.Summary, err = rdbfile.Verify(f, stat.Size(), verified); err != nil {
 		return exit.Checkf("%s cannot be used: %w", f.Name(), err)
 	}
-	if f.manifest, err = readManifest(f.Name()); err != nil {
+	if f.Manifest, err = readManifest(f.Name()); err != nil {
 		return exit.Checkf("%w; to use the RDB file without its manifest, move the manifest away", err)
 	}
-	if f.manifest != nil && f.manifest.SHA256 != f.SHA256 {
+	if f.Manifest != nil && f.Manifest.SHA256 != f.SHA256 {
 		return exit.Checkf(
 			"%s cannot be used: its SHA-256 differs from the manifest, so the file was changed or replaced",
 			f.Name(),
 		)
 	}
-	if f.manifest == nil && !f.HasChecksum {
+	if f.Manifest == nil && !f.HasChecksum {
 		c.Noticef("warning: %s has neither a checksum nor a manifest, so corruption cannot be detected", f.Name())
 	}
 	return nil
 }
 
 // time returns when the backup was taken, or zero if that is unknown.
-func (f *verifiedFile) time() time.Time {
-	if f.manifest != nil {
-		return f.manifest.Time
+func (f FileInfo) time() time.Time {
+	if f.Manifest != nil {
+		return f.Manifest.Time
 	}
 	return f.CreatedAt
 }
 
 // describe returns the key count, size, age and origin of the backup, as far as they are known.
-func (f *verifiedFile) describe() string {
+func (f FileInfo) describe() string {
 	parts := []string{"an unknown number of keys (no manifest)", render.Bytes(f.Size)}
-	if m := f.manifest; m != nil {
+	if m := f.Manifest; m != nil {
 		parts = []string{m.describe() + " of master " + m.Master}
 	}
 	if f.Writer.Redis != "" {
@@ -150,6 +156,6 @@ func Verify(c *console.Console, path string) error {
 		SHA256      string    `json:"sha256"`
 		HasChecksum bool      `json:"has_checksum"`
 		Manifest    *Manifest `json:"manifest"`
-	}{path, f.Format, f.Size, f.SHA256, f.HasChecksum, f.manifest}
+	}{path, f.Format, f.Size, f.SHA256, f.HasChecksum, f.Manifest}
 	return c.PrintLines(document, path+" is intact: "+f.describe())
 }

@@ -12,17 +12,15 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// instance is a Redis instance of a group. Each command uses a new connection, because loading an
-// RDB file can block the server for longer than any timeout.
+// instance is a Redis instance of a group.
 type instance struct {
-	dialer *redislogin.Dialer
+	server Redis
 	group  *sentinelv1.Master
 	at     *sentinelv1.Address
 }
@@ -36,12 +34,7 @@ func (in instance) is(at *sentinelv1.Address) bool {
 
 // do sends one command, and returns the strings of its reply.
 func (in instance) do(ctx context.Context, command ...string) ([]string, error) {
-	server, err := in.dialer.Dial(ctx, in.group, in.at, "")
-	if err != nil {
-		return nil, err
-	}
-	defer server.Close()
-	return server.Do(ctx, command...)
+	return in.server.Do(ctx, in.group, in.at, command...)
 }
 
 // setting returns the value of a configuration parameter, or "" if it cannot be read.

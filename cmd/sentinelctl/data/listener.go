@@ -13,52 +13,78 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// identity is what distinguishes the instance that may fetch the file from any other peer.
-type identity struct {
-	ips []netip.Addr
-	// ports are the ports that the instance may announce in its handshake.
-	ports []string
-	// replID is the replication ID with which the instance asks for a partial resync. Only a client that
-	// may run INFO on the group can know it.
-	replID string
-}
-
-// listener acts as a Redis master that has the data of an RDB file, and serves that file once.
+// listener implements [Listener] on a socket.
 type listener struct {
 	net.Listener
 	console *console.Console
 	file    *verifiedFile
-	// replID is the replication ID that the instance has once it has loaded the file.
-	replID string
+	replID  string
 	// tlsConfig is nil if the instance replicates without TLS.
 	tlsConfig *tls.Config
+	// announce is the address at which the instance reaches the socket, or nil for the socket's own address.
+	announce *sentinelv1.Address
+	// allowedIPs are the addresses from which the instance may connect. Serve adds those of its host.
+	allowedIPs []netip.Addr
 
-	// begun is set when the transfer begins, and sent receives its result.
-	begun atomic.Bool
-	sent  chan error
-	// disconnected is set when the instance has closed the connection on which it got the file.
-	disconnected atomic.Bool
-	// lastFailure describes the latest connection that did not get the file, or is nil.
-	lastFailure atomic.Pointer[error]
+	mu       sync.Mutex
+	transfer Transfer
 }
 
-func newListener(socket net.Listener, tlsConfig *tls.Config, file *verifiedFile, c *console.Console) *listener {
+func newReplID() string {
 	id := make([]byte, 20)
 	_, _ = rand.Read(id) // It never fails.
-	return &listener{
-		Listener: socket, tlsConfig: tlsConfig, console: c, file: file, replID: hex.EncodeToString(id),
-		sent: make(chan error, 1),
-	}
+	return hex.EncodeToString(id)
 }
 
-// serve accepts connections until ctx is done, and then closes all of them.
-func (l *listener) serve(ctx context.Context, allowed identity) {
+func (l *listener) ReplID() string { return l.replID }
+
+func (l *listener) Transfer() Transfer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.transfer
+}
+
+// record updates the progress of the transfer, and returns its previous value.
+func (l *listener) record(update func(*Transfer)) Transfer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	previous := l.transfer
+	update(&l.transfer)
+	return previous
+}
+
+func (l *listener) Serve(ctx context.Context, allowed Identity) (at *sentinelv1.Address, stop func(), err error) {
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", allowed.Host)
+	if err != nil {
+		return nil, nil, exit.Failedf("%w", err)
+	}
+	for _, ip := range ips {
+		l.allowedIPs = append(l.allowedIPs, ip.Unmap())
+	}
+	if at = l.announce; at == nil {
+		if at, err = session.ParseAddress(l.Addr().String()); err != nil {
+			return nil, nil, err
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var serving sync.WaitGroup
+	serving.Go(func() { l.acceptAll(ctx, allowed) })
+	return at, func() {
+		cancel()
+		serving.Wait()
+	}, nil
+}
+
+// acceptAll accepts connections until ctx is done, and then closes all of them.
+func (l *listener) acceptAll(ctx context.Context, allowed Identity) {
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
@@ -71,7 +97,8 @@ func (l *listener) serve(ctx context.Context, allowed identity) {
 			defer func() { _ = conn.Close() }()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 			if err := l.handle(conn, allowed); err != nil {
-				l.lastFailure.Store(new(fmt.Errorf("the connection from %s failed: %w", conn.RemoteAddr(), err)))
+				failure := fmt.Errorf("the connection from %s failed: %w", conn.RemoteAddr(), err)
+				l.record(func(t *Transfer) { t.LastFailure = failure })
 			}
 		})
 	}
@@ -84,8 +111,8 @@ var (
 )
 
 // handle performs the handshake with one peer, and sends it the file if it is the allowed instance.
-func (l *listener) handle(conn net.Conn, allowed identity) error {
-	if !slices.Contains(allowed.ips, ipOf(conn.RemoteAddr())) {
+func (l *listener) handle(conn net.Conn, allowed Identity) error {
+	if !slices.Contains(l.allowedIPs, ipOf(conn.RemoteAddr())) {
 		return errOtherAddress
 	}
 	if l.tlsConfig != nil {
@@ -96,14 +123,16 @@ func (l *listener) handle(conn net.Conn, allowed identity) error {
 	switch {
 	case err != nil:
 		return err
-	case replID != allowed.replID || !slices.Contains(allowed.ports, port):
+	case replID != allowed.ReplID || !slices.Contains(allowed.Ports, port):
 		return errOtherInstance
-	case l.begun.Swap(true):
+	}
+	if previous := l.record(func(t *Transfer) { t.Begun = true }); previous.Begun {
 		return errAlreadyServed
 	}
-	l.sent <- l.sendFile(w)
+	err = l.sendFile(w)
+	l.record(func(t *Transfer) { t.Finished, t.Err = true, err })
 	keepLinkUp(conn)
-	l.disconnected.Store(true)
+	l.record(func(t *Transfer) { t.Disconnected = true })
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
@@ -18,7 +19,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Restore is the workflow of "data restore".
+// Restore is the workflow of "data restore". It connects a [Restorer] to the files, the network and the terminal.
 type Restore struct {
 	Session *session.Session
 	Console *console.Console
@@ -55,11 +56,12 @@ func (r *Restore) Run(ctx context.Context, name, path string) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	p, err := r.plan(ctx, name, file)
+	restorer := r.restorer()
+	p, err := restorer.Plan(ctx, RestoreRequest{Master: name, File: file.FileInfo, To: r.To, SkipBackup: r.SkipBackup})
 	if err != nil {
 		return err
 	}
-	l, err := r.listen(ctx, p)
+	l, err := r.listen(ctx, p, file)
 	if err != nil {
 		return err
 	}
@@ -71,34 +73,40 @@ func (r *Restore) Run(ctx context.Context, name, path string) error {
 	if err := r.Console.ConfirmByName(r.Yes, name, "replace all data of "+name+" with the backup"); err != nil {
 		return err
 	}
-	if result.PreviousData, err = r.backUpPresentData(ctx, p); err != nil {
+	if p.previousData, err = r.backUpPresentData(ctx, p); err != nil {
 		return err
 	}
 	defer r.Console.DelayExit("finishing or undoing the restore")()
-	keys, err := r.replaceData(ctx, p, l)
-	if err != nil && !p.begun {
-		return err
-	}
-	if err != nil {
-		err = r.recoverFrom(ctx, p, l, err)
-	}
-	if result.PreviousData != "" && p.presentKeys > 0 && (err == nil || p.repointed) {
-		r.Console.Noticef("if you need the previous data, run: sentinelctl data restore %s%s", r.Redis.Flags.Args(),
-			text.Args(name, result.PreviousData))
-	}
+	keys, err := restorer.Apply(ctx, p, l)
 	if err != nil {
 		return err
 	}
-	if err := r.completeSwitch(context.WithoutCancel(ctx), p, l.replID); err != nil {
-		return err
-	}
-	result.RestoredKeys = &keys
+	result.RestoredKeys, result.PreviousData = &keys, p.previousData
 	return r.Console.PrintLines(result,
 		fmt.Sprintf("restored %s; the master of %s is %s", text.Count(keys, "key"), name, p.target))
 }
 
+// Cancel undoes the restore of the named master that another process began.
+func (r *Restore) Cancel(ctx context.Context, name string) error {
+	outcome, changed, err := r.restorer().Cancel(ctx, name)
+	if err != nil {
+		return err
+	}
+	return r.Console.PrintLines(map[string]any{"master": name, "changed": changed}, outcome)
+}
+
+func (r *Restore) restorer() *Restorer {
+	return &Restorer{
+		Cluster:   sessionCluster{r.Session.API, r.Session},
+		Redis:     dialedRedis{r.Redis},
+		Clock:     poll.SystemClock{},
+		Console:   r.Console,
+		RedisArgs: r.Redis.Flags.Args(),
+	}
+}
+
 // showPlan prints what the restore will replace, and returns the same as a JSON document.
-func (r *Restore) showPlan(p *restorePlan) restoreJSON {
+func (r *Restore) showPlan(p *RestorePlan) restoreJSON {
 	r.Console.Progressf("present data: %s", text.Count(p.presentKeys, "key"))
 	r.Console.Progressf("backup:       %s", p.file.describe())
 	r.Console.Progressf("new master:   %s", p.target)
@@ -109,7 +117,7 @@ func (r *Restore) showPlan(p *restorePlan) restoreJSON {
 		Master: p.group.GetName(), Instance: p.target.String(), PresentKeys: p.presentKeys,
 		Warnings: append([]string{}, p.warnings...), DryRun: r.DryRun,
 	}
-	if m := p.file.manifest; m != nil {
+	if m := p.file.Manifest; m != nil {
 		result.BackupKeys = &m.Keys
 	}
 	return result
@@ -117,13 +125,13 @@ func (r *Restore) showPlan(p *restorePlan) restoreJSON {
 
 // backUpPresentData saves the data that the restore will replace, unless SkipBackup is set. It
 // returns the path of the backup.
-func (r *Restore) backUpPresentData(ctx context.Context, p *restorePlan) (string, error) {
+func (r *Restore) backUpPresentData(ctx context.Context, p *RestorePlan) (string, error) {
 	if r.SkipBackup {
 		return "", nil
 	}
 	r.Console.Progressf("backing up the present data")
 	b := &Backup{Session: r.Session, Console: r.Console, Redis: r.Redis, From: p.target.at, beforeRestore: true}
-	saved, err := b.save(ctx, p.group.GetName(), cmp.Or(r.BackupDir, filepath.Dir(p.file.Name())))
+	saved, err := b.save(ctx, p.group.GetName(), cmp.Or(r.BackupDir, filepath.Dir(p.file.Path)))
 	if ctx.Err() != nil {
 		return "", ctx.Err()
 	}
@@ -139,8 +147,8 @@ func (r *Restore) backUpPresentData(ctx context.Context, p *restorePlan) (string
 
 // listen opens the socket that will serve the file. By default, it uses the local address from which
 // the target is reached.
-func (r *Restore) listen(ctx context.Context, p *restorePlan) (*listener, error) {
-	conn, options, err := dialRaw(ctx, p.target)
+func (r *Restore) listen(ctx context.Context, p *RestorePlan, file *verifiedFile) (*listener, error) {
+	conn, options, err := dialRaw(ctx, r.Redis, p.target)
 	if err != nil {
 		return nil, err
 	}
@@ -167,5 +175,8 @@ func (r *Restore) listen(ctx context.Context, p *restorePlan) (*listener, error)
 		_ = socket.Close()
 		return nil, exit.Usagef("--listen %s has no specific IP address, so --announce HOST:PORT is required", r.Listen)
 	}
-	return newListener(socket, config, p.file, r.Console), nil
+	return &listener{
+		Listener: socket, console: r.Console, file: file, replID: newReplID(), tlsConfig: config,
+		announce: r.Announce, allowedIPs: []netip.Addr{r.AllowFrom.Unmap()},
+	}, nil
 }

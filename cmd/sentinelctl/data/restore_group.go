@@ -2,11 +2,13 @@ package data
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -18,21 +20,30 @@ const (
 	syncSetWait = 5 * time.Second
 )
 
+// committedMaster reads the state on which a command is based. It fails if there is no leader, or if a
+// failover is about to switch the master.
+func (r *Restorer) committedMaster(ctx context.Context, name string) (*sentinelv1.Master, error) {
+	m, err := r.Cluster.Master(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return m, session.CheckSwitched(m)
+}
+
 // changeGroup reads the committed state of a master and passes it to change. It repeats both while the
 // cluster has no leader, and if the master's revision has changed in between.
-func (r *Restore) changeGroup(ctx context.Context, name string, change func(*sentinelv1.Master) error) error {
-	ctx, cancel := context.WithTimeout(ctx, clusterWait)
+func (r *Restorer) changeGroup(ctx context.Context, name string, change func(*sentinelv1.Master) error) error {
+	ctx, cancel := r.Clock.WithTimeout(ctx, clusterWait)
 	defer cancel()
-	return poll.Until(ctx, func() error {
-		reader := r.Session.LeaderReader()
-		resp, err := reader.Master(ctx, name)
+	return poll.UntilOn(ctx, r.Clock, func() error {
+		m, err := r.Cluster.Master(ctx, name)
+		if errors.Is(err, session.ErrNoLeader) {
+			return poll.NotYet("the cluster has no leader")
+		}
 		if err != nil {
 			return err
 		}
-		if reader.IsLocal() {
-			return poll.NotYet("the cluster has no leader")
-		}
-		err = change(resp.GetMaster())
+		err = change(m)
 		if reason, _ := exit.Reason(err); reason == "REVISION_MISMATCH" {
 			return poll.NotYet("the state of %s keeps changing", name)
 		}
@@ -42,8 +53,8 @@ func (r *Restore) changeGroup(ctx context.Context, name string, change func(*sen
 
 // pause pauses m for a restore, unless m has changed since it was read. It replaces any other pause.
 // An interrupt does not abandon the request, or the pause could be committed after the undo.
-func (r *Restore) pause(ctx context.Context, m *sentinelv1.Master, target instance, reason string) error {
-	resp, err := r.Session.API.PauseMaster(context.WithoutCancel(ctx), &sentinelv1.PauseMasterRequest{
+func (r *Restorer) pause(ctx context.Context, m *sentinelv1.Master, target instance, reason string) error {
+	resp, err := r.Cluster.PauseMaster(context.WithoutCancel(ctx), &sentinelv1.PauseMasterRequest{
 		Name: m.GetName(), Reason: reason, RestoreInstance: target.at, ExpectedRevision: m.GetRevision(),
 	})
 	if err != nil || resp.GetMaster().GetPause().GetRestoreInstance() != nil {
@@ -56,7 +67,7 @@ func (r *Restore) pause(ctx context.Context, m *sentinelv1.Master, target instan
 }
 
 // checkNotCanceled fails unless the group still has the pause of this restore.
-func (r *Restore) checkNotCanceled(ctx context.Context, p *restorePlan) error {
+func (r *Restorer) checkNotCanceled(ctx context.Context, p *RestorePlan) error {
 	return r.changeGroup(ctx, p.group.GetName(), func(m *sentinelv1.Master) error {
 		if m.GetPause().GetReason() != p.reason {
 			return refusef("another command has canceled the restore, or has resumed %s", m.GetName())
@@ -66,8 +77,8 @@ func (r *Restore) checkNotCanceled(ctx context.Context, p *restorePlan) error {
 }
 
 // resume ends the pause of m, unless m has changed since it was read.
-func (r *Restore) resume(ctx context.Context, m *sentinelv1.Master) error {
-	_, err := r.Session.API.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{
+func (r *Restorer) resume(ctx context.Context, m *sentinelv1.Master) error {
+	_, err := r.Cluster.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{
 		Name: m.GetName(), ExpectedRevision: m.GetRevision(), Force: true, Incomplete: true,
 	})
 	return err
@@ -75,7 +86,7 @@ func (r *Restore) resume(ctx context.Context, m *sentinelv1.Master) error {
 
 // withdrawReplica puts the target into maintenance mode, so that clients stop reading from it. It
 // then gives the target time to leave the in-sync set and the fence, so that no write waits for it.
-func (r *Restore) withdrawReplica(ctx context.Context, p *restorePlan) error {
+func (r *Restorer) withdrawReplica(ctx context.Context, p *RestorePlan) error {
 	name := p.group.GetName()
 	err := r.changeGroup(ctx, name, func(m *sentinelv1.Master) error {
 		if err := p.recheck(m); err != nil {
@@ -83,7 +94,7 @@ func (r *Restore) withdrawReplica(ctx context.Context, p *restorePlan) error {
 		}
 		p.begun = true
 		// An undo must know the outcome, so an interrupt does not abandon the request.
-		resp, err := r.Session.API.StartMaintenance(context.WithoutCancel(ctx), &sentinelv1.StartMaintenanceRequest{
+		resp, err := r.Cluster.StartMaintenance(context.WithoutCancel(ctx), &sentinelv1.StartMaintenanceRequest{
 			Instance: p.target.at, Reason: maintenanceReason, Force: true, KeepExisting: true,
 		})
 		if err == nil && !isWithdrawn(resp.GetMaster(), p.target) {
@@ -95,7 +106,7 @@ func (r *Restore) withdrawReplica(ctx context.Context, p *restorePlan) error {
 		return err
 	}
 	r.Console.Progressf("put %s into maintenance mode", p.target)
-	limit, cancel := context.WithTimeout(ctx, syncSetWait)
+	limit, cancel := r.Clock.WithTimeout(ctx, syncSetWait)
 	defer cancel()
 	err = r.changeGroup(limit, name, func(m *sentinelv1.Master) error {
 		if render.IsSyncMember(m, p.target.at) {
@@ -120,7 +131,7 @@ func isWithdrawn(m *sentinelv1.Master, target instance) bool {
 // completeSwitch saves the new master's role in its configuration file, and waits until the old
 // master has been demoted. It fails only if the new master does not respond, or does not have the data
 // with the given replication ID.
-func (r *Restore) completeSwitch(ctx context.Context, p *restorePlan, replID string) error {
+func (r *Restorer) completeSwitch(ctx context.Context, p *RestorePlan, replID string) error {
 	if p.isInPlace() {
 		return nil
 	}
@@ -135,10 +146,10 @@ func (r *Restore) completeSwitch(ctx context.Context, p *restorePlan, replID str
 			r.Console.Noticef("warning: the new role is not saved in the configuration file: %v", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterWait)
+	ctx, cancel := r.Clock.WithTimeout(ctx, clusterWait)
 	defer cancel()
 	old := p.master()
-	err := poll.Until(ctx, func() error {
+	err := poll.UntilOn(ctx, r.Clock, func() error {
 		if seen, err := old.info(ctx); err == nil && seen.isMaster() {
 			return poll.NotYet("%s is still a master", old)
 		}

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -27,26 +25,16 @@ const (
 
 // load makes the target replicate from the listener until it has the file's data, and then promotes
 // it. It returns the number of keys.
-func (r *Restore) load(ctx context.Context, p *restorePlan, l *listener) (keys int64, err error) {
+func (r *Restorer) load(ctx context.Context, p *RestorePlan, l Listener) (keys int64, err error) {
 	before, err := p.target.info(ctx)
 	if err != nil {
 		return 0, err
 	}
-	allowed, err := r.identify(ctx, p.target, before)
+	at, stop, err := l.Serve(ctx, identify(ctx, p.target, before))
 	if err != nil {
 		return 0, err
 	}
-	at := r.Announce
-	if at == nil {
-		if at, err = session.ParseAddress(l.Addr().String()); err != nil {
-			return 0, err
-		}
-	}
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	serving.Go(func() { l.serve(ctx, allowed) })
 
 	r.Console.Progressf("sending the file to %s from %s", p.target, client.HostPort(at))
 	if err := r.checkNotCanceled(ctx, p); err != nil {
@@ -56,11 +44,11 @@ func (r *Restore) load(ctx context.Context, p *restorePlan, l *listener) (keys i
 	if err := p.target.replicateFrom(ctx, at); err != nil {
 		return 0, err
 	}
-	if err := awaitTransfer(ctx, l, p.target, at); err != nil {
+	if err := r.awaitTransfer(ctx, l, p.target, at); err != nil {
 		return 0, err
 	}
 	r.Console.Progressf("waiting for %s to load the file", p.target)
-	loaded, err := awaitLoad(ctx, p.target, before.fields["run_id"], l)
+	loaded, err := r.awaitLoad(ctx, p.target, before.fields["run_id"], l)
 	if err != nil {
 		return 0, err
 	}
@@ -79,7 +67,7 @@ func (r *Restore) load(ctx context.Context, p *restorePlan, l *listener) (keys i
 	}
 	// The instance may have restarted between the last INFO and the promotion.
 	promoted, err := p.target.info(ctx)
-	if err == nil && (!promoted.isMaster() || promoted.fields["master_replid2"] != l.replID) {
+	if err == nil && (!promoted.isMaster() || promoted.fields["master_replid2"] != l.ReplID()) {
 		err = exit.Failedf("%s no longer has the restored data", p.target)
 	}
 	return loaded.keys, err
@@ -88,13 +76,13 @@ func (r *Restore) load(ctx context.Context, p *restorePlan, l *listener) (keys i
 // saveLoadedData replaces the RDB file of a target that restarts from it. That file has the replication ID
 // of the backup, so the target would be quarantined after a crash. With repl-diskless-load, it even has the
 // previous data.
-func (r *Restore) saveLoadedData(ctx context.Context, p *restorePlan, loaded info, l *listener) error {
+func (r *Restorer) saveLoadedData(ctx context.Context, p *RestorePlan, loaded info, l Listener) error {
 	if loaded.number("aof_enabled") > 0 || p.target.setting(ctx, "save") == "" {
 		return nil
 	}
 	r.Console.Progressf("waiting for %s to save the data", p.target)
 	_, refusal := p.target.do(ctx, "BGSAVE")
-	saved, err := awaitLoad(ctx, p.target, loaded.fields["run_id"], l)
+	saved, err := r.awaitLoad(ctx, p.target, loaded.fields["run_id"], l)
 	if err != nil {
 		return err
 	}
@@ -112,61 +100,48 @@ func (r *Restore) saveLoadedData(ctx context.Context, p *restorePlan, loaded inf
 }
 
 // identify returns the identity of the target, whose latest INFO is seen.
-func (r *Restore) identify(ctx context.Context, target instance, seen info) (identity, error) {
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", target.at.GetHost())
-	if err != nil {
-		return identity{}, exit.Failedf("%w", err)
-	}
-	id := identity{replID: seen.replID(), ports: []string{
-		fmt.Sprint(target.at.GetPort()), seen.fields["tcp_port"], target.setting(ctx, "tls-port"),
-	}}
-	id.ports = slices.DeleteFunc(id.ports, func(port string) bool { return port == "" || port == "0" })
-	for _, ip := range append(ips, r.AllowFrom) {
-		id.ips = append(id.ips, ip.Unmap())
-	}
-	return id, nil
+func identify(ctx context.Context, target instance, seen info) Identity {
+	ports := []string{fmt.Sprint(target.at.GetPort()), seen.fields["tcp_port"], target.setting(ctx, "tls-port")}
+	ports = slices.DeleteFunc(ports, func(port string) bool { return port == "" || port == "0" })
+	return Identity{Host: target.at.GetHost(), Ports: ports, ReplID: seen.replID()}
 }
 
 // awaitTransfer waits until the listener, which the target reaches at the given address, has sent
 // the whole file.
-func awaitTransfer(ctx context.Context, l *listener, target instance, at *sentinelv1.Address) error {
-	timeout := time.After(connectTimeout)
-	for {
-		select {
-		case <-ctx.Done():
+func (r *Restorer) awaitTransfer(ctx context.Context, l Listener, target instance, at *sentinelv1.Address) error {
+	repointedAt := r.Clock.Now()
+	return poll.UntilOn(ctx, r.Clock, func() error {
+		switch t := l.Transfer(); {
+		case ctx.Err() != nil: // An interrupt also makes the transfer fail.
 			return ctx.Err()
-		case err := <-l.sent:
-			if err != nil {
-				return exit.Failedf("the transfer to %s failed: %w; see the log of that instance", target, err)
-			}
+		case t.Err != nil:
+			return exit.Failedf("the transfer to %s failed: %w; see the log of that instance", target, t.Err)
+		case t.Finished:
 			return nil
-		case <-timeout:
-		}
-		if l.begun.Load() {
-			continue
-		}
-		if failure := l.lastFailure.Load(); failure != nil {
-			return exit.Failedf("%s did not fetch the file: %w", target, *failure)
+		case t.Begun || r.since(repointedAt) < connectTimeout:
+			return poll.NotYet("the file has not been sent to %s", target)
+		case t.LastFailure != nil:
+			return exit.Failedf("%s did not fetch the file: %w", target, t.LastFailure)
 		}
 		return exit.Failedf("%s cannot reach this command at %s; allow the connection in the firewall, "+
 			"or specify another address with --listen HOST:PORT or --announce HOST:PORT", target, client.HostPort(at))
-	}
+	})
 }
 
 // awaitLoad waits until the process with the given run ID has loaded the file and finished writing its
 // own files, so that a restart keeps the restored data. It returns the INFO that shows this.
-func awaitLoad(ctx context.Context, target instance, runID string, l *listener) (seen info, err error) {
-	respondedAt := time.Now()
-	err = poll.Until(ctx, func() error {
-		disconnected := l.disconnected.Load()
+func (r *Restorer) awaitLoad(ctx context.Context, target instance, runID string, l Listener) (seen info, err error) {
+	respondedAt := r.Clock.Now()
+	err = poll.UntilOn(ctx, r.Clock, func() error {
+		disconnected := l.Transfer().Disconnected
 		var err error
 		if seen, err = target.info(ctx); err != nil {
-			if isTimeout(err) && time.Since(respondedAt) < unresponsiveLimit {
+			if isTimeout(err) && r.since(respondedAt) < unresponsiveLimit {
 				return poll.NotYet("%s is busy", target)
 			}
 			return exit.Failedf("%s failed while it was loading the file: %v; see its log", target, err)
 		}
-		respondedAt = time.Now()
+		respondedAt = r.Clock.Now()
 		switch {
 		case seen.fields["run_id"] != runID:
 			return exit.Failedf("%s restarted while it was loading the file; see its log", target)
@@ -176,9 +151,9 @@ func awaitLoad(ctx context.Context, target instance, runID string, l *listener) 
 			return poll.NotYet("%s is loading the file", target)
 		case seen.number("rdb_bgsave_in_progress") > 0:
 			return poll.NotYet("%s is saving its data", target)
-		case !seen.hasSynced(l.replID) && !disconnected:
+		case !seen.hasSynced(l.ReplID()) && !disconnected:
 			return poll.NotYet("the file has not reached %s", target)
-		case !seen.hasSynced(l.replID):
+		case !seen.hasSynced(l.ReplID()):
 			return exit.Failedf("%s could not load the file; see its log", target)
 		}
 		return nil

@@ -18,10 +18,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// restorePlan is a restore that has passed its checks.
-type restorePlan struct {
+// RestoreRequest asks for the data of a master to be replaced with a file.
+type RestoreRequest struct {
+	Master string
+	File   FileInfo
+	// To is the replica that loads the file, or nil to choose one.
+	To *sentinelv1.Address
+	// SkipBackup is set if the caller will not back up the present data.
+	SkipBackup bool
+}
+
+// RestorePlan is a restore that has passed its checks.
+type RestorePlan struct {
 	group *sentinelv1.Master
-	file  *verifiedFile
+	file  FileInfo
 	// target loads the file. It is the master if the group has no replica.
 	target instance
 	// releases has the release of each reachable instance, by address.
@@ -30,6 +40,8 @@ type restorePlan struct {
 	presentKeys int64
 	// warnings are the consequences that the operator must accept.
 	warnings []string
+	// previousData is the path of the backup of the present data, or "".
+	previousData string
 	// reason is the reason of this restore's pause. It is empty if another process began the restore.
 	reason string
 	// begun is set before the first request that changes the group.
@@ -41,43 +53,44 @@ type restorePlan struct {
 }
 
 // isInPlace reports whether the master itself loads the file.
-func (p *restorePlan) isInPlace() bool { return p.target.is(p.group.GetAddress()) }
+func (p *RestorePlan) isInPlace() bool { return p.target.is(p.group.GetAddress()) }
 
 // usesMaintenance reports whether the target is put into maintenance mode. The cluster does not allow
 // that for a master, or for the last member of a strict in-sync set.
-func (p *restorePlan) usesMaintenance() bool { return !p.isInPlace() && !p.strictModeNeedsTarget() }
+func (p *RestorePlan) usesMaintenance() bool { return !p.isInPlace() && !p.strictModeNeedsTarget() }
 
 // strictModeNeedsTarget reports whether sync-replication strict acknowledges no write without the target.
-func (p *restorePlan) strictModeNeedsTarget() bool {
+func (p *RestorePlan) strictModeNeedsTarget() bool {
 	m := p.group
 	isMember := func(in *sentinelv1.Instance) bool { return render.IsSyncMember(m, in.GetAddress()) }
 	return m.GetOptions().GetSyncReplication() == "strict" && !slices.ContainsFunc(p.otherReplicas(m), isMember)
 }
 
-func (p *restorePlan) warnf(format string, args ...any) {
+func (p *RestorePlan) warnf(format string, args ...any) {
 	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
 }
 
-// plan checks that the file can be restored to the named master, and changes nothing.
-func (r *Restore) plan(ctx context.Context, name string, file *verifiedFile) (*restorePlan, error) {
-	m, err := r.Session.CommittedMaster(ctx, name)
+// Plan checks that the file can be restored, and changes nothing.
+func (r *Restorer) Plan(ctx context.Context, req RestoreRequest) (*RestorePlan, error) {
+	name, file := req.Master, req.File
+	m, err := r.committedMaster(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkGroup(m); err != nil {
 		return nil, err
 	}
-	at, err := r.chooseTarget(ctx, m)
+	at, err := r.chooseTarget(ctx, m, req.To)
 	if err != nil {
 		return nil, err
 	}
-	p := &restorePlan{group: m, file: file, target: instance{r.Redis, m, at}, releases: map[string]release.Release{}}
-	if p.isInPlace() && r.SkipBackup {
+	p := &RestorePlan{group: m, file: file, target: instance{r.Redis, m, at}, releases: map[string]release.Release{}}
+	if p.isInPlace() && req.SkipBackup {
 		return nil, exit.Usagef("--skip-backup is not allowed, because %s has no replica: "+
 			"only the backup of the present data could undo a failed restore", name)
 	}
 	// This is refused if the user may not change the cluster, or if its feature level is too low.
-	_, err = r.Session.API.PauseMaster(ctx,
+	_, err = r.Cluster.PauseMaster(ctx,
 		&sentinelv1.PauseMasterRequest{Name: name, RestoreInstance: at, ValidateOnly: true})
 	if err != nil {
 		return nil, err
@@ -90,8 +103,8 @@ func (r *Restore) plan(ctx context.Context, name string, file *verifiedFile) (*r
 	if err := p.checkReleases(); err != nil {
 		return nil, err
 	}
-	if file.manifest != nil {
-		if err := p.checkKeyCount(file.manifest.Keys); err != nil {
+	if file.Manifest != nil {
+		if err := p.checkKeyCount(file.Manifest.Keys); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +115,7 @@ func (r *Restore) plan(ctx context.Context, name string, file *verifiedFile) (*r
 
 // checkReleases refuses a target with a newer release than another instance. That instance would resync
 // in the target's RDB format, whatever the format of the file, and could end up empty.
-func (p *restorePlan) checkReleases() error {
+func (p *RestorePlan) checkReleases() error {
 	target := p.releases[p.target.String()]
 	for _, at := range slices.Sorted(maps.Keys(p.releases)) {
 		if other := p.releases[at]; other.IsOlderThan(target) {
@@ -115,11 +128,11 @@ func (p *restorePlan) checkReleases() error {
 }
 
 // warnAboutTarget adds a warning for each problem that clients would have with the target as their master.
-func (r *Restore) warnAboutTarget(ctx context.Context, p *restorePlan) error {
+func (r *Restorer) warnAboutTarget(ctx context.Context, p *RestorePlan) error {
 	if p.isInPlace() {
 		return nil
 	}
-	explained, err := r.Session.LeaderReader().Explain(ctx, p.group.GetName())
+	explained, err := r.Cluster.Explain(ctx, p.group.GetName())
 	for _, c := range explained.GetCandidates() {
 		if !p.target.is(c.GetAddress()) {
 			continue
@@ -133,7 +146,7 @@ func (r *Restore) warnAboutTarget(ctx context.Context, p *restorePlan) error {
 
 // checkKeyCount refuses a file with the given number of keys if it is empty. The cluster would
 // quarantine the other instances instead of resyncing them from an empty master.
-func (p *restorePlan) checkKeyCount(keys int64) error {
+func (p *RestorePlan) checkKeyCount(keys int64) error {
 	if keys == 0 && p.presentKeys > 0 && !p.isInPlace() {
 		return refusef("the file has no keys; to delete all data, run FLUSHALL on the master")
 	}
@@ -163,7 +176,7 @@ func checkGroup(m *sentinelv1.Master) error {
 }
 
 // recheck refuses to continue if the group, whose latest state is m, no longer matches the plan.
-func (p *restorePlan) recheck(m *sentinelv1.Master) error {
+func (p *RestorePlan) recheck(m *sentinelv1.Master) error {
 	if err := checkGroup(m); err != nil {
 		return err
 	}
@@ -173,15 +186,17 @@ func (p *restorePlan) recheck(m *sentinelv1.Master) error {
 	return nil
 }
 
-// chooseTarget returns the instance that loads the file and becomes the master. By default, it is
+// chooseTarget returns the instance that loads the file and becomes the master. If to is nil, it is
 // the replica that a switchover would choose.
-func (r *Restore) chooseTarget(ctx context.Context, m *sentinelv1.Master) (*sentinelv1.Address, error) {
-	if !hasReplica(m) && r.To == nil {
+func (r *Restorer) chooseTarget(
+	ctx context.Context, m *sentinelv1.Master, to *sentinelv1.Address,
+) (*sentinelv1.Address, error) {
+	if !hasReplica(m) && to == nil {
 		return m.GetAddress(), nil
 	}
-	at := r.To
+	at := to
 	if at == nil {
-		explained, err := r.Session.LeaderReader().Explain(ctx, m.GetName())
+		explained, err := r.Cluster.Explain(ctx, m.GetName())
 		if err != nil {
 			return nil, err
 		}
@@ -205,7 +220,7 @@ func (r *Restore) chooseTarget(ctx context.Context, m *sentinelv1.Master) (*sent
 
 // checkInstance refuses the restore if an instance could not load the file. An unreachable replica
 // other than the target causes only a warning.
-func (p *restorePlan) checkInstance(ctx context.Context, in instance) error {
+func (p *RestorePlan) checkInstance(ctx context.Context, in instance) error {
 	isMaster := in.is(p.group.GetAddress())
 	seen, err := in.info(ctx)
 	if err != nil && exit.Code(err, false, false) != exit.Forbidden && !isMaster && !in.is(p.target.at) {
@@ -225,7 +240,7 @@ func (p *restorePlan) checkInstance(ctx context.Context, in instance) error {
 	}
 	p.releases[in.String()] = seen.release()
 	databases, _ := strconv.Atoi(in.setting(ctx, "databases"))
-	if m := p.file.manifest; databases == 0 && m != nil && m.Databases > 1 {
+	if m := p.file.Manifest; databases == 0 && m != nil && m.Databases > 1 {
 		p.warnf("the number of databases of %s is unknown, because CONFIG GET failed. "+
 			"If it has fewer than %d, it exits when it loads the data", in, m.Databases)
 	}
@@ -245,7 +260,7 @@ const memoryTolerance = 0.1
 
 // whyNotLoadable returns why a server cannot load the file, or "" if it can. databases is the server's
 // number of databases, or 0 if that is unknown.
-func whyNotLoadable(f *verifiedFile, server info, databases int) string {
+func whyNotLoadable(f FileInfo, server info, databases int) string {
 	if !server.release().LoadsRDB(f.Format, f.Writer) {
 		return fmt.Sprintf("%s does not support RDB format %d. Upgrade the instance first", server.release(), f.Format)
 	}
@@ -253,20 +268,20 @@ func whyNotLoadable(f *verifiedFile, server info, databases int) string {
 		return fmt.Sprintf("the data used %s of memory, but maxmemory is %s. Raise maxmemory first",
 			render.Bytes(f.UsedMemory), render.Bytes(limit))
 	}
-	if f.manifest == nil {
+	if f.Manifest == nil {
 		return ""
 	}
-	if missing := release.MissingModules(f.manifest.Modules, server.modules); len(missing) > 0 {
+	if missing := release.MissingModules(f.Manifest.Modules, server.modules); len(missing) > 0 {
 		return "the backup's server had modules that are not loaded: " + strings.Join(missing, ", ")
 	}
-	if databases > 0 && databases < f.manifest.Databases {
-		return fmt.Sprintf("the backup needs %d databases, but the instance has %d", f.manifest.Databases, databases)
+	if databases > 0 && databases < f.Manifest.Databases {
+		return fmt.Sprintf("the backup needs %d databases, but the instance has %d", f.Manifest.Databases, databases)
 	}
 	return ""
 }
 
-func (p *restorePlan) warnAboutFile() {
-	switch m := p.file.manifest; {
+func (p *RestorePlan) warnAboutFile() {
+	switch m := p.file.Manifest; {
 	case m == nil:
 		p.warnf("the file has no manifest, so its modules and databases were not checked. "+
 			"If %s is missing one of them, it exits", p.target)
@@ -276,7 +291,7 @@ func (p *restorePlan) warnAboutFile() {
 }
 
 // warnAboutWrites adds a warning if the master will reject or delay writes during the restore.
-func (p *restorePlan) warnAboutWrites(ctx context.Context) {
+func (p *RestorePlan) warnAboutWrites(ctx context.Context) {
 	m := p.group
 	if p.isInPlace() {
 		p.warnf("%s has no replica, so clients get errors until the master has loaded the file", m.GetName())
@@ -299,12 +314,12 @@ func (p *restorePlan) warnAboutWrites(ctx context.Context) {
 }
 
 // master returns the master that the restore replaces.
-func (p *restorePlan) master() instance {
-	return instance{p.target.dialer, p.group, p.group.GetAddress()}
+func (p *RestorePlan) master() instance {
+	return instance{p.target.server, p.group, p.group.GetAddress()}
 }
 
 // otherReplicas returns the in-sync replicas of m other than the target.
-func (p *restorePlan) otherReplicas(m *sentinelv1.Master) []*sentinelv1.Instance {
+func (p *RestorePlan) otherReplicas(m *sentinelv1.Master) []*sentinelv1.Instance {
 	return slices.DeleteFunc(slices.Clone(m.GetInstances()), func(in *sentinelv1.Instance) bool {
 		return !isInSync(m, in) || p.target.is(in.GetAddress())
 	})

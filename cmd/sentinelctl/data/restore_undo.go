@@ -51,7 +51,7 @@ func (reason leftToCluster) Error() string {
 
 // recoverFrom undoes a restore that failed with cause, even if ctx is canceled. It returns the error
 // to report, or nil if the restore turns out to have finished.
-func (r *Restore) recoverFrom(ctx context.Context, p *restorePlan, l *listener, cause error) error {
+func (r *Restorer) recoverFrom(ctx context.Context, p *RestorePlan, l Listener, cause error) error {
 	code, why := exit.Code(cause, false, false), r.Console.Describe(cause)
 	if ctx.Err() != nil {
 		code, why = exit.Interrupted, "interrupted"
@@ -61,7 +61,7 @@ func (r *Restore) recoverFrom(ctx context.Context, p *restorePlan, l *listener, 
 	r.Console.Noticef("%s; undoing the restore", why)
 	err := r.undo(ctx, p)
 	if p.isInPlace() && err == nil {
-		if seen, err := p.target.info(ctx); err == nil && seen.fields["master_replid2"] == l.replID {
+		if seen, err := p.target.info(ctx); err == nil && seen.fields["master_replid2"] == l.ReplID() {
 			return exit.Failedf("the restore did not finish normally, but %s has the restored data", name)
 		}
 	}
@@ -77,19 +77,20 @@ func (r *Restore) recoverFrom(ctx context.Context, p *restorePlan, l *listener, 
 		return exit.Failedf("%w", err)
 	case err != nil:
 		return exit.Failedf("the restore could not be undone: %s. When that is fixed, run: "+
-			"sentinelctl data restore --cancel %s%s", r.Console.Describe(err), r.Redis.Flags.Args(), text.Args(name))
-	case p.isInPlace() && l.begun.Load():
+			"sentinelctl data restore --cancel %s%s", r.Console.Describe(err), r.RedisArgs, text.Args(name))
+	case p.isInPlace() && l.Transfer().Begun:
 		return exit.With(code, fmt.Errorf("the restore failed during the transfer; check the data of %s", name))
 	}
 	r.Console.Noticef("%s still has its previous data", name)
 	return exit.With(code, errors.New("the restore failed: "+why))
 }
 
-// Cancel undoes the restore of the named master that another process began.
-func (r *Restore) Cancel(ctx context.Context, name string) error {
-	m, err := r.Session.CommittedMaster(ctx, name)
+// Cancel undoes the restore of the named master that another process began. It describes the outcome, and
+// reports whether there was such a restore.
+func (r *Restorer) Cancel(ctx context.Context, name string) (outcome string, changed bool, err error) {
+	m, err := r.committedMaster(ctx, name)
 	if err != nil {
-		return err
+		return "", false, err
 	}
 	at := m.GetPause().GetRestoreInstance()
 	for _, in := range m.GetInstances() {
@@ -97,28 +98,28 @@ func (r *Restore) Cancel(ctx context.Context, name string) error {
 			at = in.GetAddress()
 		}
 	}
-	document := map[string]any{"master": name, "changed": at != nil}
 	if at == nil {
-		return r.Console.PrintLines(document, name+" has no unfinished restore; nothing was changed")
+		return name + " has no unfinished restore; nothing was changed", false, nil
 	}
-	p := &restorePlan{group: m, target: instance{r.Redis, m, at}}
+	p := &RestorePlan{group: m, target: instance{r.Redis, m, at}}
 	// Missing credentials or TLS flags must be noticed before anything changes.
 	if _, err := p.master().info(ctx); err != nil && masterOf(m).GetObservation().GetConnected() {
-		return err
+		return "", false, err
 	}
 	if err := r.undo(ctx, p); err != nil {
-		return err
+		return "", false, err
 	}
-	outcome := name + " still has its previous data"
+	outcome = name + " still has its previous data"
 	if p.isInPlace() {
-		outcome = name + " accepts writes again. If the transfer had finished, its previous data is gone; check its data"
+		outcome = name + " accepts writes again. " +
+			"If the transfer had finished, its previous data is gone; check its data"
 	}
-	return r.Console.PrintLines(document, "canceled the restore; "+outcome)
+	return "canceled the restore; " + outcome, true, nil
 }
 
 // undo returns the target to its former role, ends its maintenance mode and resumes the group. It
 // skips the steps that the restore did not reach, and can be repeated after any interruption.
-func (r *Restore) undo(ctx context.Context, p *restorePlan) error {
+func (r *Restorer) undo(ctx context.Context, p *RestorePlan) error {
 	name, target := p.group.GetName(), p.target
 	var group *sentinelv1.Master
 	err := r.changeGroup(ctx, name, func(m *sentinelv1.Master) error {
@@ -133,7 +134,7 @@ func (r *Restore) undo(ctx context.Context, p *restorePlan) error {
 	switch {
 	case err != nil:
 	case p.isInPlace():
-		err = promoteWhenLoaded(ctx, target)
+		err = r.promoteWhenLoaded(ctx, target)
 	case target.is(group.GetAddress()) && target.is(group.GetPause().GetRestoreInstance()):
 		err = errFailedOver // The restore's last entry would have ended the pause.
 	case target.is(group.GetAddress()):
@@ -161,14 +162,14 @@ func (r *Restore) undo(ctx context.Context, p *restorePlan) error {
 
 // disconnectFromListener points the target to an unused address if it replicates from a server outside the
 // group m. The cluster would take a connected listener for another copy of the data, and overwrite the target.
-func (r *Restore) disconnectFromListener(ctx context.Context, target instance, m *sentinelv1.Master) error {
+func (r *Restorer) disconnectFromListener(ctx context.Context, target instance, m *sentinelv1.Master) error {
 	unused := &sentinelv1.Address{Host: raftfsm.QuarantineAddr.Host, Port: uint32(raftfsm.QuarantineAddr.Port)}
-	respondedAt := time.Now()
-	return poll.Until(ctx, func() error {
+	respondedAt := r.Clock.Now()
+	return poll.UntilOn(ctx, r.Clock, func() error {
 		seen, err := target.info(ctx)
 		isSource := func(in *sentinelv1.Instance) bool { return seen.replicatesFrom(in.GetAddress()) }
 		switch {
-		case isTimeout(err) && time.Since(respondedAt) < busyLimit:
+		case isTimeout(err) && r.since(respondedAt) < busyLimit:
 			return poll.NotYet("%s is busy", target)
 		case err != nil: // The group may need a failover, so it must not stay paused.
 			r.Console.Noticef("warning: %v. If the restore is still running, stop it", err)
@@ -176,7 +177,7 @@ func (r *Restore) disconnectFromListener(ctx context.Context, target instance, m
 		case seen.isMaster() || slices.ContainsFunc(m.GetInstances(), isSource):
 			return nil
 		}
-		respondedAt = time.Now()
+		respondedAt = r.Clock.Now()
 		if err := target.replicateFrom(ctx, unused); !redis.HasErrorPrefix(err, "LOADING") {
 			return err
 		}
@@ -186,7 +187,7 @@ func (r *Restore) disconnectFromListener(ctx context.Context, target instance, m
 
 // awaitSeenMasterProcess waits until the leader has read the master's present process, if the master responds.
 // A leader that has not noticed a restart yet would repoint the target to an empty master.
-func (r *Restore) awaitSeenMasterProcess(ctx context.Context, master instance) error {
+func (r *Restorer) awaitSeenMasterProcess(ctx context.Context, master instance) error {
 	return r.changeGroup(ctx, master.group.GetName(), func(m *sentinelv1.Master) error {
 		seenRunID := render.InstanceAt(m, master.at).GetObservation().GetRunId()
 		if now, err := master.info(ctx); err == nil && now.fields["run_id"] != seenRunID {
@@ -197,11 +198,11 @@ func (r *Restore) awaitSeenMasterProcess(ctx context.Context, master instance) e
 }
 
 // release ends the maintenance mode and the pause that a canceled restore has left.
-func (r *Restore) release(ctx context.Context, target instance) error {
+func (r *Restorer) release(ctx context.Context, target instance) error {
 	return r.changeGroup(ctx, target.group.GetName(), func(m *sentinelv1.Master) error {
 		if isWithdrawn(m, target) {
 			request := &sentinelv1.EndMaintenanceRequest{Instance: target.at, Reason: new(maintenanceReason)}
-			resp, err := r.Session.API.EndMaintenance(ctx, request)
+			resp, err := r.Cluster.EndMaintenance(ctx, request)
 			if err != nil {
 				return err
 			}
@@ -215,8 +216,8 @@ func (r *Restore) release(ctx context.Context, target instance) error {
 }
 
 // promoteWhenLoaded makes an instance a master. Redis rejects that while it loads a file.
-func promoteWhenLoaded(ctx context.Context, in instance) error {
-	return poll.Until(ctx, func() error {
+func (r *Restorer) promoteWhenLoaded(ctx context.Context, in instance) error {
+	return poll.UntilOn(ctx, r.Clock, func() error {
 		seen, err := in.info(ctx)
 		if err == nil && !seen.isMaster() {
 			err = in.promote(ctx)
@@ -230,7 +231,7 @@ func promoteWhenLoaded(ctx context.Context, in instance) error {
 
 // awaitSeenInSync waits until the cluster sees the target as a replica with the master's data. If the
 // group were resumed while the leader still saw two masters, the leader would hold it.
-func (r *Restore) awaitSeenInSync(ctx context.Context, target instance) error {
+func (r *Restorer) awaitSeenInSync(ctx context.Context, target instance) error {
 	return r.changeGroup(ctx, target.group.GetName(), func(m *sentinelv1.Master) error {
 		in := render.InstanceAt(m, target.at)
 		if !in.GetObservation().GetLinkUp() || in.GetReplId() != masterOf(m).GetReplId() {
@@ -245,15 +246,15 @@ func (r *Restore) awaitSeenInSync(ctx context.Context, target instance) error {
 //
 // The resync deletes what may be the last copy of the data, so it requires the master process with the
 // given run ID. Otherwise reattach returns a [leftToCluster].
-func (r *Restore) reattach(ctx context.Context, target instance, m *sentinelv1.Master, runID string) error {
+func (r *Restorer) reattach(ctx context.Context, target instance, m *sentinelv1.Master, runID string) error {
 	master := instance{r.Redis, m, m.GetAddress()}
 	r.Console.Progressf("waiting until %s is in sync with %s", target, master)
-	respondedAt, activeAt := time.Now(), time.Now()
+	respondedAt, activeAt := r.Clock.Now(), r.Clock.Now()
 	resyncsBefore := int64(math.MaxInt64)
-	return poll.Until(ctx, func() error {
+	return poll.UntilOn(ctx, r.Clock, func() error {
 		source, err := master.info(ctx)
 		switch {
-		case isTimeout(err) && time.Since(respondedAt) < busyLimit:
+		case isTimeout(err) && r.since(respondedAt) < busyLimit:
 			return poll.NotYet("%s is busy", master)
 		case err != nil:
 			return leftToCluster(fmt.Sprintf("the master does not respond (%v)", err))
@@ -262,13 +263,13 @@ func (r *Restore) reattach(ctx context.Context, target instance, m *sentinelv1.M
 		}
 		seen, err := target.info(ctx)
 		if err != nil {
-			if isTimeout(err) && time.Since(respondedAt) < busyLimit {
+			if isTimeout(err) && r.since(respondedAt) < busyLimit {
 				return poll.NotYet("%s is busy", target)
 			}
 			r.Console.Noticef("warning: %v. When %s returns, it resyncs or is quarantined", err, target)
 			return nil
 		}
-		respondedAt, resyncsBefore = time.Now(), min(resyncsBefore, source.number("sync_full"))
+		respondedAt, resyncsBefore = r.Clock.Now(), min(resyncsBefore, source.number("sync_full"))
 		switch {
 		case runID == "" && seen.hasSynced(source.replID()):
 			return nil
@@ -283,9 +284,9 @@ func (r *Restore) reattach(ctx context.Context, target instance, m *sentinelv1.M
 				return err
 			}
 		case seen.isSyncing():
-			activeAt = time.Now()
+			activeAt = r.Clock.Now()
 		}
-		if time.Since(activeAt) > resyncStartLimit {
+		if r.since(activeAt) > resyncStartLimit {
 			return leftToCluster("the resync does not start")
 		}
 		return poll.NotYet("%s is resyncing", target)

@@ -14,13 +14,46 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// Restorer performs the checks and the steps of a restore, and undoes them. All its effects pass through its
+// fields and a [Listener], and it starts no goroutine, so the scenarios of package failover run it too.
+type Restorer struct {
+	Cluster Cluster
+	Redis   Redis
+	Clock   poll.Clock
+	Console Reporter
+	// RedisArgs are the Redis flags for the commands that messages suggest, each followed by a space.
+	RedisArgs string
+}
+
+func (r *Restorer) since(t time.Time) time.Duration { return r.Clock.Now().Sub(t) }
+
+// Apply performs a planned restore with the file that l serves, and returns the number of restored keys.
+// If a step fails or ctx is canceled, it undoes the restore.
+func (r *Restorer) Apply(ctx context.Context, p *RestorePlan, l Listener) (int64, error) {
+	keys, err := r.replaceData(ctx, p, l)
+	if err != nil && !p.begun {
+		return 0, err
+	}
+	if err != nil {
+		err = r.recoverFrom(ctx, p, l, err)
+	}
+	if p.previousData != "" && p.presentKeys > 0 && (err == nil || p.repointed) {
+		r.Console.Noticef("if you need the previous data, run: sentinelctl data restore %s%s", r.RedisArgs,
+			text.Args(p.group.GetName(), p.previousData))
+	}
+	if err != nil {
+		return 0, err
+	}
+	return keys, r.completeSwitch(context.WithoutCancel(ctx), p, l.ReplID())
+}
+
 // maintenanceReason is the reason of the maintenance mode of the replica that loads the file.
 const maintenanceReason = doctor.RestoreMaintenanceReason
 
 // replaceData makes the target load the file, and then makes it the master. It returns the number of
 // keys that were loaded. After an error, the caller must undo the changes.
-func (r *Restore) replaceData(ctx context.Context, p *restorePlan, l *listener) (keys int64, err error) {
-	p.reason = p.pauseReason()
+func (r *Restorer) replaceData(ctx context.Context, p *RestorePlan, l Listener) (keys int64, err error) {
+	p.reason = p.pauseReason(r.Clock.Now())
 	name, reason := p.group.GetName(), p.reason
 	if p.usesMaintenance() {
 		if err := r.withdrawReplica(ctx, p); err != nil {
@@ -57,15 +90,15 @@ func (r *Restore) replaceData(ctx context.Context, p *restorePlan, l *listener) 
 		// replication ID. With an outdated ID, they would be quarantined instead.
 		seen := render.InstanceAt(m, p.target.at).GetReplId2()
 		if m.GetPause().GetReason() == reason {
-			if now, err := p.target.info(ctx); err != nil || now.fields["master_replid2"] != l.replID {
+			if now, err := p.target.info(ctx); err != nil || now.fields["master_replid2"] != l.ReplID() {
 				return exit.Failedf("%s has stopped or restarted; see its log", p.target)
 			}
-			if seen != l.replID {
+			if seen != l.ReplID() {
 				return poll.NotYet("the cluster has not seen the promotion of %s", p.target)
 			}
 		}
 		// The group was running before, so the checks of a resume have nothing to protect.
-		_, err := r.Session.API.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{
+		_, err := r.Cluster.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{
 			Name: name, Adopt: p.target.at, FinishRestore: reason, Force: true, Incomplete: true,
 		})
 		return err
@@ -73,9 +106,9 @@ func (r *Restore) replaceData(ctx context.Context, p *restorePlan, l *listener) 
 }
 
 // pauseReason returns a reason that describes this restore and distinguishes it from any other.
-func (p *restorePlan) pauseReason() string {
+func (p *RestorePlan) pauseReason(now time.Time) string {
 	const maxFileName = 200
 	return fmt.Sprintf("data restore from %s, started at %s",
-		text.Shorten(render.Printable(filepath.Base(p.file.Name())), maxFileName),
-		time.Now().UTC().Format("15:04:05.000000Z"))
+		text.Shorten(render.Printable(filepath.Base(p.file.Path)), maxFileName),
+		now.UTC().Format("15:04:05.000000Z"))
 }
