@@ -184,21 +184,6 @@ var chances = withPatterns([]chance{
 	{1, "an operator removes the group and monitors I", canBeMonitored, nil},
 })
 
-// restoreChances are the events of a data restore. They make sense only in order, so [dice.withRestore] places
-// them, and they have no weight.
-var restoreChances = withPatterns([]chance{
-	{0, "an operator begins to restore N keys on I", hasNoRestore, nil},
-	{0, "the restore sends the file", restoreIsAt(sendsFile), nil},
-	{0, "the restore promotes its replica", restoreIsAt(promotesTarget), nil},
-	{0, "the restore finishes", restoreIsAt(finishesRestore), nil},
-})
-
-func hasNoRestore(c *cluster, _ eventArgs) bool { return c.restore == nil }
-
-func restoreIsAt(step restoreStep) func(*cluster, eventArgs) bool {
-	return func(c *cluster, _ eventArgs) bool { return c.restore != nil && c.restore.next == step }
-}
-
 func withPatterns(all []chance) []chance {
 	asWords := strings.NewReplacer("zone Z", "zone W", "sets O", "sets W to W")
 	for i := range all {

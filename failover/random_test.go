@@ -89,32 +89,6 @@ func random(seed uint64) schedule {
 	return s
 }
 
-// withRestore inserts the steps of a data restore between the events, from the index first on. It returns the
-// events, and the index after the last step. A restore begins early, because a damaged group refuses it.
-func (d dice) withRestore(events []string, first int) ([]string, int) {
-	var steps []string
-	for _, x := range restoreChances {
-		steps = append(steps, x.event)
-	}
-	steps[0] = strings.Replace(steps[0], " on I", " on "+d.pick(d.instances[1:]...), 1)
-	if d.IntN(2) == 0 {
-		steps = slices.Insert(steps, 1+d.IntN(len(steps)-1), d.pick(restoreInterruptions...))
-	}
-	at := first
-	for _, step := range steps {
-		at = min(at+d.IntN(4), len(events))
-		events = slices.Insert(events, at, blanks.ReplaceAllStringFunc(step, d.fill))
-		at++
-	}
-	return events, at
-}
-
-var restoreInterruptions = []string{
-	"the restore is killed",
-	"an operator cancels the restore",
-	"an operator cancels the restore, but that command is killed",
-}
-
 // options draws every option. If a value is valid only with certain others, it wins over those.
 func (d dice) options() []string {
 	values := map[string]string{}

@@ -405,24 +405,6 @@ var events = []event{
 	}},
 	{form("an operator takes a backup"), func(c *cluster, _ eventArgs) { c.backup = c.st }},
 	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ eventArgs) { c.recover() }},
-
-	{form("an operator begins to restore N keys on I"), func(c *cluster, w eventArgs) {
-		c.beginRestore(w.redis(1), w.number(0))
-	}},
-	{form("the restore sends the file"), func(c *cluster, _ eventArgs) {
-		c.continueRestore(c.sendFile, promotesTarget)
-	}},
-	{form("the restore promotes its replica"), func(c *cluster, _ eventArgs) {
-		c.continueRestore(c.promoteTarget, finishesRestore)
-	}},
-	{form("the restore finishes"), func(c *cluster, _ eventArgs) {
-		c.continueRestore(c.finishRestore, finishesRestore)
-	}},
-	{form("the restore is killed"), func(c *cluster, _ eventArgs) { c.restore = nil }},
-	{form("an operator cancels the restore"), func(c *cluster, _ eventArgs) { c.cancelRestore() }},
-	{form("an operator cancels the restore, but that command is killed"), func(c *cluster, _ eventArgs) {
-		c.interruptCancel()
-	}},
 }
 
 // eventArgs holds the values of an event's placeholders.

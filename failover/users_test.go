@@ -111,7 +111,7 @@ var userEvents = []event{
 }
 
 // allEvents are the events that [cluster.play] knows.
-var allEvents = slices.Concat(events, userEvents, userFaultEvents())
+var allEvents = slices.Concat(events, interruptionEvents, restoreEvents, userEvents, userFaultEvents())
 
 // userOptionValues is like [optionValues], for [withUsers].
 var userOptionValues = map[string][]string{raftfsm.ReplicateUsersOption: {"yes", "no", "no"}}

@@ -1,0 +1,80 @@
+package failover_test
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// restoreRecord is what the checks remember of a restore.
+type restoreRecord struct {
+	// old is the replica's data at the beginning, and file is the write that stands for the restored data.
+	old  data
+	file string
+	// finishedEpoch is the epoch that the restore has begun, or 0.
+	finishedEpoch uint64
+	// replaced has the writes that were made before the restore finished.
+	replaced map[string]origin
+}
+
+// recordFinishedRestore makes the checks protect the restored data of the new master in place of the old data.
+func (c *cluster) recordFinishedRestore(master *redis) {
+	last := &c.ledger.restores[len(c.ledger.restores)-1]
+	last.finishedEpoch, last.replaced = c.master().Epoch, maps.Clone(c.ledger.writes)
+	c.ledger.writes[last.file] = origin{by: master, at: c.now, announced: true}
+	c.lastMembers = nil
+	c.restartPromise()
+}
+
+// isObsoleteAfterRestore reports whether a write was replaced with a file that the master has, or is the file
+// of an unfinished restore while the master has the old data.
+func (c *cluster) isObsoleteAfterRestore(write string, master *redis) bool {
+	return slices.ContainsFunc(c.ledger.restores, func(x restoreRecord) bool {
+		if x.finishedEpoch == 0 {
+			return write == x.file && x.hasOldOrRestored(&master.data)
+		}
+		_, replaced := x.replaced[write]
+		return replaced && slices.Contains(master.writes, x.file)
+	})
+}
+
+func (c *cluster) hasOnlyObsoleteWrites(r, master *redis) bool {
+	matters := func(write string) bool { return !c.isObsoleteAfterRestore(write, master) }
+	return !slices.ContainsFunc(r.writesUnknownTo(&master.data), matters)
+}
+
+// hasOldOrRestored reports whether d includes the data from before the restore, or that of its file.
+func (x *restoreRecord) hasOldOrRestored(d *data) bool {
+	return len(x.old.writesUnknownTo(d)) == 0 || slices.Contains(d.writes, x.file)
+}
+
+// checkUndo fails if an undo overwrites r from a master that has neither the old nor the restored data.
+func (c *cluster) checkUndo(r, master *redis) {
+	last := &c.ledger.restores[len(c.ledger.restores)-1]
+	keepsData := func(x restoreRecord) bool { return x.hasOldOrRestored(&master.data) }
+	if !c.overruled && r.of != master.addr && last.hasOldOrRestored(&r.data) &&
+		!slices.ContainsFunc(c.ledger.restores, keepsData) {
+		c.t.Fatalf("an undo resyncs %s from %s, which has neither the old nor the restored data", r.addr, master.addr)
+	}
+}
+
+// isWaivedInVain reports whether a restore has permitted the resync of an instance, but its master does not
+// have the restored data. The operator has not accepted that loss.
+func (c *cluster) isWaivedInVain(in raftfsm.Instance, master *redis) bool {
+	return in.Waiver == raftfsm.WaiverMasterChosen && !c.overruled &&
+		slices.ContainsFunc(c.ledger.restores, func(x restoreRecord) bool {
+			return x.finishedEpoch == c.master().Epoch && !slices.Contains(master.writes, x.file)
+		})
+}
+
+// checkUndisturbedRestore checks the last restore, which met no fault. Every instance must have the restored
+// data if the restore has finished, and the old data otherwise.
+func (c *cluster) checkUndisturbedRestore() {
+	last := c.ledger.restores[len(c.ledger.restores)-1]
+	for _, r := range c.servers {
+		if !last.hasOldOrRestored(&r.data) || slices.Contains(r.writes, last.file) != (last.finishedEpoch != 0) {
+			c.t.Fatalf("%s has the wrong data after a restore without faults", r.addr)
+		}
+	}
+}
