@@ -64,8 +64,8 @@ type cluster struct {
 	lastMembers []raftfsm.SyncReplica
 	// dataBackup is an RDB file that an operator has copied, or nil.
 	dataBackup *data
-	// restore is the running data restore, or nil.
-	restore *dataRestore
+	// restore has the runs of "sentinelctl data restore".
+	restore restoreCommands
 	ledger  ledger
 	// users is nil unless the instances have Redis users.
 	users *redisUsers

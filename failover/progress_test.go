@@ -33,9 +33,7 @@ func (c *cluster) checkProgress() {
 	if slices.ContainsFunc(c.interruptions, func(x interruption) bool { return x.at == "" }) {
 		c.perturb("no more steps are interrupted")
 	}
-	if c.restore != nil {
-		c.perturb("the restore is killed")
-	}
+	c.killProcesses()
 	for range maxOperatorActions {
 		wait, action := c.awaitProgress()
 		if wait == nil {

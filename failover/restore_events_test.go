@@ -1,68 +1,65 @@
 package failover_test
 
 import (
-	"slices"
-	"strings"
+	"fmt"
 )
 
-// restoreEvents are the [events] of "sentinelctl data restore".
+// These requests separate the stages of a restore.
+var (
+	pauseRequest     = "PauseMaster"
+	transferRequest  = fmt.Sprintf("REPLICAOF %s %d", listenerAddr.Host, listenerAddr.Port)
+	promotionRequest = "REPLICAOF NO ONE"
+)
+
+// eitherCommand is the subject of an event that applies to both commands; see [eventArgs.process].
+const eitherCommand = "the (restore|cancellation)"
+
+// restoreEvents are the [events] of "sentinelctl data restore". A command runs only during its own events.
 var restoreEvents = []event{
+	// These events run whole stages.
 	{form("an operator begins to restore N keys on I"), func(c *cluster, w eventArgs) {
-		c.beginRestore(w.redis(1), w.number(0))
+		c.startRestore(w.redis(1), w.number(0)).runPastRequest(pauseRequest)
 	}},
 	{form("the restore sends the file"), func(c *cluster, _ eventArgs) {
-		c.continueRestore(c.sendFile, promotesTarget)
+		c.restore.run.runPastRequest(transferRequest)
 	}},
 	{form("the restore promotes its replica"), func(c *cluster, _ eventArgs) {
-		c.continueRestore(c.promoteTarget, finishesRestore)
+		c.restore.run.runPastRequest(promotionRequest)
 	}},
-	{form("the restore finishes"), func(c *cluster, _ eventArgs) {
-		c.continueRestore(c.finishRestore, finishesRestore)
-	}},
-	{form("the restore is killed"), func(c *cluster, _ eventArgs) { c.restore = nil }},
-	{form("an operator cancels the restore"), func(c *cluster, _ eventArgs) { c.cancelRestore() }},
+	{form(eitherCommand + " finishes"), func(_ *cluster, w eventArgs) { w.process(0).finish() }},
+	{form("an operator cancels the restore"), func(c *cluster, _ eventArgs) { c.startCancellation().finish() }},
 	{form("an operator cancels the restore, but that command is killed"), func(c *cluster, _ eventArgs) {
-		c.interruptCancel()
+		p := c.startCancellation()
+		p.runPastRequest(pauseRequest)
+		p.kill()
 	}},
+
+	// These events stop a command between any two requests. W is a Redis command or a method of the API.
+	{form("an operator starts a restore of N keys on I"), func(c *cluster, w eventArgs) {
+		c.startRestore(w.redis(1), w.number(0))
+	}},
+	{form("an operator starts a cancellation"), func(c *cluster, _ eventArgs) { c.startCancellation() }},
+	{form(eitherCommand + " sends N requests?"), func(_ *cluster, w eventArgs) {
+		w.process(0).sendRequests(int(w.number(1)))
+	}},
+	{form(eitherCommand + " is about to send W"), func(_ *cluster, w eventArgs) {
+		w.process(0).runToRequest(w.text[1])
+	}},
+
+	// These events are the faults of a command.
+	{form(eitherCommand + " will lose its next request"), func(_ *cluster, w eventArgs) {
+		w.process(0).loss = losesRequest
+	}},
+	{form(eitherCommand + " will lose its next reply"), func(_ *cluster, w eventArgs) {
+		w.process(0).loss = losesReply
+	}},
+	{form(eitherCommand + " is interrupted"), func(_ *cluster, w eventArgs) { w.process(0).interrupt() }},
+	{form(eitherCommand + " is killed"), func(_ *cluster, w eventArgs) { w.process(0).kill() }},
 }
 
-// restoreChances are the events of a data restore. They make sense only in order, so [dice.withRestore] places
-// them, and they have no weight.
-var restoreChances = withPatterns([]chance{
-	{0, "an operator begins to restore N keys on I", hasNoRestore, nil},
-	{0, "the restore sends the file", restoreIsAt(sendsFile), nil},
-	{0, "the restore promotes its replica", restoreIsAt(promotesTarget), nil},
-	{0, "the restore finishes", restoreIsAt(finishesRestore), nil},
-})
-
-func hasNoRestore(c *cluster, _ eventArgs) bool { return c.restore == nil }
-
-func restoreIsAt(step restoreStep) func(*cluster, eventArgs) bool {
-	return func(c *cluster, _ eventArgs) bool { return c.restore != nil && c.restore.next == step }
-}
-
-// withRestore inserts the steps of a data restore between the events, from the index first on. It returns the
-// events, and the index after the last step. A restore begins early, because a damaged group refuses it.
-func (d dice) withRestore(events []string, first int) ([]string, int) {
-	var steps []string
-	for _, x := range restoreChances {
-		steps = append(steps, x.event)
+func (w eventArgs) process(i int) *process {
+	if w.text[i] == "restore" {
+		return w.c.restore.run
 	}
-	steps[0] = strings.Replace(steps[0], " on I", " on "+d.pick(d.instances[1:]...), 1)
-	if d.IntN(2) == 0 {
-		steps = slices.Insert(steps, 1+d.IntN(len(steps)-1), d.pick(restoreInterruptions...))
-	}
-	at := first
-	for _, step := range steps {
-		at = min(at+d.IntN(4), len(events))
-		events = slices.Insert(events, at, blanks.ReplaceAllStringFunc(step, d.fill))
-		at++
-	}
-	return events, at
-}
-
-var restoreInterruptions = []string{
-	"the restore is killed",
-	"an operator cancels the restore",
-	"an operator cancels the restore, but that command is killed",
+	return w.c.restore.cancellation
 }

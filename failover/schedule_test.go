@@ -117,6 +117,7 @@ func (s schedule) play() (c *cluster, f *violation) {
 		panic(err)
 	}
 	c = group(panicTB{}, args, strings.Join(s.instances, "\n"))
+	defer c.restore.close()
 	c.playedUntil, c.ledger.ordinary = c.now, s.ordinary
 	for _, line := range s.events {
 		switch {

@@ -86,7 +86,7 @@ func endHold(c *cluster) string {
 
 // cancelUnfinishedRestore applies if a data restore has left its pause or its maintenance mode.
 func cancelUnfinishedRestore(c *cluster) string {
-	if _, unfinished := c.unfinishedRestore(); !unfinished {
+	if !c.hasUnfinishedRestore() {
 		return ""
 	}
 	return "an operator cancels the restore"
