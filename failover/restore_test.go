@@ -104,7 +104,7 @@ type fileListener struct {
 func newFileListener(file string, keys int64) *fileListener {
 	server := &redis{addr: listenerAddr, role: raftfsm.RoleMaster, backlog: true}
 	server.record(file, []batch{{write: file, keys: keys}})
-	server.id = file
+	server.id, server.offset = file, 14 // The listener sends a PING immediately after the file.
 	return &fileListener{server: server}
 }
 
