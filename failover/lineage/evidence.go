@@ -15,7 +15,7 @@ import (
 func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
 	master, _ := v.Observe(v.Master.Address)
 	c := Compare(v, in, i)
-	c.masterPlaced = c.masterPlaced || adoptedWithOutsideData(v, c)
+	c.masterPlaced = c.masterPlaced || replacedWithOutsideData(v, c)
 	e := discard.Evidence{
 		Data: i.Dataset(), Position: c.position(i), Baseline: c.Baseline, Replaced: c.wasReplaced(),
 		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),
@@ -55,14 +55,15 @@ func (c Comparison) position(i *detector.Info) discard.Position {
 	return discard.Stray
 }
 
-// adoptedWithOutsideData reports whether the successor of c is an adopted replica that was promoted from a history
-// outside the group, as in a canceled data restore. Its key count does not show that it has any of the group's data.
-func adoptedWithOutsideData(v observed.View, c Comparison) bool {
+// replacedWithOutsideData reports whether the successor of c is a replica that was promoted from a history outside
+// the group, as in a canceled data restore. Its key count does not show that it has any of the group's data.
+func replacedWithOutsideData(v observed.View, c Comparison) bool {
 	master, _ := v.Observe(v.Master.Address)
 	s, b, l := master.Start, c.successor, masterBranches(v)
 	promoted := s != nil && s.Promoted && s.Parent == b.Parent && observed.IsKnownID(b.Parent.ReplID)
-	adopted := c.wasReplaced() && !b.Failover
-	return promoted && adopted && !b.Estimated && !l[:l.index(b.ReplID, len(l))].includesID(b.Parent.ReplID)
+	// The candidate of a failover may have loaded an AOF. Redis then makes up a history, which has no offset.
+	replaced := c.wasReplaced() && (!b.Failover || b.Parent.Offset > 1)
+	return promoted && replaced && !b.Estimated && !l[:l.index(b.ReplID, len(l))].includesID(b.Parent.ReplID)
 }
 
 // wasReplaced reports whether the successor began with a failover or an adoption.
