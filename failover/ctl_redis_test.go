@@ -15,7 +15,17 @@ import (
 )
 
 // ctlRedis connects a process to the instances. It reaches every instance that responds.
-type ctlRedis struct{ *process }
+type ctlRedis struct {
+	*process
+	lastInfo infoRequest
+}
+
+// infoRequest is the number of an INFO among the requests of a process, and the data that its server had then.
+type infoRequest struct {
+	number int
+	addr   raftfsm.Addr
+	data   data
+}
 
 // errorReply is an error that Redis returns.
 type errorReply string
@@ -25,7 +35,7 @@ func (e errorReply) Error() string { return string(e) }
 // RedisError makes go-redis recognize the error as a reply.
 func (errorReply) RedisError() {}
 
-func (p ctlRedis) Do(
+func (p *ctlRedis) Do(
 	ctx context.Context, _ *sentinelv1.Master, at *sentinelv1.Address, command ...string,
 ) ([]string, error) {
 	a := addrOfMessage(at)
@@ -42,10 +52,11 @@ func (p ctlRedis) Do(
 	})
 }
 
-func (p ctlRedis) execute(r *redis, command []string) ([]string, error) {
+func (p *ctlRedis) execute(r *redis, command []string) ([]string, error) {
 	c := p.c
 	switch line := strings.Join(command, " "); {
 	case line == "INFO":
+		p.lastInfo = infoRequest{len(p.sent), r.addr, r.data}
 		return []string{infoText(r.info(c.servers, c.now))}, nil
 	case strings.HasPrefix(line, "CONFIG GET "):
 		return []string{command[2], settingText(r, command[2])}, nil
@@ -65,13 +76,22 @@ func (p ctlRedis) execute(r *redis, command []string) ([]string, error) {
 			c.t.Fatal(err)
 		}
 		if master := c.server(to); master != nil {
-			c.checkUndo(r, master)
+			c.checkUndo(r, to, p.verifiableData(master))
 		}
 		r.follow(to)
 	default:
 		c.t.Fatalf("the simulated Redis does not know %s", line)
 	}
 	return []string{"OK"}, nil
+}
+
+// verifiableData returns the data of a master at the last moment at which the process could check it. If the
+// previous request read the master, no command could have noticed a later change.
+func (p *ctlRedis) verifiableData(master *redis) *data {
+	if p.lastInfo.addr == master.addr && p.lastInfo.number == len(p.sent)-1 {
+		return &p.lastInfo.data
+	}
+	return &master.data
 }
 
 // settingText returns the value of a configuration parameter, or "" if it is not simulated.

@@ -50,12 +50,12 @@ func (x *restoreRecord) hasOldOrRestored(d *data) bool {
 }
 
 // checkUndo fails if an undo overwrites r from a master that has neither the old nor the restored data.
-func (c *cluster) checkUndo(r, master *redis) {
+func (c *cluster) checkUndo(r *redis, master raftfsm.Addr, masterData *data) {
 	last := &c.ledger.restores[len(c.ledger.restores)-1]
-	keepsData := func(x restoreRecord) bool { return x.hasOldOrRestored(&master.data) }
-	if !c.overruled && r.of != master.addr && last.hasOldOrRestored(&r.data) &&
+	keepsData := func(x restoreRecord) bool { return x.hasOldOrRestored(masterData) }
+	if !c.overruled && r.of != master && last.hasOldOrRestored(&r.data) &&
 		!slices.ContainsFunc(c.ledger.restores, keepsData) {
-		c.t.Fatalf("an undo resyncs %s from %s, which has neither the old nor the restored data", r.addr, master.addr)
+		c.t.Fatalf("an undo resyncs %s from %s, which has neither the old nor the restored data", r.addr, master)
 	}
 }
 

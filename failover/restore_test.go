@@ -22,7 +22,7 @@ type restoreCommands struct {
 }
 
 func (p *process) restorer() *ctldata.Restorer {
-	return &ctldata.Restorer{Cluster: ctlAPI{p}, Redis: ctlRedis{p}, Clock: p, Console: p}
+	return &ctldata.Restorer{Cluster: ctlAPI{p}, Redis: &ctlRedis{process: p}, Clock: p, Console: p}
 }
 
 // startRestore starts the restore of a file with so many keys.

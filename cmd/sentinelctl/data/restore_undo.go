@@ -252,6 +252,8 @@ func (r *Restorer) reattach(ctx context.Context, target instance, m *sentinelv1.
 	respondedAt, activeAt := r.Clock.Now(), r.Clock.Now()
 	resyncsBefore := int64(math.MaxInt64)
 	return poll.UntilOn(ctx, r.Clock, func() error {
+		// The master is read last, because it could restart while a busy target delays its reply.
+		seen, targetErr := target.info(ctx)
 		source, err := master.info(ctx)
 		switch {
 		case isTimeout(err) && r.since(respondedAt) < busyLimit:
@@ -260,13 +262,10 @@ func (r *Restorer) reattach(ctx context.Context, target instance, m *sentinelv1.
 			return leftToCluster(fmt.Sprintf("the master does not respond (%v)", err))
 		case runID != "" && (source.fields["run_id"] != runID || !source.isMaster()):
 			return leftToCluster("the master has restarted or changed during the restore, and may have lost data")
-		}
-		seen, err := target.info(ctx)
-		if err != nil {
-			if isTimeout(err) && r.since(respondedAt) < busyLimit {
-				return poll.NotYet("%s is busy", target)
-			}
-			r.Console.Noticef("warning: %v. When %s returns, it resyncs or is quarantined", err, target)
+		case isTimeout(targetErr) && r.since(respondedAt) < busyLimit:
+			return poll.NotYet("%s is busy", target)
+		case targetErr != nil:
+			r.Console.Noticef("warning: %v. When %s returns, it resyncs or is quarantined", targetErr, target)
 			return nil
 		}
 		respondedAt, resyncsBefore = r.Clock.Now(), min(resyncsBefore, source.number("sync_full"))
