@@ -230,15 +230,20 @@ func (r *Restorer) promoteWhenLoaded(ctx context.Context, in instance) error {
 }
 
 // awaitSeenInSync waits until the cluster sees the target as a replica with the master's data. If the
-// group were resumed while the leader still saw two masters, the leader would hold it.
+// group were resumed while the leader still saw two masters, the leader would hold it. After [clusterWait], it
+// returns a [leftToCluster], because the group must not stay paused.
 func (r *Restorer) awaitSeenInSync(ctx context.Context, target instance) error {
-	return r.changeGroup(ctx, target.group.GetName(), func(m *sentinelv1.Master) error {
+	err := r.changeGroup(ctx, target.group.GetName(), func(m *sentinelv1.Master) error {
 		in := render.InstanceAt(m, target.at)
 		if !in.GetObservation().GetLinkUp() || in.GetReplId() != masterOf(m).GetReplId() {
 			return poll.NotYet("the cluster has not seen that %s is in sync", target)
 		}
 		return nil
 	})
+	if err != nil && ctx.Err() == nil {
+		return leftToCluster(r.Console.Describe(err))
+	}
+	return err
 }
 
 // reattach makes the target resync from the master of m, and waits until it is in sync. The pause keeps
