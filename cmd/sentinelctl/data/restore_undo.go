@@ -102,8 +102,7 @@ func (r *Restorer) Cancel(ctx context.Context, name string) (outcome string, cha
 		return name + " has no unfinished restore; nothing was changed", false, nil
 	}
 	p := &RestorePlan{group: m, target: instance{r.Redis, m, at}}
-	// Missing credentials or TLS flags must be noticed before anything changes.
-	if _, err := p.master().info(ctx); err != nil && masterOf(m).GetObservation().GetConnected() {
+	if err := checkAccess(ctx, p.master()); err != nil {
 		return "", false, err
 	}
 	if err := r.undo(ctx, p); err != nil {
@@ -115,6 +114,18 @@ func (r *Restorer) Cancel(ctx context.Context, name string) (outcome string, cha
 			"If the transfer had finished, its previous data is gone; check its data"
 	}
 	return "canceled the restore; " + outcome, true, nil
+}
+
+// checkAccess fails if the cluster can use the master, but this command cannot. Missing credentials or TLS
+// flags must be noticed before anything changes.
+func checkAccess(ctx context.Context, master instance) error {
+	_, err := master.info(ctx)
+	seen := masterOf(master.group).GetObservation()
+	hangs := seen.GetDown() && isTimeout(err) // Its connections stay open.
+	if !seen.GetConnected() || hangs {
+		return nil
+	}
+	return err
 }
 
 // undo returns the target to its former role, ends its maintenance mode and resumes the group. It
