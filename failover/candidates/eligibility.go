@@ -116,7 +116,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 // has an isolated member of the in-sync set.
 func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detector.Info) bool {
 	isolated := follows == raftfsm.QuarantineAddr &&
-		(v.State.MayBeDetached(v.Master, a) || lineage.IsIntactMember(v, a, i))
+		(v.State.MayBeDetached(v.Master, a) || lineage.IsIntactMember(v, a, i) || awaitsMaster(v, a, i))
 	if follows == v.Master.Address || isolated {
 		return false
 	}
@@ -124,6 +124,13 @@ func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detecto
 		return owner.Name != v.Master.Name
 	}
 	return !observed.IsKnownID(v.MasterRecord().ReplID) || i.ReplID != v.MasterRecord().ReplID
+}
+
+// awaitsMaster reports whether the replica at a still has the history in which it was last in sync, and has had no
+// link since its restart, while the committed master is a replica too. Safe restarts of all instances cause that.
+func awaitsMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	in, _ := v.Master.Instance(a)
+	return v.MasterIsReplica() && i.MasterLinkDown < 0 && i.ReplID == in.SyncedReplID
 }
 
 // maintenanceReason explains why an instance in maintenance mode is not a candidate.
