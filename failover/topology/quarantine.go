@@ -22,19 +22,26 @@ func QuarantineEnabled(v observed.View) bool {
 // NextQuarantine returns a Repoint, which its procedure turns into a quarantine, for the first
 // instance that needs one and satisfies among. It returns a Measure first if an INFO is stale. It
 // returns nil if no instance qualifies, quarantine is disabled, the group is suspended or the
-// master is not serving.
+// master serves neither clients nor empty resyncs.
 //
 // It does not wait until the cluster is about to repoint the instance, because a replica of a
 // restarted master resyncs automatically. For the same reason, such a replica is quarantined even while
 // the master is in doubt.
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
-	if master, _ := v.Info(v.Master.Address); !isServing(master) {
+	master, _ := v.Info(v.Master.Address)
+	if !isServing(master) && !servesEmptyResyncs(master) {
 		return nil
 	}
-	inDoubt := v.MasterInDoubt()
+	inDoubt := v.MasterInDoubt() || !isServing(master)
 	return firstQuarantine(v, func(a raftfsm.Addr, i *detector.Info) bool {
 		return among(a) && (!inDoubt || resyncsAutomatically(v, a, i))
 	})
+}
+
+// servesEmptyResyncs reports whether the committed master has become a connected replica without data. Its own
+// replicas resync from it, although it does not have the master role.
+func servesEmptyResyncs(master *detector.Info) bool {
+	return master != nil && master.MasterLinkUp && !master.Loading && !master.HasData()
 }
 
 // QuarantineBeforeAppointment is [NextQuarantine] for a committed master that is about to be promoted again. Its
