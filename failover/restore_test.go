@@ -34,12 +34,13 @@ func (c *cluster) startRestore(target *redis, keys int64) *process {
 	}}
 	c.restore.listener = newFileListener(file, keys)
 	c.restore.run = c.spawn("the restore", func(ctx context.Context, p *process) error {
-		plan, err := p.restorer().Plan(ctx, request)
+		restorer := p.restorer()
+		plan, err := restorer.Plan(ctx, request)
 		if err != nil {
 			return err
 		}
 		c.ledger.restores = append(c.ledger.restores, restoreRecord{old: target.data, file: file})
-		_, err = p.restorer().Apply(ctx, plan, c.restore.listener)
+		_, err = restorer.Apply(ctx, plan, c.restore.listener)
 		return err
 	})
 	return c.restore.run
