@@ -121,7 +121,11 @@ func (x *execution) repointOnConn(
 	if demote && !act.Demote {
 		return repointResult{} // it became a master after the decision, which must be made again
 	}
-	v, master, order, err := x.recheckAction(ctx, m, act.Addr, info)
+	v, master, order, err := x.recheckAction(ctx, m, act.Addr, info, demote)
+	if !demote && order.Reason != "" && order.Quarantine == nil && !isNewAndResponsive(v) {
+		// The master may have restarted without its data since the probe's last reading.
+		v, master, order, err = x.recheckAction(ctx, m, act.Addr, info, true)
+	}
 	if err != nil || order.Reason == "" {
 		return repointResult{err: err}
 	}
@@ -147,7 +151,7 @@ func (x *execution) repointOnConn(
 		defer x.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
 		// saving took time, so check again
-		if _, _, order, err = x.recheckAction(ctx, m, act.Addr, info); err != nil || order.Reason == "" {
+		if _, _, order, err = x.recheckAction(ctx, m, act.Addr, info, true); err != nil || order.Reason == "" {
 			task.wait(x.clock)
 			return repointResult{limited: o.limited, err: err}
 		}
@@ -190,16 +194,24 @@ func (x *execution) repointOnConn(
 	return o
 }
 
+// isNewAndResponsive reports whether the open failover has promoted the master, and no probe of it is failing. Its
+// replicas are then repointed without another round trip, because clients may be waiting for them.
+func isNewAndResponsive(v observed.View) bool {
+	o, _ := v.Observe(v.Master.Address)
+	return v.Master.Failover != nil && !o.Outage.Ongoing && o.UnresponsiveFor(v.Now) < lineage.ReplyTimeout
+}
+
 // recheckAction decides again how to reconfigure an instance, from its current INFO and the
-// master's. If the instance is a master, it first reads the committed master on a control
+// master's. If askMaster is set, it first reads the committed master on a control
 // connection. It returns errChanged if the group has changed, or if its suspension forbids the command.
 func (x *execution) recheckAction(
 	ctx context.Context,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	info *detector.Info,
+	askMaster bool,
 ) (v observed.View, master *detector.Info, order topology.Action, err error) {
-	if master, err = x.masterInfo(ctx, m, info.Role == raftfsm.RoleMaster); err != nil {
+	if master, err = x.masterInfo(ctx, m, askMaster); err != nil {
 		return v, nil, order, err
 	}
 	st := x.cluster.State()
@@ -227,7 +239,6 @@ func withOffsetAtLeast(was *detector.Info, had int64) *detector.Info {
 
 // masterInfo returns the INFO of the committed master. If ask is set, or there is no reading, it
 // reads the INFO on a control connection and fails unless the instance still has the master role.
-// Callers set ask before a demotion, which discards the demoted instance's data.
 func (x *execution) masterInfo(ctx context.Context, m *raftfsm.Master, ask bool) (*detector.Info, error) {
 	if !ask {
 		if o, ok := x.group.View(x.cluster.State(), m).Observe(m.Address); ok && o.Info != nil {
