@@ -32,7 +32,8 @@ const quarantineAfter = 2 * time.Second
 // votes against it may not have been withdrawn yet.
 func hasJustReturned(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
-	return o.Start != nil && v.Now.Sub(o.Start.At) < quarantineAfter || v.Now.Sub(o.Outage.Last) < quarantineAfter
+	justStarted := o.Start != nil && v.Now.Sub(o.Start.At) < quarantineAfter
+	return justStarted || !o.Outage.Ongoing && v.Now.Sub(o.Outage.Last) < quarantineAfter
 }
 
 // quarantineIfDelayed returns step, which belongs to a due or open failover. If that step only waits, replicas
