@@ -106,14 +106,20 @@ func SyncMasterReloadedItsData(v observed.View) bool {
 
 // SyncCandidateLostData reports whether the candidate of the open failover was chosen as a member
 // of the in-sync set, and its INFO i shows that it has restarted, resynced or rejected a command since.
-// It may look promoted, but it may be missing acknowledged writes. A forced failover accepts that. i may be nil.
+// It may look promoted, but it may be missing acknowledged writes. i may be nil.
+//
+// A forced failover accepts a restart or a resync, which its record then reports. The record cannot show a
+// rejected command, and would promise that no acknowledged write is lost.
 func SyncCandidateLostData(v observed.View, i *detector.Info) bool {
 	f := v.Master.Failover
-	if f == nil || !f.InSync || f.Kind == raftfsm.KindForced || i == nil {
+	if f == nil || !f.InSync || i == nil {
 		return false
 	}
 	r, inSet := v.Master.Sync.Replica(f.To)
-	return inSet && (!KeepsSyncedData(v, r, i) || NeedsFullResync(v, f.To, i))
+	if inSet && !KeepsSyncedData(v, r, i) {
+		return f.Kind != raftfsm.KindForced
+	}
+	return inSet && NeedsFullResync(v, f.To, i)
 }
 
 // withSyncRestart extends the restart guard's result for a master in synchronous mode. While the
