@@ -52,7 +52,8 @@ const maxMarks = 512
 const pingSize = 14
 
 // Add returns the history of a master's writes, updated with a new INFO reading; w is not modified.
-// Marks older than the group's failover-timeout are dropped. If the instance is not a master, the
+// Marks older than both the group's failover-timeout and [minMarkRetention] are dropped.
+// If the instance is not a master, the
 // result is empty. A reading is ignored if the instance is loading or reports no replication position.
 func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if i.Role != raftfsm.RoleMaster {
@@ -85,7 +86,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	onlyBarriers := o.Synchronous() && i.Written == w.written && !saved
 	wrote := i.Written > w.written || !onlyBarriers && !couldBeOnlyPings(i.Offset-w.offset, elapsed)
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
-		first, keep := 0, o.FailoverTimeout
+		first, keep := 0, max(o.FailoverTimeout, minMarkRetention)
 		for first < len(w.marks) && (now.Sub(w.marks[first].readAt) > keep || len(w.marks)-first >= maxMarks) {
 			first++
 		}
@@ -106,6 +107,9 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	w.readAt, w.offset, w.written, w.divergedAt = now, i.Offset, i.Written, time.Time{}
 	return w
 }
+
+// minMarkRetention keeps a short failover-timeout from making a long replication lag look short.
+const minMarkRetention = 3 * time.Minute
 
 // maxPingsWithin returns the maximum number of PINGs that a master sends to its replicas within d.
 // It sends at most one per second, and by default one every ten seconds.
