@@ -155,6 +155,9 @@ func (c *cluster) pass(d time.Duration) {
 		if c.idleRounds > idleAfter {
 			tick = time.Second
 		}
+		if retry := c.leadership.group.NotBefore().Sub(c.now); retry > 0 {
+			tick = min(tick, retry)
+		}
 		c.now = c.now.Add(min(tick, until.Sub(c.now)))
 		index := c.st.Index()
 		c.observeAll()

@@ -21,6 +21,8 @@ type controlConn struct {
 	r    *redis
 	id   int64
 	name string
+	// readOffset is the offset in the last INFO.
+	readOffset int64
 }
 
 var (
@@ -87,7 +89,10 @@ func query[T any](c *controlConn, command func() (T, error)) (T, error) {
 	return result, nil
 }
 
-func (c *controlConn) info() (*detector.Info, error) { return c.r.info(c.l.c.servers, c.l.c.now), nil }
+func (c *controlConn) info() (*detector.Info, error) {
+	c.readOffset = c.r.offset
+	return c.r.info(c.l.c.servers, c.l.c.now), nil
+}
 
 func (c *controlConn) Info(context.Context) (*detector.Info, error) { return query(c, c.info) }
 
@@ -143,13 +148,19 @@ func (c *controlConn) Demote(_ context.Context, a raftfsm.Addr) (int64, error) {
 func (c *controlConn) replicaOf(a raftfsm.Addr, disconnect bool) {
 	c.checkTerm()
 	// An old master that steps down can resync only after the promotion, which has its own check.
-	if to := c.l.c.server(a); to != nil && to.of != c.r.addr {
+	if to := c.l.c.server(a); to != nil && to.of != c.r.addr && !c.isOvertaken(to) {
 		c.l.c.checkRepoint(c.r, to)
 	}
 	c.r.follow(a)
 	if disconnect {
 		c.disconnectOthers()
 	}
+}
+
+// isOvertaken reports whether an interruption has changed the data of the server or its new master after the step
+// could check it. The leader must then stop the resync, which [cluster.checkResyncs] checks.
+func (c *controlConn) isOvertaken(master *redis) bool {
+	return c.r.offset != c.readOffset || !master.started.Before(c.l.stepBegan)
 }
 
 // disconnectOthers closes the server's other connections. The leader's probe reconnects and reads INFO. The other

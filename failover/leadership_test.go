@@ -27,8 +27,9 @@ type leadership struct {
 	group  *procedure.Group
 	counts map[raftfsm.Addr]observed.Count
 	// step is the step in progress, or nil. index is the state's index as far as that step can know it.
-	step  steps.Step
-	index uint64
+	step      steps.Step
+	index     uint64
+	stepBegan time.Time
 	// lastState is the state at the end of the term, or nil before then. A step in progress continues with it.
 	lastState *raftfsm.State
 	crashed   bool
@@ -62,7 +63,7 @@ func (c *cluster) view() observed.View {
 
 // perform runs the procedure of a step that was chosen from the view v.
 func (l *leadership) perform(step steps.Step, v observed.View) error {
-	l.step, l.index = step, v.State.Index()
+	l.step, l.index, l.stepBegan = step, v.State.Index(), v.Now
 	err := l.group.Perform(context.Background(), step)
 	l.step = nil
 	if errors.Is(err, procedure.ErrUnknownStep) {

@@ -42,6 +42,8 @@ type origin struct {
 	at time.Time
 	// announced is set if the instance was the committed master.
 	announced bool
+	// unseen is set if the instance had restarted, and the leader had not read it since.
+	unseen bool
 }
 
 // replacement is a failover or an adoption.
@@ -57,6 +59,8 @@ type exposure struct {
 	leader     *node
 	generation uint64
 	turns      [2]int
+	// keptCopies counts the quarantined instances with data. The replica may resync while one has its writes.
+	keptCopies int
 	since      time.Time
 }
 
@@ -76,24 +80,40 @@ func (c *cluster) updateLedger() {
 	if l.writes == nil {
 		l.writes, l.exposures = map[string]origin{}, map[*redis]exposure{}
 	}
+	kept := c.countKeptCopies()
 	for _, r := range c.servers {
 		for _, w := range slices.Backward(r.writes) {
 			if _, known := l.writes[w]; known {
 				break
 			}
-			l.writes[w] = origin{by: r, at: c.now, announced: r == head}
+			l.writes[w] = origin{by: r, at: c.now, announced: r == head, unseen: r.unread && r.starts > 1}
 		}
 		if i := c.obs[r.addr].Info; i != nil && i.RunID == r.runID && !i.Loading {
 			r.unread = false
 		}
-		was, is := l.exposures[r], exposure{c.leader, m.Generation, [2]int{r.turns, head.turns}, c.now}
+		was, is := l.exposures[r], exposure{c.leader, m.Generation, [2]int{r.turns, head.turns}, kept, c.now}
 		switch {
 		case !c.couldIsolate(r, head):
 			delete(l.exposures, r)
-		case was.leader != is.leader || was.generation != is.generation || was.turns != is.turns:
+		case was.leader != is.leader || was.generation != is.generation || was.turns != is.turns, kept < was.keptCopies:
 			l.exposures[r] = is
+		case kept > was.keptCopies:
+			was.keptCopies = kept
+			l.exposures[r] = was
 		}
 	}
+}
+
+func (c *cluster) countKeptCopies() (n int) {
+	for _, in := range c.master().Instances {
+		if in.Quarantine == nil {
+			continue
+		}
+		if r := c.server(in.Addr); r.keys > 0 && (r.up || r.aof) {
+			n++
+		}
+	}
+	return n
 }
 
 // couldIsolate reports whether the leader can read a replica of the committed master and that master, and
@@ -135,7 +155,7 @@ func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
 	}
 	first := c.ledger.writes[lost[0]]
 	baseline := max(master.keys, master.began)
-	surplus := min(had.keysUnknownTo(&master.data, c.now), had.keys-baseline)
+	surplus := min(had.keysUnknownTo(&master.data, c.now)-c.obsoleteKeys(had, master), had.keys-baseline)
 	switch {
 	case surplus >= 100 && 10*surplus >= baseline:
 		c.t.Fatalf(
@@ -214,10 +234,20 @@ func (c *cluster) backUpData(r *redis) {
 func (c *cluster) checkRepoint(r, master *redis) {
 	in, _ := c.master().Instance(r.addr)
 	c.checkOverwrite(r, &r.data, master)
+	if c.looksLikeOldFile(r, master) {
+		return
+	}
 	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
 		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) && !c.hasOnlyObsoleteWrites(r, master) {
 		c.t.Fatalf("%s has %d keys, but is repointed to %s, which is empty", r.addr, r.keys, master.addr)
 	}
+}
+
+// looksLikeOldFile reports whether the extra writes of r come from an RDB file that an earlier process saved, and
+// no leader ever read that process. Nothing distinguishes such a file from an old one.
+func (c *cluster) looksLikeOldFile(r, master *redis) bool {
+	wasSeen := func(write string) bool { return !c.ledger.writes[write].unseen }
+	return !r.aof && r.written == 0 && !slices.ContainsFunc(r.writesUnknownTo(&master.data), wasSeen)
 }
 
 func (c *cluster) hasQuarantinedCopy(r *redis) bool {

@@ -162,7 +162,8 @@ func (c *cluster) promotable() (out []*redis) {
 	for _, in := range m.Instances {
 		r := c.server(in.Addr)
 		excluded := r.priority == 0 || r.unfit || in.Maintenance != nil || in.Quarantine != nil && !c.isMember(r)
-		hasCopy := r.keys > 0 && (in.SyncedReplID != "" || in.Addr == m.Address)
+		hasOutsideData := r.link && m.InstanceRef(r.of) == nil
+		hasCopy := r.keys > 0 && (in.SyncedReplID != "" || in.Addr == m.Address) && !hasOutsideData
 		if r.role == raftfsm.RoleReplica && !excluded && c.isKnownMember(in) && hasCopy && c.majorityReaches(r) {
 			out = append(out, r)
 		}

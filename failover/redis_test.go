@@ -224,10 +224,15 @@ func (r *redis) loadLibrary() {
 	r.libraries++
 }
 
-// truncateAOF removes the last writes from the AOF, which takes effect at the next start.
+// truncateAOF removes the last writes from the AOF, which takes effect at the next start. As in [data.forget],
+// no write is lost if the server is empty both before and afterwards.
 func (r *redis) truncateAOF(writes int64) {
-	for ; writes > 0 && r.previous != nil; writes-- {
-		r.data = *r.previous
+	left := &r.data
+	for ; writes > 0 && left.previous != nil; writes-- {
+		left = left.previous
+	}
+	if r.keys+r.libraries+left.keys+left.libraries > 0 {
+		r.data = *left
 	}
 }
 

@@ -78,3 +78,21 @@ func (c *cluster) checkUndisturbedRestore() {
 		}
 	}
 }
+
+// hasAbandonedFile reports whether a replica has the data of an unfinished restore instead of the master's.
+func (c *cluster) hasAbandonedFile(r *redis) bool {
+	head := c.server(c.master().Address)
+	return slices.ContainsFunc(c.ledger.restores, func(x restoreRecord) bool {
+		return x.finishedEpoch == 0 && slices.Contains(r.writes, x.file) && !slices.Contains(head.writes, x.file)
+	})
+}
+
+// obsoleteKeys counts the keys in d that the master does not have because of a restore or its undo.
+func (c *cluster) obsoleteKeys(d *data, master *redis) (keys int64) {
+	for _, b := range d.batches {
+		if !b.expired(c.now) && !slices.Contains(master.writes, b.write) && c.isObsoleteAfterRestore(b.write, master) {
+			keys += b.keys
+		}
+	}
+	return keys
+}

@@ -39,7 +39,11 @@ func (c *cluster) startRestore(target *redis, keys int64) *process {
 		if err != nil {
 			return err
 		}
-		c.ledger.restores = append(c.ledger.restores, restoreRecord{old: target.data, file: file})
+		old := target.data
+		if head := c.server(c.master().Address); len(old.writesUnknownTo(&head.data)) > 0 {
+			old = head.data // The operator has chosen to overwrite the writes that only the replica has.
+		}
+		c.ledger.restores = append(c.ledger.restores, restoreRecord{old: old, file: file})
 		_, err = restorer.Apply(ctx, plan, c.restore.listener)
 		return err
 	})

@@ -30,7 +30,11 @@ var operatorWaits = []operatorWait{
 	{"drained nodes", []string{"master_down"}, undrainNode},
 	{"master not found", []string{"master_down", "failover_blocked"}, nameMaster},
 	{"unreachable member", []string{"sync_master_restarted"}, giveUpMember},
-	{"promotion rejected", []string{"master_down", "failover_stuck", "failover_blocked"}, permitPromotion},
+	{
+		"promotion rejected",
+		[]string{"master_down", "failover_stuck", "failover_blocked", "sync_master_restarted"},
+		permitPromotion,
+	},
 	{
 		"promotion needs an operator",
 		[]string{"master_down", "failover_blocked", "sync_master_restarted"},
@@ -242,13 +246,18 @@ func (c *cluster) otherMasters() (out []*redis) {
 	return out
 }
 
-// forceBest returns the event that promotes the replica with the most writes, or "" if there is none.
+// forceBest returns the event that promotes the replica with the most writes, or "" if there is none. An empty
+// member cannot replace a master that has restarted as a replica with keys, so it is given up instead.
 func (c *cluster) forceBest(all []*redis) string {
 	all = slices.DeleteFunc(all, func(r *redis) bool { return r.addr == c.master().Address || !c.reaches(c.leader, r) })
 	if len(all) == 0 {
 		return ""
 	}
 	best := slices.MaxFunc(all, func(a, b *redis) int { return cmp.Compare(len(a.writes), len(b.writes)) })
+	if head := c.server(c.master().Address); best.keys == 0 && head.keys > 0 && c.isMember(best) &&
+		head.role == raftfsm.RoleReplica && c.majorityReaches(head) {
+		return "an operator forgets " + best.name
+	}
 	return "an operator forces a failover to " + best.name
 }
 
@@ -265,7 +274,7 @@ func (c *cluster) canPromoteAutomatically() bool {
 			return false
 		case r == head:
 			return !needsMember
-		case c.maySkipWrites(r):
+		case c.maySkipWrites(r), c.hasAbandonedFile(r):
 			return false
 		case manual && (m.Zone() == "" || m.ZoneOf(r.addr) != m.Zone()):
 			return false
