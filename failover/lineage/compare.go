@@ -181,7 +181,8 @@ func isUnsynced(s *detector.Start, i *detector.Info) bool {
 
 // lastReadPosition locates a restarted instance at this node's last reading of its previous process.
 func lastReadPosition(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
-	hasWritten := i.Role != raftfsm.RoleReplica && !v.NoWritesSinceStart(in.Addr, i)
+	wasMaster := i.Role != raftfsm.RoleReplica || s.Loaded.Master // It may just have been demoted.
+	hasWritten := wasMaster && !v.NoWritesSinceStart(in.Addr, i)
 	return Comparison{Base: s.Before.Position, OwnWrites: hasWritten, baseKeys: s.LeastKeys}
 }
 
@@ -231,7 +232,8 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 	}
 	// A replica that was only restarted has no more than it had when it was last in sync.
 	neverMaster := in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
-	restarted := replica && i.MasterLinkDown < 0 && neverMaster
+	hadOutsideData := s.Before.ReplID == i.ReplID // It resynced elsewhere before the restart, as in a data restore.
+	restarted := replica && i.MasterLinkDown < 0 && neverMaster && !hadOutsideData
 	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted, fromState: true}
 }
 

@@ -34,7 +34,10 @@ func MaintainIsolation(v observed.View) steps.Step {
 		case keysHaveExpired(v, in):
 			return steps.EndQuarantine{Instance: in.Addr, Reason: raftfsm.EndKeysExpired}
 		case in.Isolated() && NeedsIsolation(v, in.Addr):
-			return steps.Isolate{Instance: in.Addr}
+			// Attempts during an outage would only lengthen the backoff, and so delay the command after a restart.
+			if lineage.ExpectsReply(v, in.Addr) {
+				return steps.Isolate{Instance: in.Addr}
+			}
 		case !masterServes:
 		case in.Detached && fresh && !i.ReplicatesFromUnusedAddr():
 			return steps.EndDetachment{Instance: in.Addr}
