@@ -37,7 +37,7 @@ const (
 func failBack(v observed.View) steps.Step {
 	m := v.Master
 	if len(v.Memory.Failback) == 0 || v.MasterInDoubt() || v.State.FailingBack() != "" ||
-		v.Now.Before(FailbackRetryAt(m)) {
+		v.Now.Before(FailbackRetryAt(m)) || hasWaivedResync(v) {
 		return nil
 	}
 	due := slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
@@ -67,6 +67,16 @@ func failBack(v observed.View) steps.Step {
 	b := NewBegin(v, sel, raftfsm.KindPlanned, "failback to home zone "+m.Options.HomeZone)
 	b.Failback, b.MaxWait = true, failbackMaxWait
 	return b
+}
+
+// hasWaivedResync reports whether a resync that an operator has accepted is in progress, as after a data restore.
+// A switchover would void that decision, and the replica would be quarantined.
+func hasWaivedResync(v observed.View) bool {
+	return slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
+		i, _ := v.Info(in.Addr)
+		return in.Waiver != raftfsm.WaiverNone && i != nil &&
+			(i.SyncInProgress || candidates.AwaitsFullResync(v, in.Addr))
+	})
 }
 
 // FailbackRetryAt returns the earliest time for the next failback after failbacks that have failed, or

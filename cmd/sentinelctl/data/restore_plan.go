@@ -183,6 +183,10 @@ func (p *RestorePlan) recheck(m *sentinelv1.Master) error {
 	if m.GetEpoch() != p.group.GetEpoch() {
 		return refusef("the master of %s has changed since the checks; run the command again", m.GetName())
 	}
+	if was := masterOf(p.group).GetRunId(); was != "" && was != masterOf(m).GetRunId() {
+		return refusef("the master of %s has restarted since the checks, and may have lost data; "+
+			"see sentinelctl status, and run the command again", m.GetName())
+	}
 	return nil
 }
 
