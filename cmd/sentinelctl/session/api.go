@@ -63,9 +63,15 @@ func (l lazyConn) NewStream(
 	return c.NewStream(ctx, desc, method, options...)
 }
 
-// Status returns the cluster status from one node. It does not need a leader.
+// Status returns the cluster status from one node, if possible one that needs no repair. It does not need a leader.
 func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
-	resp, err := s.API.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: s.Consistency()})
+	c, err := s.Client()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := s.WithTimeout(ctx)
+	defer cancel()
+	resp, err := c.Status(ctx, &sentinelv1.GetStatusRequest{Consistency: s.Consistency()})
 	if err == nil {
 		resp.Local = resp.GetLocal() || s.Settings.Local
 	}
@@ -82,6 +88,11 @@ func (s *Session) Diagnose(
 ) (*sentinelv1.DiagnoseResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	c, err := s.Client()
+	if err != nil {
+		return nil, err
+	}
+	preferIntactNode(ctx, c, limit/4)
 	stream, err := s.API.Diagnose(ctx, q)
 	if err != nil {
 		return nil, err
@@ -99,6 +110,17 @@ func (s *Session) Diagnose(
 		}
 		proto.Merge(out, part)
 	}
+}
+
+// preferIntactNode makes the next call start at a node that needs no repair, if one responds within limit.
+func preferIntactNode(ctx context.Context, c *client.Client, limit time.Duration) {
+	if len(c.Endpoints()) == 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	// If no node responds, the next call reports the error.
+	_, _ = c.Status(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 }
 
 // NodeProxies lists the proxies of one node, over a separate connection with the same credentials.
