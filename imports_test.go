@@ -53,7 +53,7 @@ var allowed = map[string][]string{
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
 		"cmd/sentinelctl/rdbfile", "cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/session",
 		"detector/redisconn", "doctor", "internal/atomicfile", "internal/certs", "internal/release",
-		"proto/sentinel/v1", "raftfsm",
+		"cmd/sentinelctl/promotion", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/demo": {
 		"api/client", "cmd/sentinelctl/harness", "cmd/sentinelctl/render", "detector/redisconn", "proto/sentinel/v1",

@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
@@ -182,7 +183,7 @@ func chooseSource(m *sentinelv1.Master, from *sentinelv1.Address, allowMaster bo
 	switch {
 	case len(inSync) > 0:
 		return slices.MaxFunc(inSync, func(a, b *sentinelv1.Instance) int {
-			return cmp.Or(cmp.Compare(excessLag(b), excessLag(a)), comparePromotionOrder(a, b))
+			return cmp.Or(cmp.Compare(excessLag(b), excessLag(a)), comparePromotionOrder(m, a, b))
 		}).GetAddress(), nil
 	case allowMaster || !hasReplica(m):
 		return m.GetAddress(), nil
@@ -192,9 +193,12 @@ func chooseSource(m *sentinelv1.Master, from *sentinelv1.Address, allowMaster bo
 }
 
 // comparePromotionOrder orders replicas with the same data as a failover would prefer them.
-func comparePromotionOrder(a, b *sentinelv1.Instance) int {
+func comparePromotionOrder(m *sentinelv1.Master, a, b *sentinelv1.Instance) int {
 	rank := func(in *sentinelv1.Instance) int32 {
-		return cmp.Or(in.GetObservation().GetPriority(), math.MaxInt32) // Priority 0 is never promoted.
+		if !promotion.IsEverPossible(m, in) {
+			return math.MaxInt32
+		}
+		return in.GetObservation().GetPriority()
 	}
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.GetRunId(), b.GetRunId()))
 }

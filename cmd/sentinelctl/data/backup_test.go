@@ -21,6 +21,9 @@ func TestSourceIsTheLeastLikelyCandidateUnlessItLags(t *testing.T) {
 		"none":           {unlinked: true},
 		"master allowed": {unlinked: true, allowMaster: true, want: masterPort},
 	} {
+		if tt.spare != nil {
+			tt.spare.Follows = at(masterPort)
+		}
 		m := &sentinelv1.Master{Address: at(masterPort), Instances: []*sentinelv1.Instance{
 			{Address: at(masterPort)},
 			{Address: at(candidatePort), Observation: &sentinelv1.Observation{LinkUp: !tt.unlinked, Priority: 100}},
@@ -29,5 +32,21 @@ func TestSourceIsTheLeastLikelyCandidateUnlessItLags(t *testing.T) {
 		if got, err := chooseSource(m, nil, tt.allowMaster); got.GetPort() != tt.want || (err != nil) != (got == nil) {
 			t.Errorf("%s: got %v, %v; want port %d", name, got, err, tt.want)
 		}
+	}
+}
+
+func TestSourceIsAReplicaWhoseAddressPreventsItsPromotion(t *testing.T) {
+	master := &sentinelv1.Address{Host: "10.0.0.1", Port: 1}
+	replica := func(host string, priority int32) *sentinelv1.Instance {
+		return &sentinelv1.Instance{
+			Address:     &sentinelv1.Address{Host: host, Port: 2},
+			Observation: &sentinelv1.Observation{LinkUp: true, Follows: master, Priority: priority},
+		}
+	}
+	m := &sentinelv1.Master{Address: master, Instances: []*sentinelv1.Instance{
+		{Address: master}, replica("10.0.0.2", 100), replica("127.0.0.1", 10),
+	}}
+	if got, err := chooseSource(m, nil, false); got.GetHost() != "127.0.0.1" {
+		t.Errorf("got %v, %v; want 127.0.0.1", got, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -211,11 +212,17 @@ func (r *Restorer) chooseTarget(
 		return nil, refusef("no replica of %s can be promoted; see sentinelctl explain %s, "+
 			"or choose an in-sync replica with --to HOST:PORT", m.GetName(), arg)
 	}
-	if in := render.InstanceAt(m, at); in == nil || !isInSync(m, in) {
+	in := render.InstanceAt(m, at)
+	if in == nil || !isInSync(m, in) {
 		return nil, refusef("%s is not an in-sync replica of %s; see sentinelctl replicas %s",
 			client.HostPort(at), m.GetName(), arg)
 	}
-	if raftfsm.IsUnusableWildcard(at.GetHost(), m.GetAddress().GetHost()) {
+	switch promotion.ExclusionOf(m, in) {
+	case raftfsm.NotExcluded, raftfsm.ExcludedByPriority: // --to overrides the priority.
+	case raftfsm.ExcludedByLoopback:
+		return nil, refusef("master %s and replica %s mix loopback and non-loopback addresses; "+
+			"choose another replica with --to", client.HostPort(m.GetAddress()), client.HostPort(at))
+	case raftfsm.ExcludedByWildcard:
 		return nil, refusef("%s is a wildcard address, which clients cannot use; choose another replica with --to",
 			client.HostPort(at))
 	}
