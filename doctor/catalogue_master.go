@@ -179,8 +179,9 @@ var masterEntries = map[string]Entry{
 		Effect:   effectNoFailover,
 		Condition: "A master has replicas, but none is eligible for promotion. " +
 			"For example, they are down, have `replica-priority 0`, or have a different replication history.",
-		Why:      "there is no eligible replica to fail over to",
-		Advice:   "make sure that at least one replica is running, replicates from the master, and has a replica-priority above 0",
+		Why: "there is no eligible replica to fail over to",
+		Advice: "make sure that at least one replica is running, replicates from the master, has an address that " +
+			"every machine can reach (see replica-announce-ip), and has a replica-priority above 0",
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"failover_blocked": {

@@ -217,6 +217,11 @@ func masterCases() []findingCase {
 			"no_promotable/failover_blocked",
 			"replica-priority 100",
 		},
+		{
+			"the only replica has a wildcard address",
+			masterFindings(withBlocker("no_good_replica"), func(s *scene) { s.Instances[1].Addr = at("0.0.0.0") }),
+			"no_promotable/failover_blocked announced_address_unusable/", "replica-announce-ip",
+		},
 		{"no replica", masterFindings(withBlocker("no_replica")), "no_replica/", ""},
 		{
 			"a replica is missing a module", masterFindings(withWarning("module_missing")), "module_missing/",
