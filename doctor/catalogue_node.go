@@ -323,6 +323,7 @@ var nodeEntries = map[string]Entry{
 		Condition: "Writes were lost in a failover, and a node saved them to a file (see the `keep-lost-writes` option). The file has not been replayed or marked as done yet.",
 		Why:       "these writes were acknowledged to clients, but are missing from the master",
 		Advice: "on the host of node {node}, review the writes, then replay them. If a key has changed since the failover, replaying overwrites its newer value. " +
+			"If several nodes have a file with this name, replay only the largest copy, or writes are applied twice. " +
 			"To clear this finding without replaying, run sentinelctl lost-writes done",
 		Commands: run("sentinelctl lost-writes show {value}", "sentinelctl lost-writes replay {value}"),
 	},

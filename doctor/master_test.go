@@ -336,6 +336,10 @@ func memberCases() []findingCase {
 			"lost-writes replay '/my dir/m'",
 		},
 		{
+			"lost writes may be on two nodes", CheckFiles("b", Files{Disk: emptyDisk, LostWrites: []string{"/m"}}, now),
+			"lost_writes/", "replay only the largest copy",
+		},
+		{
 			"this node's certificate has expired", CheckFiles("b", Files{Disk: emptyDisk, CertificateExpiry: now}, now),
 			"node_certificate_expired/", "expired on 2026-11-28 12:00 UTC",
 		},

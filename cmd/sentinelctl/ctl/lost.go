@@ -118,7 +118,8 @@ or the key was deleted after the failover. A replay could bring back a deleted k
 asks about missing keys separately. In a script, pass --yes to confirm the replay. Also pass
 --missing play to replay the missing keys, or --missing skip to skip them.
 
-No write is replayed twice, so you can safely run the command again with other keys. Commands
+No write is replayed twice from the same file, so you can safely run the command again with other
+keys. If several nodes have a file with the same name, replay only the largest copy. Commands
 without a key, such as FLUSHALL, are never replayed. When all writes have been replayed, the file is
 renamed to FILE.done.`,
 		Example: `  cd /var/lib/sentineld/lost-writes
