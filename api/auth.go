@@ -112,6 +112,7 @@ func IsAllowed(user acl.User, method string) bool {
 
 // authorizer authenticates callers and checks their ACL permissions.
 type authorizer struct {
+	node      Node
 	access    *access.Gate
 	protected bool
 	fromNode  func(ctx context.Context) bool
@@ -135,7 +136,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 	if known && command == noPermission {
 		return ctx, au.checkProtectedMode(p.Addr)
 	}
-	if command != "info" && !au.access.AwaitUsers(ctx) {
+	if command != "info" && !au.awaitUsers(ctx) {
 		return ctx, usersNotLoadedError()
 	}
 	name, password, given := basicCredentials(ctx)
@@ -171,6 +172,12 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 		ctx = WithActor(ctx, Actor(user.Name, p.Addr))
 	}
 	return ctx, nil
+}
+
+// awaitUsers waits for the cluster's users, and reports whether they are loaded. A damaged node cannot
+// load them, so it does not wait, and the client has time to try another node.
+func (au *authorizer) awaitUsers(ctx context.Context) bool {
+	return au.access.UsersLoaded() || !au.node.Status().Integrity.IsDamaged() && au.access.AwaitUsers(ctx)
 }
 
 // usersNotLoadedError is returned while the node does not have its cluster's state yet.

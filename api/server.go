@@ -116,7 +116,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{limit: o.Limiter, fromNode: o.FromNode}}
 	errs := &errorMapper{classify: o.Classify, log: o.Log}
 	s.reader = &stateReader{node: o.Node, fleet: o.Fleet, errs: errs, createdAt: time.Now()}
-	s.auth = &authorizer{access: o.Access, protected: o.Protected, fromNode: o.FromNode}
+	s.auth = &authorizer{node: o.Node, access: o.Access, protected: o.Protected, fromNode: o.FromNode}
 	commits := &committer{
 		node: o.Node, classify: o.Classify, log: o.Log, errs: errs, reader: s.reader, auth: s.auth,
 	}
