@@ -16,9 +16,24 @@ import (
 // failoverPoints are the points of a crash failover whose old master returns while the failover is
 // open.
 var failoverPoints = []procedure.Point{
-	procedure.BeforeBegin, procedure.AfterBegin, procedure.BeforeFence, procedure.AfterFence, procedure.BeforePromote, procedure.AfterPromote, procedure.BeforeSwitch, procedure.AfterSwitch,
-	procedure.BeforeSave, procedure.AfterSave, procedure.BeforeRepoint, procedure.AfterRepoint, procedure.BeforeDemote, procedure.AfterDemote, procedure.BeforeRecord, procedure.AfterRecord,
-	procedure.BeforeEnd, procedure.AfterEnd,
+	procedure.BeforeBegin,
+	procedure.AfterBegin,
+	procedure.BeforeFence,
+	procedure.AfterFence,
+	procedure.BeforePromote,
+	procedure.AfterPromote,
+	procedure.BeforeSwitch,
+	procedure.AfterSwitch,
+	procedure.BeforeSave,
+	procedure.AfterSave,
+	procedure.BeforeRepoint,
+	procedure.AfterRepoint,
+	procedure.BeforeDemote,
+	procedure.AfterDemote,
+	procedure.BeforeRecord,
+	procedure.AfterRecord,
+	procedure.BeforeEnd,
+	procedure.AfterEnd,
 }
 
 // crash causes a crash failover, after which the old master comes back as a master.
@@ -106,8 +121,15 @@ func TestStaleLeaderHarmsNothing(t *testing.T) {
 // it resumes.
 func variantPoints() []procedure.Point {
 	return tier.Pick([]procedure.Point{
-		procedure.BeforeBegin, procedure.BeforeFence, procedure.BeforePromote, procedure.BeforeSwitch, procedure.BeforeSave, procedure.BeforeRepoint, procedure.BeforeDemote,
-		procedure.BeforeRecord, procedure.BeforeEnd,
+		procedure.BeforeBegin,
+		procedure.BeforeFence,
+		procedure.BeforePromote,
+		procedure.BeforeSwitch,
+		procedure.BeforeSave,
+		procedure.BeforeRepoint,
+		procedure.BeforeDemote,
+		procedure.BeforeRecord,
+		procedure.BeforeEnd,
 	}, failoverPoints)
 }
 

@@ -226,9 +226,19 @@ func (x *execution) killUserConns(ctx context.Context, a raftfsm.Addr, c Conn, u
 	if refused, err = splitRefusal(err); refused != nil || err != nil {
 		return refused, err
 	}
-	x.log.Info("closed the other connections of sentineld's user", "master", x.group.name, "instance", a.String(), "user",
-		m.Options.AuthUser, "closed", closed,
-		"reason", unlisted)
+	x.log.Info(
+		"closed the other connections of sentineld's user",
+		"master",
+		x.group.name,
+		"instance",
+		a.String(),
+		"user",
+		m.Options.AuthUser,
+		"closed",
+		closed,
+		"reason",
+		unlisted,
+	)
 	return nil, nil
 }
 

@@ -54,7 +54,15 @@ func (x *execution) commitCorrection(ctx context.Context, c correction) {
 	case errors.Is(err, errChanged):
 		x.log.Debug("correction not recorded", "master", x.group.name, "instance", a.String(), "error", err)
 	case c.failures+1 < maxCorrectionAttempts:
-		x.log.Warn("cannot record the correction; retrying", "master", x.group.name, "instance", a.String(), "error", err)
+		x.log.Warn(
+			"cannot record the correction; retrying",
+			"master",
+			x.group.name,
+			"instance",
+			a.String(),
+			"error",
+			err,
+		)
 		c.retryAt = x.clock.Now().Add(correctionRetry << c.failures)
 		c.failures++
 		x.group.uncommitted = append(x.group.uncommitted, c)

@@ -122,11 +122,19 @@ type reading struct {
 // pruneRemoved drops the state and the connections of instances that have left the group. Replicas
 // may keep appearing at new addresses, and an address may later be reused by another instance.
 func (g *Group) pruneRemoved(m *raftfsm.Master) {
-	g.repointFailures, g.redialAt = observed.WithoutRemoved(m, g.repointFailures), observed.WithoutRemoved(m, g.redialAt)
+	g.repointFailures, g.redialAt = observed.WithoutRemoved(
+		m,
+		g.repointFailures,
+	), observed.WithoutRemoved(
+		m,
+		g.redialAt,
+	)
 	mem := &g.memory
 	mem.Reach = observed.WithoutRemoved(m, mem.Reach)
-	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = observed.WithoutRemoved(m,
-		mem.Follow.RetryAt), observed.WithoutRemoved(m, mem.Follow.RepointedAt), observed.WithoutRemoved(m, mem.Fence.HasOwnLimits),
+	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = observed.WithoutRemoved(
+		m,
+		mem.Follow.RetryAt,
+	), observed.WithoutRemoved(m, mem.Follow.RepointedAt), observed.WithoutRemoved(m, mem.Fence.HasOwnLimits),
 		observed.WithoutRemoved(m, mem.Fence.RetryAt)
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -162,7 +162,12 @@ const unreachableMinReplicas = 1000
 // it. If the pause is unavailable, before Redis 6.2 or without the ACL permission, it makes the
 // instance reject writes through min-replicas-to-write and returns true. In that case it first
 // commits the original settings, which are restored once the instance is a replica.
-func (x *execution) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
+func (x *execution) stopWrites(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	c Conn,
+) (limited bool, err error) {
 	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+x.o.Deadline+candidates.PauseSlack))
 	if refused == nil {
 		return false, err

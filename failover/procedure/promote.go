@@ -184,7 +184,12 @@ func (x *execution) switchMaster(
 	}
 	_, err := x.Propose(ctx,
 		&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-			Master: x.group.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset,
+			Master: x.group.name,
+			Epoch:  f.Epoch,
+			From:   f.From.Proto(),
+			To:     f.To.Proto(),
+			Steps:  t.steps,
+			Offset: info.Offset,
 			Branch: branch,
 			Promoted: &raftlogv1.InstanceFacts{
 				Address: f.To.Proto(), RunId: sanitize(info.RunID), Role: info.Role, ReplId: sanitize(info.ReplID),
@@ -196,8 +201,19 @@ func (x *execution) switchMaster(
 		return false, err
 	}
 	x.o.OnPoint(AfterSwitch)
-	x.log.Info("master switched", "master", x.group.name, "epoch", f.Epoch, "from", f.From.String(), "to", f.To.String(),
-		"took_ms", x.sinceBegin(f, x.clock.Now()))
+	x.log.Info(
+		"master switched",
+		"master",
+		x.group.name,
+		"epoch",
+		f.Epoch,
+		"from",
+		f.From.String(),
+		"to",
+		f.To.String(),
+		"took_ms",
+		x.sinceBegin(f, x.clock.Now()),
+	)
 	return true, nil
 }
 

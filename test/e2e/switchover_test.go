@@ -251,7 +251,13 @@ func TestSwitchoverSurvivesInstanceFailure(t *testing.T) {
 // switchOverAndFailInstance freezes the leader at a point, kills or freezes an instance, and thaws the leader
 // before it can lose leadership. The instance is the old master if old is true, and otherwise the
 // candidate. It returns the resulting master.
-func (s *group) switchOverAndFailInstance(w *app, n *node, p procedure.Point, master *server, old, freeze bool) *server {
+func (s *group) switchOverAndFailInstance(
+	w *app,
+	n *node,
+	p procedure.Point,
+	master *server,
+	old, freeze bool,
+) *server {
 	s.t.Helper()
 	began := time.Now()
 	s.arm(n, string(p)+":freeze")
@@ -381,7 +387,13 @@ func TestLateCommandAfterSwitchoverRollbackIsCorrected(t *testing.T) {
 
 // freezeDuringSwitchover freezes an instance for a duration, just before a switchover sends it a
 // command. It returns the resulting master.
-func (s *group) freezeDuringSwitchover(w *app, n *node, p procedure.Point, master *server, still time.Duration) *server {
+func (s *group) freezeDuringSwitchover(
+	w *app,
+	n *node,
+	p procedure.Point,
+	master *server,
+	still time.Duration,
+) *server {
 	s.t.Helper()
 	candidate := s.Servers[1]
 	if candidate == master {
