@@ -15,6 +15,9 @@ type FullResync struct {
 	Done, ErrorsSince bool
 	// At is the time of the reading that showed the last one.
 	At time.Time
+	// Source is the master that the replica named at the last one, or when it was first read with its present
+	// replication ID, whichever is later.
+	Source raftfsm.Addr
 	// pending is set if the replica can get in sync only by a full resync.
 	pending bool
 }
@@ -22,17 +25,27 @@ type FullResync struct {
 // Next returns the record after the reading i at the given time. last is the previous reading, or nil.
 func (r FullResync) Next(last, i *Info, at time.Time) FullResync {
 	if last == nil || last.RunID != i.RunID {
-		return FullResync{pending: needsFullResync(i)}
+		return FullResync{Source: masterOf(i), pending: needsFullResync(i)}
 	}
 	// A replica can give up a transfer and continue partially with another master. It then has a second
 	// replication ID, which a full resync clears.
 	sameMaster := last.MasterHost == i.MasterHost && last.MasterPort == i.MasterPort
 	if r.pending && sameMaster && i.InSync() && i.SecondOffset <= 0 || backlogRestarted(last, i) {
-		r.Done, r.ErrorsSince, r.At = true, false, at
+		r.Done, r.ErrorsSince, r.At, r.Source = true, false, at, masterOf(i)
+	} else if last.ReplID != i.ReplID {
+		r.Source = masterOf(i)
 	}
 	r.pending = needsFullResync(i) || r.pending && i.Loading
 	r.ErrorsSince = r.ErrorsSince || HasNewErrorReplies(last.ErrorReplies, i.ErrorReplies)
 	return r
+}
+
+// masterOf returns the address of a replica's master, or zero if there is no valid one.
+func masterOf(i *Info) (a raftfsm.Addr) {
+	if i.Role == raftfsm.RoleReplica {
+		a, _ = raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	}
+	return a
 }
 
 // HasNewErrorReplies reports whether a replica has rejected a command between two values of

@@ -209,7 +209,8 @@ func (c *cluster) stalledByFailedMember() bool {
 func (c *cluster) rememberMembers(was *raftfsm.Master) {
 	m := c.master()
 	switch {
-	case m.Options.SyncReplication != raftfsm.SyncStrict || m.Address != was.Address:
+	case m.Options.SyncReplication != raftfsm.SyncStrict || m.Address != was.Address,
+		was.Sync != nil && m.Sync.MasterRunID != was.Sync.MasterRunID:
 		c.lastMembers = nil
 	case len(was.Sync.Members()) > 0:
 		c.lastMembers = was.Sync.Members()

@@ -107,7 +107,6 @@ const (
 // StageOf returns the stage of a handover whose candidate is not promoted yet. It also returns why
 // the handover cannot continue, or "" if it can.
 func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info) (Stage, string) {
-	in, _ := v.Master.Instance(f.To)
 	switch {
 	case candidate.Role != raftfsm.RoleReplica:
 		return StageDiverged,
@@ -118,7 +117,7 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 	case old.Role == raftfsm.RoleReplica:
 		return StageDemoted, ""
 	}
-	if _, why := checkInfo(v, in, candidate); why != "" {
+	if _, why := CheckPromotable(v, f.To, candidate); why != "" {
 		return StageBegin, fmt.Sprintf("candidate %s is not eligible for promotion: %s", f.To, why)
 	}
 	if !candidate.MasterLinkUp {

@@ -107,6 +107,12 @@ func skippedWrites(v observed.View, was raftfsm.Compatibility, o detector.Observ
 		return skipped, counted // The reading may be older than the record.
 	}
 	resync := o.FullResync
+	if source := resyncedFromReplica(v, o); source != nil {
+		resync = detector.FullResync{} // Only the master is known to have every write.
+		if source.Compatibility.Skipped != raftfsm.SkippedNone {
+			skipped = cmp.Or(skipped, raftfsm.SkippedByEarlierProcess)
+		}
+	}
 	if skipped == raftfsm.SkippedByEarlierProcess && !resync.Done {
 		resync = forcedResync(v, o)
 	}
@@ -119,6 +125,16 @@ func skippedWrites(v observed.View, was raftfsm.Compatibility, o detector.Observ
 		return raftfsm.SkippedByProcess, count
 	}
 	return raftfsm.SkippedNone, count
+}
+
+// resyncedFromReplica returns the other replica from which an instance has received the master's current history
+// in a full resync, or nil. A partial resync would have left a second replication ID.
+func resyncedFromReplica(v observed.View, o detector.Observation) *raftfsm.Instance {
+	source := o.FullResync.Source
+	if source == v.Master.Address || o.Info.SecondOffset > 0 || o.Info.ReplID != v.MasterRecord().ReplID {
+		return nil
+	}
+	return v.Master.InstanceRef(source)
 }
 
 // forcedResync describes the full resync that this leader has forced on a replica's process, in case the probes

@@ -64,7 +64,7 @@ func Reconcile(v observed.View) Plan {
 		}
 		switch {
 		case act == nil:
-		case act.Demote, m.Sync.HasMember(in.Addr), followsIncompleteCopy(v, in.Addr): // replies wait for a member
+		case act.Demote, m.Sync.HasMember(in.Addr): // replies wait for a member
 			r.Actions = append(r.Actions, *act)
 		default:
 			replicas = append(replicas, *act)
@@ -81,14 +81,6 @@ func Reconcile(v observed.View) Plan {
 		r.Actions = nil
 	}
 	return r
-}
-
-// followsIncompleteCopy reports whether the replica at a replicates from another one that has skipped writes. It
-// cannot wait for its turn, because a full resync would pass the gap on without any trace.
-func followsIncompleteCopy(v observed.View, a raftfsm.Addr) bool {
-	i, _ := v.Info(a)
-	source, _ := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	return lineage.FollowsReplica(v, i) && lineage.NeedsFullResync(v, source, nil)
 }
 
 // Demotes reports whether the plan demotes a second master. A demotion is urgent, because every
