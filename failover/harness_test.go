@@ -262,14 +262,6 @@ func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: procedure.BeginCommand("m", fmt.Sprint(s.st.Index()), "", b).GetOp()}
 }
 
-// hold commits that the group is held.
-func (s *scene) hold(step steps.Hold) {
-	s.t.Helper()
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
-		Name: "m", Generation: s.master().Generation, Reason: step.Reason, EmptyMaster: step.EmptyMaster,
-	}}})
-}
-
 // end commits the end of the failover that Next returns.
 func (s *scene) end() steps.End {
 	s.t.Helper()
