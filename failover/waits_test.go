@@ -220,6 +220,9 @@ func forceFailover(c *cluster) string {
 	case failed:
 		return cmp.Or(c.forceBest(c.promotable()), c.forceBest(members), c.forceBest(c.formerMasters()))
 	case m.Sync != nil && head.runID != m.Sync.MasterRunID:
+		if len(members) == 0 && head.keys == 0 && head.refuses(c.servers, c.now) {
+			return c.forceBest(slices.DeleteFunc(c.promotable(), func(r *redis) bool { return !c.maySkipWrites(r) }))
+		}
 		return c.forceBest(members)
 	}
 	return ""
