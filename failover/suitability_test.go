@@ -172,10 +172,17 @@ func restartedReplica(t *testing.T) (*cluster, *detector.Info) {
 	c.pass(15 * time.Second)
 	c.play("B accepts REPLICAOF NO ONE again")
 	i := c.servers[1].info(c.servers, c.now)
-	if !fence.MayForceResync(c.view(), c.servers[1].addr, i) {
+	if !c.mayForceResync(i) {
 		t.Fatal("the replica is not due for a full resync")
 	}
 	return c, i
+}
+
+// mayForceResync asks the rule about the replica of [restartedReplica], without the delay after the last attempt.
+func (c *cluster) mayForceResync(i *detector.Info) bool {
+	v := c.view()
+	v.Memory.Sync.ResyncAt = time.Time{}
+	return fence.MayForceResync(v, c.servers[1].addr, i)
 }
 
 // The offset of a writable replica does not show the writes of its own clients.
@@ -184,7 +191,7 @@ func TestForcedResyncKeepsKeysOfWritableReplica(t *testing.T) {
 	i.Writable = true
 	for keys, want := range map[int64]bool{1000: true, 1010: true, 2000: false} {
 		i.Keys = keys
-		if got := fence.MayForceResync(c.view(), c.servers[1].addr, i); got != want {
+		if got := c.mayForceResync(i); got != want {
 			t.Errorf("with %d keys: got %t, want %t", keys, got, want)
 		}
 	}

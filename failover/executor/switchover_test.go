@@ -292,10 +292,11 @@ func TestSwitchoverWithoutWritePauseIsRetriedOnce(t *testing.T) {
 // none of the old master's data is lost.
 func TestNewLeaderResumesSwitchoverAtEveryFailpoint(t *testing.T) {
 	for _, target := range []procedure.Point{
-		procedure.BeforeFence, procedure.AfterFence, procedure.BeforePause, procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck, procedure.BeforePromote,
-		procedure.AfterPromote, procedure.BeforeSwitch,
-		procedure.AfterSwitch, procedure.BeforeRecord, procedure.AfterRecord, procedure.BeforeMove, procedure.AfterMove, procedure.BeforeSave, procedure.AfterSave, procedure.BeforeRepoint,
-		procedure.AfterRepoint, procedure.BeforeEnd,
+		procedure.BeforeFence, procedure.AfterFence, procedure.BeforePause, procedure.AfterPause,
+		procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck, procedure.BeforePromote,
+		procedure.AfterPromote, procedure.BeforeSwitch, procedure.AfterSwitch, procedure.BeforeRecord,
+		procedure.AfterRecord, procedure.BeforeMove, procedure.AfterMove, procedure.BeforeSave, procedure.AfterSave,
+		procedure.BeforeRepoint, procedure.AfterRepoint, procedure.BeforeEnd,
 	} {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -341,7 +342,8 @@ func TestNewLeaderResumesSwitchoverAtEveryFailpoint(t *testing.T) {
 // and one does.
 func TestMasterIsReplacedIfItDiesDuringASwitchover(t *testing.T) {
 	for _, target := range []procedure.Point{
-		procedure.BeforePause, procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck, procedure.AfterPromote, procedure.AfterSwitch, procedure.BeforeMove,
+		procedure.BeforePause, procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown,
+		procedure.AfterCheck, procedure.AfterPromote, procedure.AfterSwitch, procedure.BeforeMove,
 	} {
 		for _, freeze := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, frozen %v", target, freeze), func(t *testing.T) {
