@@ -33,7 +33,9 @@ func (r FullResync) Next(last, i *Info, at time.Time) FullResync {
 	if r.pending && sameMaster && i.InSync() && i.SecondOffset <= 0 || backlogRestarted(last, i) {
 		r.Done, r.ErrorsSince, r.At, r.Source = true, false, at, masterOf(i)
 	} else if last.ReplID != i.ReplID {
-		r.Source = masterOf(i)
+		// A disconnected replica with a new ID has been made to resync again, and still has the earlier data.
+		awaitsResync := i.Role == raftfsm.RoleReplica && !i.InSync()
+		r.Done, r.Source = r.Done && !awaitsResync, masterOf(i)
 	}
 	r.pending = needsFullResync(i) || r.pending && i.Loading
 	r.ErrorsSince = r.ErrorsSince || HasNewErrorReplies(last.ErrorReplies, i.ErrorReplies)

@@ -56,3 +56,12 @@ func TestFullResyncIsDetectedFromInfo(t *testing.T) {
 		}
 	}
 }
+
+// A forced resync begins with a new replication ID, while the replica still has the data of the earlier one.
+func TestEarlierFullResyncDoesNotCountOnceAnotherIsForced(t *testing.T) {
+	synced := &detector.Info{Role: raftfsm.RoleReplica, ReplID: "master", Offset: 100, MasterLinkUp: true}
+	forced := &detector.Info{Role: raftfsm.RoleReplica, ReplID: "own", ReplID2: "master", Offset: 100}
+	if got := (detector.FullResync{Done: true}).Next(synced, forced, time.Time{}); got.Done {
+		t.Errorf("got %+v; want no finished resync", got)
+	}
+}

@@ -109,7 +109,9 @@ func skippedWrites(v observed.View, was raftfsm.Compatibility, o detector.Observ
 	resync := o.FullResync
 	if source := resyncedFromReplica(v, o); source != nil {
 		resync = detector.FullResync{} // Only the master is known to have every write.
-		if source.Compatibility.Skipped != raftfsm.SkippedNone {
+		// Once the replica is recorded and repointed, its record decides, because the probes can miss the repair.
+		unrecorded := was.RunID != o.Info.RunID || FollowsReplica(v, o.Info)
+		if unrecorded && source.Compatibility.Skipped != raftfsm.SkippedNone {
 			skipped = cmp.Or(skipped, raftfsm.SkippedByEarlierProcess)
 		}
 	}
