@@ -136,19 +136,22 @@ func (c *controlConn) Follow(_ context.Context, a raftfsm.Addr, disconnect bool)
 func (c *controlConn) Demote(_ context.Context, a raftfsm.Addr) (int64, error) {
 	return query(c, func() (int64, error) {
 		c.replicaOf(a, true)
-		if len(c.r.writesUnknownTo(&c.l.c.server(a).data)) == 0 {
-			c.l.c.logf("%s is demoted to a replica of %s, which has all of its writes", c.r.addr, a)
+		if to := c.l.c.master().LatestFailover().To; len(c.r.writesUnknownTo(&c.l.c.server(to).data)) == 0 {
+			c.l.c.logf("%s steps down for %s, which has all of its writes", c.r.addr, to)
 		} else {
-			c.l.c.logf("%s is demoted to a replica of %s, which is missing writes", c.r.addr, a)
+			c.l.c.logf("%s steps down for %s, which is missing writes", c.r.addr, to)
 		}
 		return c.r.offset, nil
 	})
 }
 
+func (c *controlConn) Attach(_ context.Context, a raftfsm.Addr) error {
+	return c.do(func() { c.replicaOf(a, false) })
+}
+
 func (c *controlConn) replicaOf(a raftfsm.Addr, disconnect bool) {
 	c.checkTerm()
-	// An old master that steps down can resync only after the promotion, which has its own check.
-	if to := c.l.c.server(a); to != nil && to.of != c.r.addr && !c.isOvertaken(to) {
+	if to := c.l.c.server(a); to != nil && !c.isOvertaken(to) {
 		c.l.c.checkRepoint(c.r, to)
 	}
 	c.r.follow(a)

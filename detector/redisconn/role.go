@@ -59,6 +59,12 @@ func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (offset int64, err er
 	return offset, err
 }
 
+// Attach points a replica at the master at a. Unlike [Conn.Follow], it never waits for the instance's disk.
+func (c *Conn) Attach(ctx context.Context, a raftfsm.Addr) error {
+	_, _, err := c.transact(ctx, replicaOfStep(a.Host, strconv.Itoa(int(a.Port))))
+	return err
+}
+
 // Follow makes the instance a replica of the master at a. It sends REPLICAOF and CONFIG REWRITE in
 // one MULTI, which also closes normal and Pub/Sub clients if disconnect is true.
 //

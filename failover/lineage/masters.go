@@ -283,6 +283,10 @@ func SteppedDownInAbortedFailover(v observed.View, master *detector.Info) bool {
 	}
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	targetsCandidate := err == nil && at == f.To
+	record := v.MasterRecord()
+	// A safe restart leads to the same address, but with the data of a file.
+	parked := master.ReplicatesFromUnusedAddr() && master.RunID == record.RunID &&
+		record.RoleBefore != raftfsm.RoleMaster
 	keptItsData := observed.IsKnownID(f.OldReplID) && master.ReplID == f.OldReplID && master.Offset >= f.OldOffset
-	return targetsCandidate && keptItsData && !master.SyncInProgress && !master.Loading
+	return (parked || targetsCandidate) && keptItsData && !master.SyncInProgress && !master.Loading
 }

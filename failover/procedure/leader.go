@@ -64,6 +64,7 @@ type Conn interface {
 	KillClient(ctx context.Context, id int64) error
 	KillUser(ctx context.Context, user string) (int64, error)
 	Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error)
+	Attach(ctx context.Context, a raftfsm.Addr) error
 	PauseWrites(ctx context.Context, lease time.Duration) error
 	PauseAndListReceiving(ctx context.Context, lease time.Duration) ([]int64, error)
 	Receiving(ctx context.Context) ([]int64, error)

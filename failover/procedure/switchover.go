@@ -46,6 +46,8 @@ type handover struct {
 	// maxOldOffset is the highest offset that the old master was seen to have. Its current offset
 	// can be lower, if it has resynced from a lagging candidate.
 	maxOldOffset int64
+	// checkedOld is the old master's INFO from the final check, or nil if this attempt has not passed that check.
+	checkedOld *detector.Info
 }
 
 // infoPair holds the INFO of the old master and of the candidate.
@@ -89,7 +91,12 @@ func (x *execution) switchOver(ctx context.Context, m *raftfsm.Master, f *raftfs
 		return x.rollBack(ctx, m, f, h, err.Error())
 	}
 	began := x.clock.Now()
-	if switched, err := x.switchMaster(ctx, f, promoted, h.t); !switched || err != nil {
+	var switched bool
+	x.o.Workers.All(
+		func() { switched, err = x.switchMaster(ctx, f, promoted, h.t) },
+		func() { h.attachOldMaster(ctx) },
+	)
+	if !switched || err != nil {
 		return err
 	}
 	step := h.t.newStep(raftfsm.StepSwitch, f.To, began, "")
@@ -125,6 +132,7 @@ func (x *execution) tryHandOver(
 		candInfo, err = h.proceed(ctx, infoPair{is, candInfo})
 	}
 	if err == nil {
+		h.attachOldMaster(ctx)
 		return h.cand, candInfo
 	}
 	// As a replica, the old master would resync from the candidate. Promote it again, so that it is
@@ -152,7 +160,7 @@ func (h *handover) connect(ctx context.Context) (infoPair, error) {
 	)
 	h.stayedMaster = oldErr == nil && both.old.Role == raftfsm.RoleMaster
 	if candErr != nil {
-		return both, fmt.Errorf("candidate %s cannot be reached: %w", h.f.To, candErr)
+		return both, h.candidateError("cannot be reached", candErr)
 	}
 	if oldErr != nil && !h.isPromoted(both.cand) {
 		return both, fmt.Errorf("master %s cannot be reached: %w", h.f.From, oldErr)
@@ -219,6 +227,7 @@ func (h *handover) proceed(ctx context.Context, both infoPair) (*detector.Info, 
 	}
 	h.t.add(raftfsm.StepCheck, h.f.To, began,
 		fmt.Sprintf("has all of replication history %s up to offset %d", last.old.ReplID, last.old.Offset))
+	h.checkedOld = last.old
 	h.o.OnPoint(AfterCheck)
 	return h.promoteOrConfirm(ctx)
 }
@@ -290,10 +299,12 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	return err
 }
 
-// stepDown pauses writes, waits for the candidate to catch up, and makes the old master
-// a replica of the candidate. It does not lift the pause, even after an error.
+// stepDown pauses writes, waits for the candidate to catch up, and makes the old master a replica of the
+// unused address. It does not lift the pause, even after an error.
+//
+// The old master must not connect to the candidate yet. With I/O threads, Redis 8.8.0 can crash if it is
+// promoted just after a PSYNC.
 func (h *handover) stepDown(ctx context.Context, old *detector.Info) error {
-	to := h.instances.ReplicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.prepareNonMember(ctx); err != nil {
 		return err
 	}
@@ -318,7 +329,7 @@ func (h *handover) stepDown(ctx context.Context, old *detector.Info) error {
 	}
 	within, cancel := h.clock.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
-	had, err := h.old.Demote(within, to)
+	had, err := h.old.Demote(within, raftfsm.QuarantineAddr)
 	h.maxOldOffset = max(h.maxOldOffset, had)
 	h.o.OnPoint(AfterStepDown)
 	_, refused := errors.AsType[redisconn.ReplyError](err)
@@ -387,7 +398,7 @@ func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
 		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
 	if both.cand, err = h.readInfo(ctx, h.cand, h.limits.CandidateExchange); err != nil {
-		return both, fmt.Errorf("candidate %s does not respond: %w", h.f.To, err)
+		return both, h.candidateError("does not respond", err)
 	}
 	return both, nil
 }
@@ -416,7 +427,7 @@ func (h *handover) promoteOrConfirm(ctx context.Context) (*detector.Info, error)
 		defer cancel()
 		c, now, controlErr := h.openControl(again, h.m, h.f.To)
 		if controlErr != nil {
-			return nil, fmt.Errorf("candidate %s was not promoted: %w", h.f.To, err)
+			return nil, h.candidateError("stopped responding during its promotion, and may have crashed", controlErr)
 		}
 		h.cand, info = c, now
 		if !h.isPromoted(now) {
@@ -429,6 +440,30 @@ func (h *handover) promoteOrConfirm(ctx context.Context) (*detector.Info, error)
 		"offset", info.Offset,
 		"second_offset", info.SecondOffset, "took_ms", ms(h.since(began)))
 	return info, nil
+}
+
+// attachOldMaster makes the old master a replica of the promoted candidate, which may reject writes until it has
+// a replica. After a failure, reconciliation does the same a little later.
+func (h *handover) attachOldMaster(ctx context.Context) {
+	if h.checkedOld == nil {
+		return
+	}
+	ctx, cancel := h.clock.WithTimeout(ctx, h.limits.MasterExchange)
+	defer cancel()
+	if err := h.old.Attach(ctx, h.instances.ReplicaOfAddr(ctx, h.m, h.f.To)); err != nil {
+		h.log.Warn("cannot attach the old master to the new one; retrying", "master", h.group.name,
+			"instance", h.f.From.String(), "error", err)
+	}
+}
+
+// candidateError describes a failed exchange with the candidate. If the candidate seems to have died, the
+// error reports that instead of the given symptom.
+func (h *handover) candidateError(symptom string, err error) error {
+	if cause := redisconn.CauseOf(err); cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset {
+		return fmt.Errorf("candidate %s has probably crashed or was stopped (%s); check its log", h.f.To,
+			redisconn.DescribeError(err))
+	}
+	return fmt.Errorf("candidate %s %s: %w", h.f.To, symptom, err)
 }
 
 // unpauseIfMaster lifts the write pause, unless the old master has stepped down.

@@ -41,7 +41,7 @@ replica is alone in its zone. --force overrides only this check, and loses no wr
 Exit codes:
   0    the switchover succeeded, or the requested instance is already the master
   3    the cluster has no leader
-  4    the switchover was refused or rolled back; nothing was changed
+  4    the switchover was refused or rolled back; the master has not changed
   6    the outcome is unknown; check it with sentinelctl operation
   130  the command was interrupted; the switchover continues`,
 		Example: `  # Show which replica would be promoted, and how long writes would pause

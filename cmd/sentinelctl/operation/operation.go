@@ -136,14 +136,14 @@ func preferContextCause(ctx context.Context, err error) error {
 }
 
 // Outcome returns nil if an operation switched the master, and otherwise an error with the right
-// exit code. A switchover that was rolled back changed nothing, so it counts as a refusal.
+// exit code. A switchover that was rolled back leaves the master in place, so it counts as a refusal.
 func Outcome(f *sentinelv1.Failover) error {
 	planned := f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED
 	switch {
 	case f.GetSwitched():
 		return nil
 	case planned && f.GetOutcome() == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED:
-		return exit.With(exit.Refused, fmt.Errorf("rolled back, nothing was changed: %s", f.GetEndReason()))
+		return exit.With(exit.Refused, fmt.Errorf("rolled back, the master has not changed: %s", f.GetEndReason()))
 	case planned:
 		return exit.Failedf("the switchover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()),
 			f.GetEndReason())
