@@ -210,11 +210,11 @@ func (s *adminService) ExplainMaster(
 	}, nil
 }
 
-// predictedCandidates converts candidates of the prediction x for m, and adds their zones and harms.
+// predictedCandidates converts candidates of the prediction x for m, and adds the fields of predictions.
 func predictedCandidates(m *raftfsm.Master, x Explanation, candidates []raftfsm.Candidate) []*sentinelv1.Candidate {
 	out := candidateMessages(candidates)
 	for i, c := range candidates {
-		out[i].Zone = m.ZoneOf(c.Addr)
+		out[i].Zone, out[i].Saving = m.ZoneOf(c.Addr), slices.Contains(x.Saving, c.Addr)
 		for _, h := range x.Harms[c.Addr] {
 			out[i].Harms = append(out[i].Harms, &sentinelv1.Harm{Code: h.Code, Detail: h.Detail})
 		}

@@ -46,7 +46,6 @@ var blockerRules = map[string]blockerRule{
 	failover.BlockBackoff:          {transient: true},
 	failover.BlockWaiting:          {transient: true},
 	failover.BlockVotesUnconfirmed: {transient: true},
-	failover.BlockSaving:           {transient: true},
 
 	failover.BlockNoReplica:     {finding: "no_replica", whileDown: true},
 	failover.BlockHistory:       {finding: "no_promotable", whileDown: true},

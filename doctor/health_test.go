@@ -203,7 +203,6 @@ func TestBlockersAreTranslatedToFindings(t *testing.T) {
 		failover.BlockBackoff:          {whileUp: blocked + "~"},
 		failover.BlockWaiting:          {whileUp: blocked + "~"},
 		failover.BlockVotesUnconfirmed: {whileUp: blocked + "~"},
-		failover.BlockSaving:           {whileUp: blocked + "~"},
 		failover.BlockCrossZone:        {whileUp: blocked},
 		failover.BlockFeatureLevel:     {whileUp: blocked},
 		failover.BlockNotProbed:        {whileUp: blocked},

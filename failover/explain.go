@@ -24,6 +24,8 @@ type Explanation struct {
 	// Harms has the problems that clients would have after a switchover to each replica. It omits
 	// replicas that could not be compared with the master.
 	Harms map[raftfsm.Addr][]candidates.Harm
+	// Saving lists the replicas that have a [candidates.SavingReason].
+	Saving []raftfsm.Addr
 	// OnlyUnsuitable has the result of [candidates.OnlyUnsuitableAfter] for each replica for which it is not "".
 	OnlyUnsuitable map[raftfsm.Addr]string
 	// Loss estimates what a failover would lose now. It is a lower bound or unknown, and never
@@ -54,6 +56,11 @@ func Explain(v observed.View) Explanation {
 	}
 	e.Warnings = append(e.Warnings, r.Warnings...)
 	e.Loss, e.Harms, e.OnlyUnsuitable = lossOf(e.Choice), harmsOfReplicas(v), onlyUnsuitableAfter(v)
+	for _, a := range v.ReplicaAddrs() {
+		if candidates.SavingReason(v, a) != "" {
+			e.Saving = append(e.Saving, a)
+		}
+	}
 	if o, ok := v.Observe(v.Master.Address); ok && o.Info != nil {
 		e.MasterAgeMs = v.Now.Sub(o.InfoAt).Milliseconds()
 	}

@@ -142,7 +142,7 @@ func TestExplainReportsBlockerCodes(t *testing.T) {
 		{"one replica is saving, the other is ineligible", 2, func(s *scene) {
 			info(3, func(i *detector.Info) { i.MasterLinkUp = false })(s)
 			info(2, func(i *detector.Info) { i.Saving = true })(s)
-		}, nil, list{"saving"}},
+		}, nil, nil},
 		{"the replica is saving and also lags", 1, func(s *scene) {
 			info(1, func(i *detector.Info) { i.Offset += 64<<20 + 1 })(s)
 			info(2, func(i *detector.Info) { i.Saving = true })(s)

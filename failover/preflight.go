@@ -28,7 +28,6 @@ const (
 	BlockNoGoodReplica    = "no_good_replica"   // no replica can be promoted
 	BlockNoSyncReplica    = "no_sync_replica"   // no member of the in-sync set can be promoted
 	BlockCrossZone        = "cross_zone"        // only an operator may promote a replica
-	BlockSaving           = "saving"            // a replica is eligible after its save
 	BlockSyncing          = "syncing"           // a replica is eligible after its resync
 	BlockHistory          = "lineage"           // all replicas have another history
 	BlockReplication      = "replication"       // a replica is disconnected or lagging
@@ -156,7 +155,7 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 }
 
 // noCandidateBlockers returns one blocker that explains why a selection has no replica to promote,
-// or nil if it has one. A temporary obstacle, such as a save or a resync, determines the code if
+// or nil if it has one. A temporary obstacle, such as a resync, determines the code if
 // there is one.
 func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.Addr) []Blocker {
 	_, member := v.Master.Instance(to)
@@ -172,9 +171,6 @@ func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.A
 	var why []string
 	for _, c := range sel.Candidates {
 		switch {
-		case c.Rejection == candidates.RejectSaving:
-			code = BlockSaving
-		case code == BlockSaving:
 		case c.Rejection == candidates.RejectSyncing || c.Rejection == candidates.RejectLoading:
 			code = BlockSyncing
 		case c.Rejection != candidates.RejectHistory && code != BlockSyncing:

@@ -185,7 +185,7 @@ func (d *Drain) switchOver(
 }
 
 // beginBestSwitchover starts a switchover to the best replica outside the scope, and returns that
-// replica. A promotable replica can still be rejected, for example because it is saving its data, lags
+// replica. A promotable replica can still be rejected, for example because it lags
 // too much or would harm clients, so the replicas are tried in order. If all are rejected, the error is
 // that of the best replica. A replica in a drained zone is never chosen.
 func (d *Drain) beginBestSwitchover(

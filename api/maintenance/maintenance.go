@@ -213,15 +213,15 @@ func Expiry(reason string, durationMs int64) (int64, error) {
 }
 
 // PromotableReplicas returns the replicas of a master that the leader currently considers eligible
-// for promotion, best first. If the group has zones, the order is that of a switchover, in which a
-// zone outranks the offset.
+// for promotion, best first. If the group has zones or a replica is saving, the order is that of a
+// switchover, in which both outrank the offset.
 func (mm *Manager) PromotableReplicas(ctx context.Context, name string) ([]raftfsm.Addr, error) {
 	x, err := mm.Explainer.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name})
 	if err != nil {
 		return nil, err
 	}
 	ranked := slices.Clone(x.GetCandidates())
-	if x.GetZone() != "" || x.GetHomeZone() != "" {
+	if x.GetZone() != "" || x.GetHomeZone() != "" || slices.ContainsFunc(ranked, (*sentinelv1.Candidate).GetSaving) {
 		rank := func(c *sentinelv1.Candidate) int {
 			return slices.IndexFunc(x.GetPlannedCandidates(), func(planned *sentinelv1.Candidate) bool {
 				return proto.Equal(planned.GetAddress(), c.GetAddress())

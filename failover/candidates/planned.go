@@ -17,12 +17,11 @@ const maxSwitchoverLag = 64 << 20
 
 // CheckPlanned returns the rejection code and the explanation if a replica cannot be promoted in a
 // switchover. The code is "" if it can. In addition to the checks of every failover, the replica
-// must be connected to the master, have little lag, be close enough for [MaxPause], be able to keep a
-// member of its in-sync set in strict mode, and not be saving its data. Saving is checked last, because
-// it is the only obstacle that goes away without intervention.
+// must be connected to the master, have little lag, be close enough for [MaxPause], and be able to keep a
+// member of its in-sync set in strict mode.
 func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	code, detail = checkHandover(v, in, o)
-	if why := noMemberReason(v, in.Addr); why != "" && (code == "" || code == RejectSaving) {
+	if why := noMemberReason(v, in.Addr); why != "" && code == "" {
 		return RejectNoMember, why
 	}
 	return code, detail
@@ -75,13 +74,19 @@ func checkHandover(v observed.View, in raftfsm.Instance, o detector.Observation)
 	if why := RouteOf(v.Master, master, o).TooFarReason(); why != "" {
 		return RejectTooFar, why
 	}
-	if o.Info.Saving {
-		return RejectSaving, "it is saving an RDB file, which could stall it; wait for the save to finish"
-	}
-	if o.Info.Rewriting {
-		return RejectSaving, "it is rewriting its AOF, which could stall it; wait for the rewrite to finish"
-	}
 	return "", ""
+}
+
+// SavingReason describes the background save that could stall the replica at a, or returns "" if there is none.
+func SavingReason(v observed.View, a raftfsm.Addr) string {
+	switch i, _ := v.Info(a); {
+	case i == nil:
+	case i.Saving:
+		return "it is saving an RDB file, which could stall it"
+	case i.Rewriting:
+		return "it is rewriting its AOF, which could stall it"
+	}
+	return ""
 }
 
 // CaughtUp reports whether the candidate has every byte that the old master has. This proves that

@@ -31,7 +31,7 @@ const (
 	RejectLag          = "lag"           // switchover only: its replication lag is too high
 	RejectTooFar       = "too-far"       // switchover only: the write pause would be too long
 	RejectNoMember     = "no-member"     // switchover only: its in-sync set could keep no (suitable) member
-	RejectSaving       = "saving"        // switchover only: it is writing its data to disk
+	RejectSaving       = "saving"        // failback only: it is writing its data to disk
 	RejectHarmful      = "harmful"       // failback and harmless switchover only: it has [Harms]
 )
 

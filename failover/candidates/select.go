@@ -61,6 +61,9 @@ type contender struct {
 	ranksAsMember bool
 	// zone ranks after the offset. plannedZone ranks before it, and is only set in a switchover.
 	zone, plannedZone zoneRank
+	// saving is the [SavingReason] in a switchover. It ranks before the offset, which only reflects the moment
+	// of the reading then.
+	saving string
 	// keepsUp is set in a prediction if the replica is expected to have all writes. Offsets are then
 	// not compared.
 	keepsUp bool
@@ -220,7 +223,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	}
 	out.ranksAsMember = out.syncMember
 	if planned {
-		out.plannedZone, out.harms = out.zone, Harms(v, in.Addr)
+		out.plannedZone, out.harms, out.saving = out.zone, Harms(v, in.Addr), SavingReason(v, in.Addr)
 	}
 	return out
 }
@@ -286,6 +289,7 @@ func compareContenders(a, b contender) int {
 		cmp.Compare(b.keys, a.keys),
 		cmp.Compare(a.Priority, b.Priority),
 		cmp.Compare(a.plannedZone, b.plannedZone),
+		compareBool(a.saving != "", b.saving != ""),
 		compareOffsets(a, b),
 		cmp.Compare(a.zone, b.zone),
 		cmp.Compare(a.RunID, b.RunID),
@@ -350,6 +354,8 @@ func outrankedReason(best, c contender) string {
 			best.Priority)
 	case c.plannedZone != best.plannedZone:
 		return zoneReason(best, c)
+	case c.saving != "" && best.saving == "":
+		return c.saving
 	case compareOffsets(best, c) != 0:
 		return offsetReason(best, c)
 	case c.zone != best.zone:

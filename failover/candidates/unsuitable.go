@@ -43,13 +43,16 @@ func OnlyUnsuitableAfter(v observed.View, to raftfsm.Addr) string {
 }
 
 // CheckFailback is [CheckHarmless] for a failback. It also rejects a replica that would have only unsuitable
-// replicas, because no operator is there to upgrade them.
+// replicas, because no operator is there to upgrade them. A failback is not urgent, so it waits for a save.
 func CheckFailback(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if code, detail = CheckHarmless(v, in, o); code != "" {
 		return code, detail
 	}
 	if why := OnlyUnsuitableAfter(v, in.Addr); why != "" {
 		return RejectNoMember, "none of its replicas could be promoted automatically (" + why + ")"
+	}
+	if why := SavingReason(v, in.Addr); why != "" {
+		return RejectSaving, why
 	}
 	return "", detail
 }

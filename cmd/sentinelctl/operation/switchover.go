@@ -47,6 +47,9 @@ func (t *Tracker) AwaitInSync(
 				return poll.NotYet("replica %s of %s: %s; see sentinelctl explain %s", at, name,
 					render.RejectionReason(c), text.Args(name))
 			}
+			if c.GetSaving() && !hidesLink {
+				return poll.NotYet("replica %s of %s is saving its data to disk", at, name)
+			}
 			if goal < 0 && c.GetBehindBytes() >= 0 {
 				goal = c.GetOffsetBytes() + c.GetBehindBytes()
 			}

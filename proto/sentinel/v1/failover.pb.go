@@ -652,7 +652,9 @@ type Candidate struct {
 	Zone string `protobuf:"bytes,11,opt,name=zone,proto3" json:"zone,omitempty"`
 	// The problems that clients would have if this replica replaced the master. Only set in predictions, and only if the
 	// settings of both instances could be read.
-	Harms         []*Harm `protobuf:"bytes,12,rep,name=harms,proto3" json:"harms,omitempty"`
+	Harms []*Harm `protobuf:"bytes,12,rep,name=harms,proto3" json:"harms,omitempty"`
+	// The replica is writing an RDB file or rewriting its AOF. Only set in predictions.
+	Saving        bool `protobuf:"varint,13,opt,name=saving,proto3" json:"saving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,6 +771,13 @@ func (x *Candidate) GetHarms() []*Harm {
 		return x.Harms
 	}
 	return nil
+}
+
+func (x *Candidate) GetSaving() bool {
+	if x != nil {
+		return x.Saving
+	}
+	return false
 }
 
 // Harm is a problem that clients would have after a promotion, and do not have with the current master.
@@ -958,7 +967,7 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x05cause\x18\x02 \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12;\n" +
 	"\vreported_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"reportedAt\"\xf3\x02\n" +
+	"reportedAt\"\x8b\x03\n" +
 	"\tCandidate\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x16\n" +
 	"\x06chosen\x18\x02 \x01(\bR\x06chosen\x12\x1c\n" +
@@ -972,7 +981,8 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\tbehind_ms\x18\n" +
 	" \x01(\x03R\bbehindMs\x12\x12\n" +
 	"\x04zone\x18\v \x01(\tR\x04zone\x12'\n" +
-	"\x05harms\x18\f \x03(\v2\x11.sentinel.v1.HarmR\x05harms\"2\n" +
+	"\x05harms\x18\f \x03(\v2\x11.sentinel.v1.HarmR\x05harms\x12\x16\n" +
+	"\x06saving\x18\r \x01(\bR\x06saving\"2\n" +
 	"\x04Harm\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"\x92\x01\n" +
