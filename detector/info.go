@@ -106,6 +106,7 @@ func ParseInfo(text []byte) (*Info, error) {
 		i.Size -= i.StatisticsSize
 	}
 	i.AOF, i.AOFComplete = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed
+	i.SaveFailed = kept.writeFailed
 	i.Saved = kept.backgroundSave || kept.saves > 0 || kept.lastSaveIsAfterStart(i.Uptime)
 	i.Untouched = kept.hasNoWrites(i.Saved && i.Keys > 0)
 	i.LastSave, i.LoadedKeys = kept.lastSave, max(0, kept.loadedKeys)

@@ -115,6 +115,10 @@ func (o *Observation) Untouched() bool {
 // IsVolatile reports whether the instance is known to have neither an AOF nor save points.
 func (o *Observation) IsVolatile() bool { return o.Info != nil && !o.Info.AOF && o.SavesNothing }
 
+// CannotSave reports whether the instance rejects writes with MISCONF. It counts as down after down-after,
+// but still accepts INFO and REPLICAOF.
+func (o *Observation) CannotSave() bool { return o.Refusal == ReplyMisconf }
+
 // ReadSinceOutage reports whether there is an INFO from after the instance's last outage. An earlier
 // INFO may come from a process that has exited.
 func (o *Observation) ReadSinceOutage() bool { return o.Info != nil && o.InfoAt.After(o.Outage.Last) }
@@ -216,6 +220,9 @@ type Info struct {
 	// or scheduled.
 	Saving    bool
 	Rewriting bool
+	// SaveFailed is true if the last RDB save or the last write to the AOF failed. Whether the instance rejects
+	// writes for that reason depends on its settings: see [Observation.CannotSave].
+	SaveFailed bool
 	// AOF is true if the append-only file is enabled, and AOFComplete if the file also contains the
 	// whole dataset.
 	AOF         bool

@@ -6,6 +6,8 @@ import "time"
 type persistence struct {
 	// aof is true if the AOF is enabled, and aofFailed if its last rewrite or write failed.
 	aof, aofFailed bool
+	// writeFailed is true if the last RDB save or the last write to the AOF failed.
+	writeFailed bool
 	// aofSize is the current size of the AOF, and aofBaseSize is its size at startup or after the
 	// last rewrite. changes counts the changes since the last RDB save. Each is -1 if it is
 	// unknown.
@@ -28,8 +30,14 @@ func (p *persistence) setField(name, value []byte) bool {
 	switch string(name) {
 	case "aof_enabled":
 		p.aof = string(value) == "1"
-	case "aof_last_bgrewrite_status", "aof_last_write_status":
+	case "aof_last_bgrewrite_status":
 		p.aofFailed = p.aofFailed || string(value) != "ok"
+	case "aof_last_write_status":
+		if string(value) != "ok" {
+			p.aofFailed, p.writeFailed = true, true
+		}
+	case "rdb_last_bgsave_status":
+		p.writeFailed = p.writeFailed || string(value) != "ok"
 	case "aof_current_size":
 		p.aofSize = parseNumber(value, -1)
 	case "aof_base_size":

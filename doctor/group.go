@@ -282,17 +282,27 @@ func checkPermissions(rep *reporter, g Group, in Instance) {
 	// Redis returns the same error for every command, so the first line is enough.
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); {
 	case strings.Contains(why, "MISCONF"):
-		reportSaveFailure(rep, in.Addr)
+		reportSaveFailure(rep, in.Addr, in.Role, false)
 	case why != "":
 		rep.addForInstance(in.Addr, "rights_unknown", "could not be checked for ACL permissions: %s", why)
 	}
 }
 
-// reportSaveFailure reports a Redis instance that cannot save its data, and therefore rejects
-// writes with MISCONF. For a replica, the finding's effect applies only after a failover.
-func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
-	if f := rep.addForInstance(a, "saving_fails",
-		"cannot save its data and rejects writes (MISCONF)"); a != rep.master.Address {
+// reportSaveFailure reports a Redis instance that cannot save its data, and therefore rejects writes with
+// MISCONF. role is the role that it reports, and parked is true for a replica of the unused address.
+func reportSaveFailure(rep *reporter, a raftfsm.Addr, role raftfsm.Role, parked bool) {
+	f := rep.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)")
+	switch {
+	case a == rep.master.Address:
+	case role == raftfsm.RoleMaster:
+		f.Effect = effectSomeClients
+	case parked && !rep.master.Quarantined(a):
+		f.Effect = effectNoFailover
+		f.Text += "; until it can, it waits as a replica of the unused address " + raftfsm.QuarantineAddr.String()
+		f.setAdvice("free disk space, or fix the cause that the instance's log names. Then start a save. "+
+			"The instance replicates from the master again once a save has succeeded",
+			rep.expand(a, "{redis-cli} BGSAVE"))
+	default:
 		f.Effect = effectAfterFailover
 	}
 }

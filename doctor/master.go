@@ -236,16 +236,17 @@ func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time
 // w.Ready must not be nil.
 func checkProbedInstances(rep *reporter, w MasterView) {
 	m := w.Master
-	if w.Seen(m.Address).Refusal == detector.ReplyMisconf {
-		reportSaveFailure(rep, m.Address)
+	if o := w.Seen(m.Address); o.CannotSave() {
+		reportSaveFailure(rep, m.Address, raftfsm.RoleMaster, false)
 	}
 	for _, in := range m.Instances {
 		if in.Addr == m.Address || in.Maintenance != nil {
 			continue
 		}
 		switch o := w.Seen(in.Addr); {
-		case o.Down && o.Refusal == detector.ReplyMisconf:
-			reportSaveFailure(rep, in.Addr)
+		case o.CannotSave():
+			i := cmp.Or(o.Info, &detector.Info{})
+			reportSaveFailure(rep, in.Addr, i.Role, i.ReplicatesFromUnusedAddr())
 		case o.Down && in.RunID == "" && w.mayHideProxiedReplica(in): // checkProxiedReplicas reports it.
 		case o.Down && raftfsm.CountsAsDown(o.Cause):
 			f := rep.addVerbatim(in.Addr, "instance_silent", "master %s: replica %s is down: %s", m.Name, in.Addr,

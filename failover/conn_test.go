@@ -96,6 +96,10 @@ func (c *controlConn) info() (*detector.Info, error) {
 
 func (c *controlConn) Info(context.Context) (*detector.Info, error) { return query(c, c.info) }
 
+func (c *controlConn) Ping(context.Context) (detector.ReplyClass, error) {
+	return query(c, func() (detector.ReplyClass, error) { return c.r.pingReply(), nil })
+}
+
 func (c *controlConn) SetName(_ context.Context, name string) error {
 	return c.do(func() { c.r.controls[c.id] = name })
 }
@@ -153,6 +157,9 @@ func (c *controlConn) replicaOf(a raftfsm.Addr, disconnect bool) {
 	c.checkTerm()
 	if to := c.l.c.server(a); to != nil && !c.isOvertaken(to) {
 		c.l.c.checkRepoint(c.r, to)
+	}
+	if c.r.cannotSave && a != unusedAddr {
+		c.l.c.t.Fatalf("%s is made to replicate although it cannot save", c.r.addr)
 	}
 	c.r.follow(a)
 	if disconnect {

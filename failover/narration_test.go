@@ -106,6 +106,8 @@ func (c *cluster) narrateReplicaOf(step steps.Step, a, to raftfsm.Addr) {
 		if to != raftfsm.QuarantineAddr {
 			i := slices.IndexFunc(step.Actions, func(f steps.Follow) bool { return f.Addr == a })
 			c.logf("%s is repointed to %s: %s", a, to, step.Actions[i].Reason)
+		} else if c.server(a).cannotSave {
+			c.logf("%s is parked on the unused address", a)
 		}
 	case steps.Isolate:
 		if c.master().Quarantined(a) {

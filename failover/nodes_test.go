@@ -58,7 +58,7 @@ func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
 // probe probes one instance from this node.
 func (n *node) probe(r *redis, c *cluster) {
 	o := n.obs[r.addr]
-	o.Addr, o.LatestCause = r.addr, 0
+	o.Addr, o.LatestCause, o.Refusal = r.addr, 0, detector.ReplyNone
 	refused := !r.up && c.reachesHost(n, r)
 	if refused {
 		o.LatestCause = raftfsm.CauseRefused
@@ -98,6 +98,12 @@ func (n *node) probe(r *redis, c *cluster) {
 	back := !o.Connected || o.Info == nil || o.Info.RunID != r.runID
 	o.Connected, o.Down, o.Cause, o.LastPingSent, o.LastReply, o.LastAnyReply = true, false, 0,
 		time.Time{}, c.now, c.now
+	if was := n.obs[r.addr]; r.cannotSave {
+		o.Refusal, o.LastReply, o.LastPong = detector.ReplyMisconf, was.LastReply, was.LastPong
+		if downAt := later(o.LastReply, n.began).Add(c.master().Options.DownAfter); !c.now.Before(downAt) {
+			o.Down, o.DownSince, o.Cause = true, downAt, raftfsm.CauseError
+		}
+	}
 	o.Outage = n.tracks[r.addr].Outage()
 	o.Rebooted = r.loads(c.now) && r.starts > 1
 	limit := c.master().Options.MasterRebootDownAfter
@@ -153,7 +159,8 @@ func (n *node) track(r *redis, c *cluster) {
 	case r.loads(c.now):
 		t.RecordReply(c.now, detector.ProbePing, detector.ReplyLoading)
 	default:
-		t.RecordReply(c.now, detector.ProbePing, detector.ReplyPong)
+		t.RecordSent(c.now)
+		t.RecordReply(c.now, detector.ProbePing, r.pingReply())
 	}
 	t.UpdateDownState(c.now, detector.Limits{DownAfter: c.master().Options.DownAfter})
 }

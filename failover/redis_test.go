@@ -95,6 +95,8 @@ type redis struct {
 	pausedUntil time.Time
 
 	saving, rewriting bool
+	// cannotSave is set while the process rejects writes with MISCONF.
+	cannotSave bool
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
 	denied                   []string
@@ -118,6 +120,13 @@ func (r *redis) loads(now time.Time) bool { return now.Before(r.loaded) }
 
 func (r *redis) isPaused(now time.Time) bool { return now.Before(r.pausedUntil) }
 
+func (r *redis) pingReply() detector.ReplyClass {
+	if r.cannotSave {
+		return detector.ReplyMisconf
+	}
+	return detector.ReplyPong
+}
+
 func (r *redis) newClientID() int64 {
 	r.clients++
 	return r.clients
@@ -135,6 +144,7 @@ func (r *redis) start(now time.Time) {
 		r.exiting(r)
 	}
 	r.starts++
+	r.cannotSave = false
 	r.controls, r.pausedUntil = map[int64]string{}, time.Time{}
 	r.formerRunID, r.hadID, r.hadOffset = r.runID, r.id, r.offset
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
@@ -418,7 +428,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		ReplID: r.id, ReplID2: r.former, SecondOffset: r.formerEnd, Offset: r.offset, Priority: r.priority,
 		MasterLinkDown: -1, MasterLastIO: -1,
 		FailoverState: r.moves, Loading: r.loads(now), Saving: r.saving, Rewriting: r.rewriting,
-		LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
+		LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0, SaveFailed: r.cannotSave,
 	}
 	i.HasRDB = r.rdb != nil && !r.empty && detector.IsRedis7OrLater(r.version)
 	if i.HasRDB {

@@ -139,6 +139,7 @@ var rules = []func(observed.View) steps.Step{
 	confirmState,
 	// Clients of the old master are waiting for the new one.
 	moveClients,
+	topology.ParkIfUnableToSave,
 	// This repoints the replicas, and then ends the failover.
 	reconcileReplicas,
 	// A failover may be due soon.

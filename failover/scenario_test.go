@@ -227,6 +227,8 @@ var events = []event{
 	{form("I receives FLUSHALL"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
 	{form("I publishes a message"), func(_ *cluster, w eventArgs) { w.redis(0).offset += 37 }},
 	{form("I saves an RDB file"), func(_ *cluster, w eventArgs) { w.redis(0).save() }},
+	{form("I cannot save"), func(_ *cluster, w eventArgs) { w.redis(0).cannotSave = true }},
+	{form("I can save again"), func(_ *cluster, w eventArgs) { w.redis(0).cannotSave = false }},
 	{form("I starts saving an RDB file"), func(_ *cluster, w eventArgs) { w.redis(0).saving = true }},
 	{form("I starts rewriting its AOF"), func(_ *cluster, w eventArgs) { w.redis(0).rewriting = true }},
 	{form("I cannot connect to its master"), func(_ *cluster, w eventArgs) { w.redis(0).linkRefused = true }},

@@ -24,11 +24,12 @@ const (
 
 // chooseProbe chooses whether the next probe is PING or INFO. It chooses INFO if one is due or was
 // requested, or if a failover may be near, and then clears the request. While PING is failing,
-// every other probe is a PING regardless, because INFO cannot show a recovery. The caller holds mu.
+// or the last save has failed, every other probe is a PING regardless, because INFO does not show whether
+// the instance rejects writes. The caller holds mu.
 func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 	deciding := w.failoverMayBeNear(now)
-	// While PING fails, send PING every other time, because INFO cannot show a recovery.
-	if w.forcedPing = w.track.PingFailing() && !w.forcedPing; w.forcedPing {
+	mayRejectWrites := w.info != nil && w.info.SaveFailed
+	if w.forcedPing = (w.track.PingFailing() || mayRejectWrites) && !w.forcedPing; w.forcedPing {
 		return detector.ProbePing
 	}
 	if !w.infoRequested && !deciding && now.Add(w.period()/2).Before(w.infoDue) {

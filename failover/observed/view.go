@@ -51,6 +51,17 @@ type View struct {
 	Memory          Memory
 }
 
+// WithInstanceUp returns a view in which this node does not consider the instance at a down.
+func (v View) WithInstanceUp(a raftfsm.Addr) View {
+	observe := v.Observe
+	v.Observe = func(of raftfsm.Addr) (detector.Observation, bool) {
+		o, ok := observe(of)
+		o.Down = o.Down && of != a
+		return o, ok
+	}
+	return v
+}
+
 // MasterRecord returns the state's record of the committed master.
 func (v View) MasterRecord() raftfsm.Instance {
 	in, _ := v.Master.Instance(v.Master.Address)

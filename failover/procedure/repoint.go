@@ -3,6 +3,7 @@ package procedure
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -140,6 +141,12 @@ func (x *execution) repointOnConn(
 			"repl_id", info.ReplID, "repl_id2", info.ReplID2, "run_id", info.RunID)
 	}
 	to := x.instances.ReplicaOfAddr(ctx, m, m.Address)
+	switch err := x.checkCanSave(ctx, act.Addr, c, info); {
+	case errors.Is(err, errCannotSave) && (order.Quarantine != nil || !info.ReplicatesFromUnusedAddr()):
+		to, o.isolated, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; "+err.Error()
+	case err != nil:
+		return repointResult{err: err}
+	}
 	o.began = x.clock.Now()
 	x.o.OnPoint(before)
 	if err := ctx.Err(); err != nil {

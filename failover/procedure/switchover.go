@@ -450,8 +450,12 @@ func (h *handover) attachOldMaster(ctx context.Context) {
 	}
 	ctx, cancel := h.clock.WithTimeout(ctx, h.limits.MasterExchange)
 	defer cancel()
-	if err := h.old.Attach(ctx, h.instances.ReplicaOfAddr(ctx, h.m, h.f.To)); err != nil {
-		h.log.Warn("cannot attach the old master to the new one; retrying", "master", h.group.name,
+	err := h.checkCanSave(ctx, h.f.From, h.old, h.checkedOld)
+	if err == nil {
+		err = h.old.Attach(ctx, h.instances.ReplicaOfAddr(ctx, h.m, h.f.To))
+	}
+	if err != nil {
+		h.log.Warn("cannot attach the old master to the new one yet", "master", h.group.name,
 			"instance", h.f.From.String(), "error", err)
 	}
 }

@@ -123,6 +123,9 @@ func (r *Plan) planInstance(
 		r.Following = append(r.Following, in.Addr)
 		return nil, false
 	}
+	if o, _ := v.Observe(in.Addr); o.CannotSave() {
+		return nil, false
+	}
 	r.Done = false
 	repointedLately, syncing := repointedRecently(v, in.Addr), i.SyncInProgress ||
 		(i.Loading && i.Role == raftfsm.RoleReplica)
@@ -332,6 +335,7 @@ type Action struct {
 // INFO and the master's. The result is zero if no command may be sent. The step calls it
 // immediately before it sends the command.
 func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action {
+	v = v.WithInstanceUp(a) // It responds to INFO, even if it fails its probes.
 	if reason := ReattachReason(v, a, i, master); reason != "" {
 		return Action{Reason: reason}
 	}
