@@ -63,6 +63,9 @@ func checkWritePause(rep *reporter, m *raftfsm.Master, in Instance) {
 			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
 				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
 		}
+		if !rep.master.PausedOrHeld() {
+			advice += ". The leader cancels the command after failover-timeout, if it has the ACL permission +failover"
+		}
 		rep.addForInstance(in.Addr, "writes_blocked",
 			"blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
 			setAdvice(advice, rep.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))

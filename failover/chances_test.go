@@ -25,7 +25,7 @@ func isDown(_ *cluster, w eventArgs) bool { r := w.redis(0); return !r.up && !r.
 
 func isMaster(c *cluster, w eventArgs) bool {
 	r := w.redis(0)
-	return r.responds() && !r.loads(c.now) && !r.isPaused(c.now) && r.role == raftfsm.RoleMaster
+	return r.responds() && !r.loads(c.now) && !r.isPaused(c.now) && !r.cannotSave && r.role == raftfsm.RoleMaster
 }
 
 func hasNoReplica(c *cluster, w eventArgs) bool {
@@ -194,7 +194,7 @@ func withPatterns(all []chance) []chance {
 
 // can reports whether an event of a schedule makes sense at this moment.
 func (c *cluster) can(line string) bool {
-	for _, x := range slices.Concat(chances, restoreChances) {
+	for _, x := range slices.Concat(chances, restoreChances, blockingChances) {
 		if m := x.form.FindStringSubmatch(line); m != nil {
 			return x.can(c, eventArgs{c, m[1:]})
 		}

@@ -230,6 +230,7 @@ func (c *cluster) hasLeader() bool { return !c.leaderless && 2*len(c.v.Reachable
 
 // replicate brings every replica up to date with its master.
 func (c *cluster) replicate() {
+	c.continueFailoverCommands()
 	c.updateLedger()
 	defer c.checkResyncs()
 	for _, r := range c.servers {

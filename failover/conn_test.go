@@ -117,6 +117,9 @@ func (c *controlConn) Promote(context.Context) (*detector.Info, error) {
 		if c.r.unfit {
 			return nil, errUnfit
 		}
+		if c.r.moves != noFailover {
+			return nil, errFailingOver
+		}
 		c.checkTerm()
 		c.l.c.checkPromotion(c.r)
 		if step, reappoints := c.l.step.(steps.Reappoint); reappoints {
@@ -127,8 +130,19 @@ func (c *controlConn) Promote(context.Context) (*detector.Info, error) {
 	})
 }
 
+func (c *controlConn) AbortFailover(context.Context) error {
+	return c.do(func() {
+		c.checkTerm()
+		c.l.c.logf("the FAILOVER command of %s is aborted", c.r.addr)
+		c.r.abortFailover()
+	})
+}
+
 func (c *controlConn) Follow(_ context.Context, a raftfsm.Addr, disconnect bool) (had int64, _, err error) {
 	had, err = query(c, func() (int64, error) {
+		if c.r.moves != noFailover {
+			c.r.abortFailover()
+		}
 		c.replicaOf(a, disconnect)
 		c.r.rewrite()
 		c.l.c.narrateReplicaOf(c.l.step, c.r.addr, a)

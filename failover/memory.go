@@ -46,6 +46,7 @@ func rememberMaster(v observed.View) observed.Master {
 	mem.ReplicaSince = observed.TrueSince(v.MasterIsReplica(), mem.ReplicaSince, v.Now)
 	mem.MinoritySince = observed.TrueSince(inMinority(v, v.Master.Address) && !v.Master.IsODown(),
 		mem.MinoritySince, v.Now)
+	mem.FailoverCommandSince = observed.TrueSince(runsFailoverCommand(v), mem.FailoverCommandSince, v.Now)
 	mem.Absence = rememberAbsence(v, mem.Absence)
 	return mem
 }

@@ -56,10 +56,6 @@ const (
 	BlockMasterBusy       = "master_busy"       // the master is running Redis's FAILOVER
 )
 
-// noFailover is the master_failover_state of a master that is not running a FAILOVER command. Redis
-// before 6.2 does not report the field.
-const noFailover = "no-failover"
-
 // Preflight checks whether a switchover can begin now. It returns the selection of the replica, and
 // the blockers, which are empty if it can. If to is not zero, only that replica may be chosen.
 func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
@@ -145,7 +141,7 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 			BlockMasterDown,
 			fmt.Sprintf("master %s was restarted, so it may be missing acknowledged writes", m.Address),
 		}, true
-	case o.Info.FailoverState != "" && o.Info.FailoverState != noFailover:
+	case o.Info.AwaitsFailover():
 		return Blocker{
 			BlockMasterBusy, fmt.Sprintf("master %s is running a FAILOVER command that sentineld did not send: %s",
 				m.Address, o.Info.FailoverState),

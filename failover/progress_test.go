@@ -22,7 +22,7 @@ const (
 	maxOperatorActions = 6
 )
 
-// checkProgress stops adding faults, but keeps those that exist, and the options. The group must then
+// checkProgress stops adding faults, but keeps the options and all faults except a full disk. The group must then
 // work within a time limit, or be in one of the [operatorWaits]. In that case the wait must be reported,
 // and the operator's action must end it.
 func (c *cluster) checkProgress() {
@@ -32,6 +32,11 @@ func (c *cluster) checkProgress() {
 	// The crash of a leader at a failpoint stays scheduled, because another node takes over without delay.
 	if slices.ContainsFunc(c.interruptions, func(x interruption) bool { return x.at == "" }) {
 		c.perturb("no more steps are interrupted")
+	}
+	for _, r := range c.servers {
+		if r.cannotSave && !r.absent {
+			c.perturb(r.name + " can save again")
+		}
 	}
 	c.killProcesses()
 	for range maxOperatorActions {

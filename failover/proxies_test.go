@@ -89,7 +89,7 @@ func (c *cluster) writeThrough(name string) {
 	p := c.proxy(name)
 	r := p.master
 	blocked := p.set != nil && c.master().Options.SyncReplication == raftfsm.SyncStrict && len(p.set.Members()) == 0
-	if !p.hasBarrier() || r.hangs || r.isPaused(c.now) || blocked {
+	if !p.hasBarrier() || r.hangs || r.cannotSave || r.isPaused(c.now) || blocked {
 		c.logf("proxy %s does not reply", name)
 		return
 	}

@@ -97,6 +97,8 @@ type redis struct {
 	saving, rewriting bool
 	// cannotSave is set while the process rejects writes with MISCONF.
 	cannotSave bool
+	// askedToTakeOver is set while the request of a FAILOVER command waits in its socket.
+	askedToTakeOver bool
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
 	denied                   []string
@@ -144,7 +146,7 @@ func (r *redis) start(now time.Time) {
 		r.exiting(r)
 	}
 	r.starts++
-	r.cannotSave = false
+	r.cannotSave, r.askedToTakeOver, r.moves = false, false, noFailover
 	r.controls, r.pausedUntil = map[int64]string{}, time.Time{}
 	r.formerRunID, r.hadID, r.hadOffset = r.runID, r.id, r.offset
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
@@ -320,6 +322,7 @@ func (r *redis) save() {
 func (r *redis) promote() {
 	if r.role != raftfsm.RoleMaster {
 		r.turns++
+		r.moves = noFailover
 		r.role, r.of, r.link, r.resyncUntil = raftfsm.RoleMaster, raftfsm.Addr{}, false, time.Time{}
 		r.begin(r.id, r.offset+1)
 		r.began, r.beganSize = r.keys, r.size()
@@ -332,6 +335,7 @@ func (r *redis) follow(a raftfsm.Addr) {
 		return
 	}
 	r.turns++
+	r.moves = noFailover
 	r.role, r.of, r.masterName, r.link, r.lost, r.resyncUntil = raftfsm.RoleReplica, a, "", false,
 		time.Time{}, time.Time{}
 }

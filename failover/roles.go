@@ -300,6 +300,9 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 			fmt.Sprintf("%s, and the recorded master %s reports that it is a replica",
 				describeUnadopted(v, masters), m.Address))
 	}
+	if step := abortFailoverCommand(v); step != nil { // Until then, Redis rejects a promotion.
+		return step
+	}
 	if len(masters) > 0 && !master.SyncInProgress {
 		return steps.Reappoint{
 			Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.JoinAddrs(masters)),

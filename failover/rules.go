@@ -142,6 +142,8 @@ var rules = []func(observed.View) steps.Step{
 	topology.ParkIfUnableToSave,
 	// This repoints the replicas, and then ends the failover.
 	reconcileReplicas,
+	// While the master waits for the target of a FAILOVER command, all of the above still applies.
+	abortFailoverCommand,
 	// A failover may be due soon.
 	prepareFailover,
 	// A command from the last failover may still take effect.

@@ -94,7 +94,7 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 	for n, line := range strings.Split(strings.TrimSpace(instances), "\n") {
 		name, traits, _ := strings.Cut(line, " ")
 		r := &redis{
-			name: name, addr: addr(n + 1), version: "7.2.4", moves: "no-failover", priority: 100,
+			name: name, addr: addr(n + 1), version: "7.2.4", moves: noFailover, priority: 100,
 			resyncTime: 5 * time.Second, config: conf{role: raftfsm.RoleMaster},
 		}
 		if n > 0 {
@@ -255,6 +255,9 @@ var events = []event{
 	}},
 	{form("I receives a FAILOVER command from a client"), func(_ *cluster, w eventArgs) {
 		w.redis(0).moves = "waiting-for-sync"
+	}},
+	{form("I runs FAILOVER FORCE to I, which hangs"), func(_ *cluster, w eventArgs) {
+		w.redis(0).failOverToHanging(w.redis(1))
 	}},
 	{form("I is set to priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
 	{form("I gets a maxmemory of N keys"), setMaxKeys},

@@ -41,6 +41,7 @@ func TestSchedules(t *testing.T) {
 					return
 				}
 				s := withUsers(withInterruptions(random(*seed+n), *seed+n), *seed+n)
+				s = withBlockedMaster(s, *seed+n)
 				_, f := s.play()
 				if f == nil {
 					continue

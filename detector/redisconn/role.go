@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -66,7 +68,8 @@ func (c *Conn) Attach(ctx context.Context, a raftfsm.Addr) error {
 }
 
 // Follow makes the instance a replica of the master at a. It sends REPLICAOF and CONFIG REWRITE in
-// one MULTI, which also closes normal and Pub/Sub clients if disconnect is true.
+// one MULTI, which also closes normal and Pub/Sub clients if disconnect is true. If the instance is
+// running a FAILOVER command, Follow aborts that command.
 //
 // offset is the instance's replication offset at that moment, or -1 if it is unknown. rewriteErr is
 // set if the configuration file could not be rewritten or the clients could not be disconnected;
@@ -80,7 +83,25 @@ func (c *Conn) Follow(
 	if disconnect {
 		steps = append(steps, killNormal, killSubscribers)
 	}
-	return c.transact(ctx, steps...)
+	offset, rewriteErr, err = c.transact(ctx, steps...)
+	if refusal, _ := errors.AsType[ReplyError](err); refusal.isFailingOver() {
+		// The abort releases the blocked writes. In one transaction, none of them reaches a master.
+		return c.transact(ctx, slices.Concat([]step{abortFailover, killNormal}, steps)...)
+	}
+	return offset, rewriteErr, err
+}
+
+var abortFailover = step{args: []string{"FAILOVER", "ABORT"}}
+
+// isFailingOver reports whether REPLICAOF was rejected because the instance is running a FAILOVER command.
+func (e ReplyError) isFailingOver() bool {
+	return strings.Contains(e.Text, "not allowed while failing over")
+}
+
+// AbortFailover ends a FAILOVER command. The instance is then a master, and runs the writes that were blocked.
+func (c *Conn) AbortFailover(ctx context.Context) error {
+	_, err := c.Do(ctx, abortFailover.args...)
+	return err
 }
 
 // ForceFullResync makes a replica of the given master resync in full. The replica is a master for the length of

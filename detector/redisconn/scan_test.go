@@ -131,6 +131,8 @@ func TestScanSkipsExpiredKeys(t *testing.T) {
 // recommendedFor60 returns the documented ACL rules without those for subcommands, whose form differs in Redis 6.
 func recommendedFor60(t *testing.T) string {
 	t.Helper()
-	rules := slices.DeleteFunc(strings.Fields(recommended(t)), func(r string) bool { return strings.Contains(r, "|") })
+	rules := slices.DeleteFunc(strings.Fields(recommended(t)), func(r string) bool {
+		return strings.Contains(r, "|") || r == "+failover"
+	})
 	return strings.Join(rules, " ")
 }

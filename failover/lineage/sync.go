@@ -59,6 +59,11 @@ func promotedByOperator(v observed.View, a raftfsm.Addr) bool {
 	if o.Info == nil || o.Start == nil || !o.Start.Promoted || isFormerMaster(v, a) || LeftByFailover(v, a) {
 		return false
 	}
+	// The target of an aborted FAILOVER command may wake up as a master. By then, the master has begun another
+	// history, and may have acknowledged writes in it.
+	if !o.Info.History().Continues(v.MasterRecord().ReplID) {
+		return false
+	}
 	return !slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
 		return f.To == a && (o.Info.History().PromotedFrom(f.OldReplID) || mayHaveDelayedPromotion(f, o.Info))
 	})

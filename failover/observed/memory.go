@@ -56,6 +56,8 @@ type Master struct {
 	ReplicaSince  time.Time
 	MinoritySince time.Time
 	Absence       Absence
+	// FailoverCommandSince is when the master was first seen to run Redis's own FAILOVER command, or zero.
+	FailoverCommandSince time.Time
 	// RunIDWithKeys is the run ID of the master's last process that was seen as a master with keys.
 	RunIDWithKeys string
 }

@@ -56,6 +56,7 @@ type Conn interface {
 	Ping(ctx context.Context) (detector.ReplyClass, error)
 	Info(ctx context.Context) (*detector.Info, error)
 	Promote(ctx context.Context) (*detector.Info, error)
+	AbortFailover(ctx context.Context) error
 	SaveConfig(ctx context.Context) error
 	WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error)
 	SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -128,6 +129,8 @@ func (x *execution) perform(ctx context.Context, step steps.Step) error {
 		return x.endFailover(ctx, m, step)
 	case steps.Reappoint:
 		return x.reappoint(ctx, m, step)
+	case steps.AbortFailoverCommand:
+		x.abortFailoverCommand(ctx, m)
 	case steps.Adopt:
 		return x.adopt(ctx, m, step)
 	case steps.Hold:
@@ -178,6 +181,18 @@ func (x *execution) perform(ctx context.Context, step steps.Step) error {
 		return fmt.Errorf("%w: %T", ErrUnknownStep, step)
 	}
 	return nil
+}
+
+// isStillDue reports whether the rules still choose a step of type S, after the readings that the step has made.
+// It returns errChanged if the group m has changed.
+func isStillDue[S steps.Step](x *execution, m *raftfsm.Master) (bool, error) {
+	st := x.cluster.State()
+	now, ok := st.Master(x.group.name)
+	if !ok || now.Generation != m.Generation {
+		return false, errChanged
+	}
+	_, due := failover.Next(x.group.View(st, now)).(S)
+	return due, nil
 }
 
 // checkReach reports whether a majority of the voters reaches an instance now, and records their answers

@@ -282,13 +282,8 @@ func (x *execution) reappoint(ctx context.Context, m *raftfsm.Master, step steps
 		return err
 	}
 	defer x.group.keepConn(m.Address, c)
-	st := x.cluster.State()
-	now, ok := st.Master(x.group.name)
-	if !ok || now.Generation != m.Generation {
-		return errChanged
-	}
-	if _, still := failover.Next(x.group.View(st, now)).(steps.Reappoint); !still {
-		return nil
+	if due, err := isStillDue[steps.Reappoint](x, m); !due {
+		return err
 	}
 	x.log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(),
 		"reason", step.Reason)

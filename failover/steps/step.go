@@ -183,6 +183,11 @@ type UnpauseWrites struct{}
 
 func (UnpauseWrites) step() {}
 
+// AbortFailoverCommand sends FAILOVER ABORT to the committed master, which then accepts writes again.
+type AbortFailoverCommand struct{}
+
+func (AbortFailoverCommand) step() {}
+
 // Guess records that the first master of a group is about to be chosen by its key count.
 type Guess struct {
 	Chosen raftfsm.Addr
