@@ -264,7 +264,25 @@ func fillMasters(ctx context.Context, s *step) error {
 			}),
 		)
 	}
-	return errors.Join(s.forEachGroup(func(g *group) error { return fillMaster(ctx, g) }), s.awaitNewMasters(ctx))
+	return errors.Join(s.forEachGroup(func(g *group) error { return fillMaster(ctx, g) }), s.awaitNewMasters(ctx),
+		s.awaitParkedMasters(ctx))
+}
+
+// awaitParkedMasters waits, with the disks still full, until the former masters are replicas of the unused address.
+func (s *step) awaitParkedMasters(ctx context.Context) error {
+	if _, ours := s.system.(*sentineld); !ours {
+		return nil
+	}
+	return s.forEachGroup(func(g *group) error {
+		s.reportIfError(g, noProgress, until(ctx, "the former master is parked", func() error {
+			info, err := g.master.client.InfoMap(ctx, "replication").Result()
+			if info["Replication"]["master_port"] == "1" {
+				return nil
+			}
+			return errors.Join(err, fmt.Errorf("%s reports %v", g.master.addr, info["Replication"]))
+		}))
+		return context.Cause(ctx)
+	})
 }
 
 // fillMaster fills a master's disk and waits until the master rejects writes or exits.

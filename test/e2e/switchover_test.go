@@ -288,6 +288,9 @@ func (s *group) switchOverAndFailInstance(
 	s.must(n.Thaw())
 	<-ordered
 	row := s.waitSwitchoverEnd(id)
+	if !old && !freeze && !row.GetSwitched() && !strings.Contains(row.GetEndReason(), "crashed") {
+		s.t.Errorf("%s: the rollback does not report that the candidate has died: %s", id, row.GetEndReason())
+	}
 	to := s.waitAgreedMaster(victim)
 	w.waitProgress()
 	if freeze {

@@ -309,11 +309,7 @@ func (s *group) writeUnreplicated(master, replica *server) {
 func cannotSaveAndExits(l *testLab) {
 	s := l.newGroup("misconf", groupOptions{downAfter: 2 * time.Second})
 	replica := s.Servers[2]
-	s.configure(replica, "save", "3600 1")
-	file := filepath.Join(replica.Dir(), "dump.rdb")
-	l.must(os.RemoveAll(file))
-	l.must(os.Mkdir(file, 0o700))
-	l.must(replica.Client.BgSave(l.t.Context()).Err())
+	s.breakSaving(replica)
 	s.waitReported(reportLimit, problem, "saving_fails", replica.At)
 	s.eventually("the replica is down", waitLimit, func(ctx context.Context) error {
 		m, err := l.leader().Master(ctx, s.Name)
