@@ -3,7 +3,9 @@ package redisconn
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -43,9 +45,7 @@ func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 // new count would briefly apply with the old lag. After an error, one of the two may have changed.
 // The configuration file is not rewritten.
 func (c *Conn) SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error {
-	replies, err := c.exchange(ctx, maxReply,
-		[]string{"CONFIG", "SET", minReplicasMaxLag, strconv.FormatUint(uint64(l.MaxLag), 10)},
-		[]string{"CONFIG", "SET", minReplicasToWrite, strconv.FormatUint(uint64(l.ToWrite), 10)})
+	replies, err := c.exchange(ctx, maxReply, commandsOf(writeLimitsSteps(l))...)
 	if err != nil {
 		return err
 	}
@@ -55,4 +55,27 @@ func (c *Conn) SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error 
 		}
 	}
 	return nil
+}
+
+func writeLimitsSteps(l raftfsm.WriteLimits) []step {
+	return []step{
+		{args: []string{"CONFIG", "SET", minReplicasMaxLag, strconv.FormatUint(uint64(l.MaxLag), 10)}},
+		{args: []string{"CONFIG", "SET", minReplicasToWrite, strconv.FormatUint(uint64(l.ToWrite), 10)}},
+	}
+}
+
+// SaveConfigWithLimits is like [Conn.SaveConfig], but writes the given limits to the file instead of the current
+// ones. They apply only within one transaction, so they affect no client. If the instance refuses to read or
+// change its limits, the current ones are saved, because the role must be saved in any case.
+func (c *Conn) SaveConfigWithLimits(ctx context.Context, saved raftfsm.WriteLimits) error {
+	current, err := c.WriteLimits(ctx)
+	var rewriteErr error
+	if err == nil {
+		steps := slices.Concat(writeLimitsSteps(saved), []step{configRewriteStep()}, writeLimitsSteps(current))
+		_, rewriteErr, err = c.transact(ctx, steps...)
+	}
+	if _, refused := errors.AsType[ReplyError](err); refused {
+		return c.SaveConfig(ctx)
+	}
+	return cmp.Or(err, rewriteErr)
 }
