@@ -62,6 +62,8 @@ var blockerRules = map[string]blockerRule{
 	failover.BlockFormerLogin:   {warning: "former_login"},
 	failover.BlockCopiedAddress: {warning: "copied_address"},
 	failover.BlockModuleMissing: {warning: "module_missing"},
+
+	failover.BlockMinimumSuspended: {warning: "min_replicas_suspended"},
 }
 
 // warningCodes is the set of findings that report a readiness warning and leave the cluster healthy.
@@ -153,9 +155,11 @@ func reportReadinessWarning(rep *reporter, w MasterView, b failover.Blocker) {
 		// Another check lists the fault in its own words.
 		rep.add("", "%s", b.Detail).Exception = WarningOnly
 	case b.Code == failover.BlockWritesRefused:
-		// With a fence, the leader resolves this by removing the lost replica from the fence.
+		// The leader resolves this by removing the lost replica from the fence, down to the operator's minimum.
+		canLower := m.OwnMinimum(m.Address) == 0 ||
+			m.Fence != nil && len(m.Fence.Replicas) > int(m.OwnMinimum(m.Address))
 		rep.addVerbatim(m.Address, code, "master %s: %s", m.Name, b.Detail).
-			Settling = m.Options.Fence && m.Pause == nil
+			Settling = m.Options.Fence && m.Pause == nil && canLower
 	default:
 		rep.add(code, "%s", b.Detail)
 	}

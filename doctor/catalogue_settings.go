@@ -145,6 +145,15 @@ var settingsEntries = map[string]Entry{
 		Why:       "if the number of replicas in sync falls below min-replicas-to-write, the master rejects writes (NOREPLICAS)",
 		Advice:    "start or reconnect the replicas that are not in sync",
 	},
+	"min_replicas_suspended": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "The `fence` option has lowered your own `min-replicas-to-write` to 0 on a newly promoted " +
+			"master, and no replica is in sync with that master yet.",
+		Why: "the master accepts writes that no replica receives, and they may be lost if it fails",
+		Advice: "start or reconnect a replica. Your own value applies again as soon as one is in sync. To reject " +
+			"writes until then, turn the fence option off",
+	},
 	"min_replicas_after_failover": {
 		Severity: Warning,
 		Effect:   effectNone,

@@ -275,6 +275,7 @@ func masterCases() []findingCase {
 		{"a replica of another master", masterFindings(func(s *scene) {
 			s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}}
 		}), "address_conflict/address_conflict", "r9:6379 is listed"},
+		{"a suspended minimum", masterFindings(withWarning("minimum_suspended")), "min_replicas_suspended/", ""},
 		{
 			"warnings that do not block a failover",
 			masterFindings(withWarning("replication"), withWarning("former_login"), withWarning("copied_address"),

@@ -216,6 +216,10 @@ func (c *controlConn) SaveConfig(context.Context) error {
 	})
 }
 
+func (c *controlConn) SaveConfigWithLimits(ctx context.Context, _ raftfsm.WriteLimits) error {
+	return c.SaveConfig(ctx) // The model's configuration file has only the role.
+}
+
 func (c *controlConn) WriteLimits(context.Context) (raftfsm.WriteLimits, error) {
 	return query(c, func() (raftfsm.WriteLimits, error) { return c.r.limits, nil })
 }

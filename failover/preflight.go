@@ -35,6 +35,7 @@ const (
 	BlockFormerLogin      = "former_login"      // an instance rejects the new credentials
 	BlockWritesRefused    = "writes_refused"    // the master has too few in-sync replicas
 	BlockWritesLimited    = "writes_limited"    // the master may have too few of them
+	BlockMinimumSuspended = "minimum_suspended" // the fence has lowered min-replicas-to-write to 0
 	BlockReplicaDown      = "replica_down"      // this node considers a replica down
 	BlockCopiedAddress    = "copied_address"    // a replica announces another's address
 	BlockModuleMissing    = "module_missing"    // a replica is missing a module

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -56,6 +57,17 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 		}
 	}
 	return nil
+}
+
+// suspendedMinimumWarnings returns a warning while [fence.MinimumSuspended] is true.
+func suspendedMinimumWarnings(v observed.View) []Blocker {
+	if !fence.MinimumSuspended(v) {
+		return nil
+	}
+	m := v.Master
+	return []Blocker{{BlockMinimumSuspended, fmt.Sprintf(
+		"%s accepts writes without any replica: after its promotion, the fence option suspends "+
+			"min-replicas-to-write %d until a replica is in sync", m.Address, m.OwnMinimum(m.Address))}}
 }
 
 // Readiness describes whether a failover of a group would succeed if its master failed now. Every
@@ -149,7 +161,7 @@ func Ready(v observed.View) Readiness {
 	r.SlowMembers, slow = slowMembers(v)
 	r.Blockers, r.Warnings = append(r.Blockers, without...),
 		slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v),
-			writeRejectionWarnings(v), slow)
+			writeRejectionWarnings(v), suspendedMinimumWarnings(v), slow)
 	switch why := dataWaitReason(r.next); {
 	case replacesMaster(r.next): // a hold that does not prevent the failover is only a warning
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {

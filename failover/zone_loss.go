@@ -117,9 +117,9 @@ func writeObstacle(v observed.View, master raftfsm.Addr, zone string, majority b
 			replicas++
 		}
 	}
-	own, _ := m.OriginalLimits(master)
+	minimum := m.OwnMinimum(master)
 	if hasUnknownWriteLimit(v, master) {
-		own.ToWrite = 1 // the lowest possible value
+		minimum = 1 // the lowest possible value
 	}
 	switch {
 	case m.Options.SyncReplication == raftfsm.SyncStrict && members == 0:
@@ -127,7 +127,7 @@ func writeObstacle(v observed.View, master raftfsm.Addr, zone string, majority b
 			"%s would have no member in its in-sync set, so sync-replication strict would stop all replies",
 			master,
 		)
-	case replicas < own.ToWrite && !(m.Options.Fence && master != m.Address && replicas == 0):
+	case replicas < minimum && !(m.Options.Fence && master != m.Address && replicas == 0):
 		// The fence lets a new master accept writes until its first replica connects.
 		return fmt.Sprintf("%s would have %s, fewer than its min-replicas-to-write", master,
 			text.Count(int(replicas), "replica"))

@@ -51,6 +51,15 @@ func (m *Master) OriginalLimits(a Addr) (own WriteLimits, known bool) {
 	return own, known
 }
 
+// OwnMinimum returns the number of replicas that the original write limits of an instance require. It is 0
+// if they are not recorded, or if min-replicas-max-lag 0 disables them.
+func (m *Master) OwnMinimum(a Addr) uint32 {
+	if own, _ := m.OriginalLimits(a); own.MaxLag > 0 {
+		return own.ToWrite
+	}
+	return 0
+}
+
 // findLimits returns the position of a in OwnLimits, or the position at which to insert it.
 func (m *Master) findLimits(a Addr) (place int, known bool) {
 	return slices.BinarySearchFunc(m.OwnLimits, a, func(l InstanceLimits, a Addr) int { return l.Addr.Compare(a) })

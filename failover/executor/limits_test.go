@@ -239,3 +239,34 @@ func TestFenceKeepsOriginalMinReplicasAndRevertsChanges(t *testing.T) {
 		}
 	})
 }
+
+// An adopted master is new too, as after a data restore. Once a replica has been in sync, the operator's minimum
+// stays, also if that replica cannot be promoted.
+func TestAdoptionSuspendsOriginalMinReplicasOnce(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.redis(1, "fence", "on")
+		all[0].Configure("min-replicas-to-write", "1")
+		w.lead("a", nil)
+		w.until("fence of one", 20*time.Second, func() bool { return len(w.fence()) == 1 })
+		all[0].Hang()
+		w.until("switched", 30*time.Second, func() bool { return w.master().Address != all[0].Addr() })
+		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "test"}}})
+		all[0].Resume()
+		all[1].Crash()
+		w.pass(5 * time.Second)
+		w.must(&raftlogv1.Command{
+			Op: &raftlogv1.Command_Resume{
+				Resume: &raftlogv1.Resume{Name: "m", Adopt: all[0].Addr().Proto(), Enforce: true},
+			},
+		})
+		w.until("the minimum is suspended", 2*time.Second, func() bool { return limits(all[0]) == "0 4" })
+		all[1].Restart(false)
+		all[1].SetPriority(0)
+		w.until("the minimum applies", 30*time.Second, func() bool { return limits(all[0]) == "1 4" })
+		all[1].Crash()
+		w.pass(70 * time.Second)
+		if got := limits(all[0]); got != "1 4" || w.master().Fence != nil {
+			t.Errorf("got %s and the fence %v; want the operator's own 1 and no fence", got, w.master().Fence)
+		}
+	})
+}

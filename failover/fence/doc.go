@@ -8,7 +8,8 @@
 //
 // The option fence (fence.go) uses the min-replicas settings of Redis to make a partitioned master
 // reject writes. Redis only counts replicas, so those that can never be promoted are required too:
-// it would accept their acknowledgements in place of another replica's.
+// it would accept their acknowledgements in place of another replica's. The operator's own
+// min-replicas-to-write is the minimum, except right after a promotion (minimum.go).
 //
 // # Synchronous mode
 //

@@ -57,6 +57,7 @@ func Remember(v observed.View) observed.Fence {
 	if v.MasterChanged() {
 		mem.HasOwnLimits = nil
 	}
+	mem.PromotedRunID = rememberPromotion(v)
 	if cut := hasDisconnectedReplica(v); cut != mem.Disconnected {
 		mem.Disconnected, mem.ConnChangedAt = cut, v.Now
 	}
@@ -100,20 +101,24 @@ func LimitWrites(v observed.View) steps.Step {
 }
 
 // limitMaster returns the step that updates the master's min-replicas settings, or nil if they are
-// up to date. Unchanged settings are sent again every [reapplyInterval]. A new master accepts
-// writes without replicas until the first one is in sync, and until then the fence excludes no
-// replica. After that, the master's original min-replicas-to-write is the minimum.
+// up to date. Unchanged settings are sent again every [reapplyInterval]. The master's original
+// min-replicas-to-write is the minimum, except from its promotion until any replica is in sync. The
+// fence excludes no replica until one that can be promoted is in sync.
 func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
 	step := steps.LimitWrites{
 		Fence: m.Fence, Limits: raftfsm.WriteLimits{MaxLag: uint32(MaxLag(m.Options) / time.Second)},
 	}
-	if counted := requiredReplicas(v, master); m.Fence != nil || len(counted) > 0 {
-		own, _ := m.OriginalLimits(m.Address)
+	counted := requiredReplicas(v, master)
+	switch {
+	case m.Fence != nil || len(counted) > 0:
 		step.Fence = &raftfsm.Fence{Replicas: counted}
-		step.Limits.ToWrite = max(uint32(len(counted)), own.ToWrite)
-	} else if m.Epoch == 0 {
+	case m.Epoch == 0 || MinimumSuspended(v):
 		return nil
+	}
+	if step.Fence != nil || v.Memory.Fence.PromotedRunID != master.RunID {
+		step.Limits.ToWrite = max(uint32(len(counted)), m.OwnMinimum(m.Address))
+		step.SaveOriginal = needsMinimumSaved(v, master)
 	}
 	set := v.Memory.Fence.Applied
 	o, _ := v.Observe(m.Address)
@@ -194,20 +199,23 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	return kept
 }
 
-// isCountable reports whether a replica is in sync with the master, is not in maintenance mode, and
-// has at most the given lag. If the master may list the replica under another address, the lag is
-// unknown, and the replica only has to be up and replicating from the master.
+// isCountable reports whether a replica is in sync with the master, and is not in maintenance mode.
 func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
 	o, _ := v.Observe(in.Addr)
-	if in.Maintenance != nil || !v.Master.IsMember(in.Addr) || o.Info == nil {
-		return false
-	}
+	return in.Maintenance == nil && v.Master.IsMember(in.Addr) && o.Info != nil && isInSync(v, master, in, lag)
+}
+
+// isInSync reports whether a replica is online at the master, with at most the given lag. If the
+// master may list the replica under another address, the lag is unknown, and the replica only has to
+// be up and replicating from the master.
+func isInSync(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
 	line, listed := listing(v, master, in)
 	// the master lists it under another address
 	if !listed && slices.ContainsFunc(v.Master.Conflicts, func(c raftfsm.Conflict) bool {
 		return c.Other == v.Master.Name
 	}) {
-		return o.Connected && !o.Down && topology.Follows(v, in.Addr, o.Info, master)
+		o, _ := v.Observe(in.Addr)
+		return o.Info != nil && o.Connected && !o.Down && topology.Follows(v, in.Addr, o.Info, master)
 	}
 	return listed && line.State == observed.Online && line.Lag >= 0 && line.Lag <= lag
 }

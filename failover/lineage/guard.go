@@ -117,7 +117,7 @@ func inGuardWindow(v observed.View) bool {
 	}
 	o, _ := v.Observe(m.Address)
 	inTime := v.Now.Sub(o.Start.At) <= GuardWindow || m.Options.Quarantine && EmptyMasterRejectsWrites(v)
-	return ReplacesLossyMaster(v, m.Failover) || inTime && wasRestarted(v)
+	return ReplacesLossyMaster(v, m.Failover) || inTime && WasRestarted(v)
 }
 
 // EmptyMasterRejectsWrites reports whether the committed master came back empty, and accepts no writes until a
@@ -127,9 +127,9 @@ func EmptyMasterRejectsWrites(v observed.View) bool {
 	return CameBackEmpty(v, master) && master.LimitsWrites && master.GoodReplicas == 0
 }
 
-// wasRestarted reports whether the master's present history began with a restart, not with a
+// WasRestarted reports whether the master's present history began with a restart, not with a
 // promotion. A node that has only just started learns of a promotion from the state.
-func wasRestarted(v observed.View) bool {
+func WasRestarted(v observed.View) bool {
 	master, _ := v.Observe(v.Master.Address)
 	return !master.Start.Promoted && !slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
 		return f.Switched && IsChosenProcess(f, master.Info)

@@ -148,6 +148,9 @@ type Fence struct {
 	// instances that are known to have their original settings again since they were last a master.
 	Applied      AppliedLimits
 	HasOwnLimits map[raftfsm.Addr]bool
+	// PromotedRunID is the process that this leader saw become the master, until any replica is in sync
+	// with it. The rules suspend the operator's min-replicas-to-write on no other process.
+	PromotedRunID string
 	// RetryAt is when to retry an instance whose settings could not be read or changed.
 	RetryAt map[raftfsm.Addr]time.Time
 	// Disconnected is set while this node has no connection to a replica that the master's writes

@@ -58,6 +58,7 @@ type Conn interface {
 	Promote(ctx context.Context) (*detector.Info, error)
 	AbortFailover(ctx context.Context) error
 	SaveConfig(ctx context.Context) error
+	SaveConfigWithLimits(ctx context.Context, saved raftfsm.WriteLimits) error
 	WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error)
 	SetWriteLimits(ctx context.Context, l raftfsm.WriteLimits) error
 	Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had int64, rewriteErr error, err error)

@@ -43,10 +43,15 @@ func (x *execution) limitWrites(ctx context.Context, m *raftfsm.Master, step ste
 	x.log.Log(ctx, level, "fence settings applied", "master", m.Name, "instance", m.Address.String(),
 		"min_replicas_to_write", step.Limits.ToWrite,
 		"min_replicas_max_lag", step.Limits.MaxLag)
-	if loses || step.Fence.Equal(m.Fence) {
-		return nil
+	if !loses && !step.Fence.Equal(m.Fence) {
+		err = x.commitLimits(ctx, m, step.Fence, nil, nil)
 	}
-	return x.commitLimits(ctx, m, step.Fence, nil, nil)
+	if step.SaveOriginal {
+		if err := x.saveConfig(ctx, m.Address, c); err != nil {
+			x.log.Warn("configuration not saved", "master", m.Name, "instance", m.Address.String(), "error", err)
+		}
+	}
+	return err
 }
 
 // limitsRetry is the delay after the min-replicas settings of an instance could not be read or
@@ -68,20 +73,24 @@ func (x *execution) setLimits(ctx context.Context, a raftfsm.Addr, c Conn, limit
 	return c.SetWriteLimits(ctx, limits)
 }
 
-// allowWritesWithoutReplicas sets min-replicas-to-write to 0 on an instance of a fenced group that
-// is about to be promoted, because it has no replicas yet. A failure is only logged: the new master
-// then rejects writes until a replica is in sync.
+// allowWritesWithoutReplicas sets min-replicas-to-write to 0 on a replica of a fenced group that is
+// about to be promoted, because it has no replicas yet. The committed master is not new, so it keeps
+// the operator's own minimum if it is promoted again. A failure is only logged: the master may then
+// reject writes until a replica is in sync.
 func (x *execution) allowWritesWithoutReplicas(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
 	if !hasRecordedLimits(m, a) || !m.Options.Fence {
 		return
 	}
 	x.result.applied, x.result.limitsChanged = &observed.AppliedLimits{}, true
-	noReplicas := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
-	if err := x.setLimits(ctx, a, c, noReplicas); err != nil {
+	limits := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
+	if a == m.Address {
+		limits.ToWrite = m.OwnMinimum(a)
+	}
+	if err := x.setLimits(ctx, a, c, limits); err != nil {
 		x.log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance",
 			a.String(), "error", err)
 	} else if o, ok := x.group.Observe(a); ok && o.Info != nil {
-		x.result.applied = &observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: x.clock.Now()}
+		x.result.applied = &observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: limits, At: x.clock.Now()}
 	}
 }
 

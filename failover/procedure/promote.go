@@ -269,6 +269,11 @@ func (x *execution) saveMasterConfig(ctx context.Context, m *raftfsm.Master, f *
 func (x *execution) saveConfig(ctx context.Context, a raftfsm.Addr, c Conn) error {
 	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
+	// The file keeps the operator's own min-replicas-to-write, even while the fence overrides it.
+	if m, ok := x.cluster.State().Master(x.group.name); ok && m.OwnMinimum(a) > 0 {
+		own, _ := m.OriginalLimits(a)
+		return c.SaveConfigWithLimits(ctx, own)
+	}
 	return c.SaveConfig(ctx)
 }
 

@@ -202,10 +202,12 @@ type ReadLimits struct{ Instances []raftfsm.Addr }
 func (ReadLimits) step() {}
 
 // LimitWrites sends the min-replicas settings in Limits to the master, so that its writes depend on
-// the replicas in Fence. Fence is nil until a replica is in sync with a new master.
+// the replicas in Fence. Fence is nil until a promotable replica is in sync with a new master.
 type LimitWrites struct {
 	Fence  *raftfsm.Fence
 	Limits raftfsm.WriteLimits
+	// SaveOriginal is set if the original settings must then be written to the configuration file.
+	SaveOriginal bool
 }
 
 func (LimitWrites) step() {}

@@ -115,7 +115,7 @@ var mutants = []mutant{
 	},
 	{
 		"the fence lets a master accept writes with only one of its replicas", "failover/fence/fence.go",
-		"max(uint32(len(counted)), own.ToWrite)", "max(uint32(min(len(counted), 1)), own.ToWrite)",
+		"max(uint32(len(counted)), ", "max(uint32(min(len(counted), 1)), ",
 	},
 	{
 		"a promoted replica with the only copy of the data is made to resync from an empty master",
