@@ -135,7 +135,8 @@ var settingsEntries = map[string]Entry{
 		Advice: "restore the replicas. Alternatively, set min-replicas-to-write to 0 until the replicas have " +
 			"recovered. The master then accepts writes without replicas, and a failover may lose those " +
 			"writes. To keep the value 0 after a restart, also set it in redis.conf. If chart values or " +
-			"configuration management generate that file, set it there",
+			"configuration management generate that file, set it there. If the fence option is on, turn it off " +
+			"before you lower your own value",
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
 	},
 	"min_replicas_at_risk": {

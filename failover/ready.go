@@ -30,6 +30,9 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 	}
 	remedy := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s, "+
 		"and restore the setting when the replicas have recovered", m.Address)
+	if m.Options.Fence && m.OwnMinimum(m.Address) > 0 {
+		remedy += ". Turn the fence option off first, because it restores your own minimum"
+	}
 	switch good := master.GoodReplicas; {
 	case good < required:
 		return []Blocker{
