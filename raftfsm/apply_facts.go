@@ -193,12 +193,18 @@ func findSameProcess(m *Master, a Addr, runID string) *Instance {
 	return nil
 }
 
+// MergesDuplicate reports whether facts with the given run ID about the instance in are checked for a second
+// address of the same process.
+func (s *State) MergesDuplicate(in Instance, runID string) bool {
+	return runID != "" && (in.RunID != runID || s.level >= duplicateAddressLevel)
+}
+
 // updateInstance stores new facts about a known instance, marks it as confirmed, and emits events
 // if it has restarted or changed its role. If the instance turns out to be the same process as
 // another instance of the group, one of the two is dropped.
 func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
-	if other := findSameProcess(m, before.Addr, f.GetRunId()); other != nil && before.RunID != f.GetRunId() &&
-		d.dropDuplicateAddress(m, before, *other) {
+	if other := findSameProcess(m, before.Addr, f.GetRunId()); other != nil &&
+		d.s.MergesDuplicate(before, f.GetRunId()) && d.dropDuplicateAddress(m, before, *other) {
 		return
 	}
 	after := d.mergeFacts(m, before, f)
@@ -237,9 +243,9 @@ func (d *draft) holdIfProcessShared(m *Master, in Instance) {
 // dropDuplicateAddress drops one of two instances that are the same process. It returns true if it
 // dropped the argument in, and false if it dropped other or neither.
 //
-// The address that was known first is kept, and the other is recorded as a conflict because the
-// master keeps listing it. If a voter considers the first address down, the process has moved, and
-// the newer address is kept instead. The committed master and the candidate of an open failover are
+// An isolated address is kept, or else the one that was known first. The other is recorded as a conflict
+// because the master keeps listing it. If a voter considers the preferred address down, the process has moved,
+// and the other address is kept instead. The committed master and the candidate of an open failover are
 // never dropped.
 func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped bool) {
 	needed := func(a Addr) bool { return a == m.Address || m.Failover != nil && m.Failover.To == a }
@@ -248,6 +254,9 @@ func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped boo
 	}
 	stays, goes := in.Addr, other.Addr
 	if other.Since < in.Since {
+		stays, goes = goes, stays
+	}
+	if d.s.level >= duplicateAddressLevel && m.InstanceRef(goes).Isolated() && !m.InstanceRef(stays).Isolated() {
 		stays, goes = goes, stays
 	}
 	if d.s.DownVotes(m, stays) > 0 {

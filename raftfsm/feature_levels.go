@@ -205,4 +205,7 @@ const (
 const (
 	// NodeRepairLevel lets a registration report that the node has repaired itself.
 	NodeRepairLevel = 14
+	// duplicateAddressLevel drops a second address of a process even if a switch has already recorded its run ID
+	// for both addresses, and prefers to keep an isolated address.
+	duplicateAddressLevel = 14
 )
