@@ -230,11 +230,17 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 	listed := t.listedReplicas(m)
 	listIsTrusted := listed != nil && !m.Restored && !m.Unverified
 	out := &raftlogv1.StateFacts{Master: name, Generation: m.Generation}
+	duplicates := detector.Duplicates(m, t.f.Observe)
 	for _, in := range m.Instances {
 		reported, ok := t.f.reportedFacts(m, in)
 		isMember := listed[in.Addr] || !in.Unconfirmed || in.Isolated() || in.Addr == m.Address
 		seen := isMember || m.Unverified && listed == nil && t.f.replicatesFromMaster(m, in.Addr)
+		original, isDuplicate := duplicates[in.Addr]
 		switch {
+		case isDuplicate && !isMember && !m.Restored && !m.PredatesGuess(in):
+			out.Gone = append(out.Gone, in.Addr.Proto())
+		case isDuplicate && reported.RunID == m.InstanceRef(original).RunID && s.MergesDuplicate(in, reported.RunID):
+			out.Instances = append(out.Instances, factsProto(reported)) // The state machine drops one address.
 		case !seen && listIsTrusted && !t.mayStillConnect(m, in) && !m.PredatesGuess(in):
 			out.Gone = append(out.Gone, in.Addr.Proto())
 		case !seen:
