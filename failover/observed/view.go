@@ -75,21 +75,32 @@ func (v View) MasterIsReplica() bool {
 	return i != nil && i.Role == raftfsm.RoleReplica && v.MasterRecord().Role == raftfsm.RoleReplica
 }
 
+// DuplicateOf returns the address that represents the server at a, if a is only a second address of that server.
+// See [detector.Duplicates].
+func (v View) DuplicateOf(a raftfsm.Addr) (original raftfsm.Addr, isDuplicate bool) {
+	original, isDuplicate = detector.Duplicates(v.Master, v.Observe)[a]
+	return original, isDuplicate
+}
+
 // Instances returns the instances that take part in replication and in automatic decisions: all but
-// the quarantined ones. The caller must not change the slice.
-func (v View) Instances() []raftfsm.Instance { return withoutQuarantined(v.Master.Instances) }
+// the quarantined ones and duplicate addresses. The caller must not change the slice.
+func (v View) Instances() []raftfsm.Instance { return v.participants(v.Master.Instances) }
 
 // Replicas returns [View.Instances] without the committed master.
-func (v View) Replicas() []raftfsm.Instance { return withoutQuarantined(v.Master.Replicas()) }
+func (v View) Replicas() []raftfsm.Instance { return v.participants(v.Master.Replicas()) }
 
-// withoutQuarantined returns the instances that are not quarantined. It copies the slice only if it
+// participants returns the instances that are neither quarantined nor duplicates. It copies the slice only if it
 // must drop an instance.
-func withoutQuarantined(all []raftfsm.Instance) []raftfsm.Instance {
-	quarantined := func(in raftfsm.Instance) bool { return in.Quarantine != nil }
-	if !slices.ContainsFunc(all, quarantined) {
+func (v View) participants(all []raftfsm.Instance) []raftfsm.Instance {
+	duplicates := detector.Duplicates(v.Master, v.Observe)
+	omitted := func(in raftfsm.Instance) bool {
+		_, isDuplicate := duplicates[in.Addr]
+		return in.Quarantine != nil || isDuplicate
+	}
+	if !slices.ContainsFunc(all, omitted) {
 		return all
 	}
-	return slices.DeleteFunc(slices.Clone(all), quarantined)
+	return slices.DeleteFunc(slices.Clone(all), omitted)
 }
 
 // AllAddrs returns the addresses of all instances, including the master and quarantined instances.

@@ -281,12 +281,10 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 }
 
 // mayRepoint reports whether it is safe to repoint an instance: it is known to belong to this
-// group, and the master's address would not make it replicate from itself.
+// group, is not a duplicate address, and the master's address would not make it replicate from itself.
 func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	m := v.Master
-	masterRunID := v.MasterRecord().RunID
-	isMasterProcess := masterRunID != "" && (in.RunID == masterRunID || i.RunID == masterRunID)
-	if in.Addr == m.Address || isMasterProcess {
+	if _, isDuplicate := v.DuplicateOf(in.Addr); isDuplicate || in.Addr == m.Address {
 		return false
 	}
 	if m.Address.IsLoopback() && !in.Addr.IsLoopback() {

@@ -56,6 +56,9 @@ func MaintainIsolation(v observed.View) steps.Step {
 // NeedsIsolation reports whether the instance at a is quarantined or detached, and must be sent the
 // REPLICAOF now. The step calls it immediately before it sends the command.
 func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
+	if _, isDuplicate := v.DuplicateOf(a); isDuplicate {
+		return false
+	}
 	if !v.Master.Quarantined(a) {
 		return v.State.MayBeDetached(v.Master, a) && AwaitsFailedMaster(v, a)
 	}
