@@ -25,10 +25,13 @@ func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) 
 }
 
 // checkReachable is the part of [checkReplica] that rejects a replica that is in maintenance mode,
-// cannot receive commands, or has no fresh INFO.
+// is a duplicate address, cannot receive commands, or has no fresh INFO.
 func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	votes, age := v.State.DownVotes(v.Master, in.Addr), v.Now.Sub(o.InfoAt)
+	original, isDuplicate := v.DuplicateOf(in.Addr)
 	switch {
+	case isDuplicate:
+		return RejectDuplicate, "it is another address of " + original.String()
 	case in.Maintenance != nil:
 		return RejectMaintenance, maintenanceReason(in.Maintenance)
 	case o.Down:

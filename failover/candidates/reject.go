@@ -8,6 +8,7 @@ import (
 const (
 	RejectMaintenance  = "maintenance"   // it is in maintenance mode
 	RejectQuarantined  = "quarantined"   // it keeps data that the master never had
+	RejectDuplicate    = "duplicate"     // it is a second address of another instance
 	RejectDown         = "down"          // this node considers it down, or cannot wait for it
 	RejectVotedDown    = "voted-down"    // a quorum of nodes considers it down
 	RejectAuth         = "auth"          // it rejects sentineld's credentials or permissions
