@@ -65,19 +65,23 @@ func replicaWarnings(ctx context.Context, a *app, q *sentinelv1.MonitorMasterReq
 	for _, in := range resp.GetMaster().GetInstances() {
 		instances[client.HostPort(in.GetAddress())] = in
 	}
+	masterRunID := instances[client.HostPort(resp.GetMaster().GetAddress())].GetObservation().GetRunId()
 	for _, replica := range q.GetReplicas() {
 		address := client.HostPort(replica)
 		switch in := instances[address]; {
 		case in == nil:
 			warnings = append(warnings, fmt.Sprintf(
-				"%s was not added to %s. --replica works only for a new master, and for a running replica that "+
-					"belongs to no other master. To add the instance, make it a replica of the master with "+
-					"REPLICAOF, which replaces its data", address, name))
+				"%s was not added to %s. If the server is already listed under another address, no action is "+
+					"needed. Otherwise, make it a replica of the master with REPLICAOF, which replaces its data. "+
+					"--replica works only for a new master, and for a running replica that belongs to no other master",
+				address, name))
 		case !in.GetUnconfirmed():
 		case in.GetObservation().GetInfoAgeMs() < 0:
 			warnings = append(warnings, fmt.Sprintf(
 				"replica %s has not responded yet. It may have data, so an empty master stays read-only until it "+
 					"responds. If the address is wrong, run: sentinelctl forget %s", address, text.Args(address)))
+		case masterRunID != "" && in.GetObservation().GetRunId() == masterRunID:
+			warnings = append(warnings, address+" is another address of the master, so it is ignored")
 		case in.GetObservation().GetFollows() == nil:
 			warnings = append(warnings, fmt.Sprintf(
 				"%s is a master, so it will not become a replica of %s. To add it, make it a replica of the master "+

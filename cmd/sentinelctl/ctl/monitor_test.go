@@ -42,7 +42,10 @@ func TestMonitorReportsUnusableReplicas(t *testing.T) {
 		Address: addr("10.0.0.7", 6379), Unconfirmed: true, Observation: &sentinelv1.Observation{InfoAgeMs: -1},
 	}, &sentinelv1.Instance{
 		Address: addr("10.0.0.9", 6379), Unconfirmed: true, Observation: &sentinelv1.Observation{InfoAgeMs: 10},
+	}, &sentinelv1.Instance{
+		Address: addr("redis-1", 6379), Unconfirmed: true, Observation: &sentinelv1.Observation{RunId: "run-1"},
 	})
+	fake.masters[0].Instances[0].Observation = &sentinelv1.Observation{RunId: "run-1"}
 	at := fake.serve(t)
 	for _, c := range []struct {
 		replica string
@@ -54,6 +57,7 @@ func TestMonitorReportsUnusableReplicas(t *testing.T) {
 		{"10.0.0.7:6379", exit.OK, "warning: replica 10.0.0.7:6379 has not responded yet"},
 		{"10.0.0.8:6379", exit.OK, "warning: 10.0.0.8:6379 was not added to cache"},
 		{"10.0.0.9:6379", exit.OK, "warning: 10.0.0.9:6379 is a master"},
+		{"redis-1:6379", exit.OK, "warning: redis-1:6379 is another address of the master"},
 	} {
 		r := ctl(t.Context(), t, at, nil, "monitor", "cache", "10.0.0.1", "6379", "2", "--replica", c.replica)
 		namesAddress := strings.Contains(r.stderr, ":63")
