@@ -185,7 +185,7 @@ func TestSelectIsATotalOrder(t *testing.T) {
 			i := replicaInfo()
 			i.Offset = int64(1000 + r.IntN(3))
 			i.Priority = r.IntN(3)
-			i.RunID = string(rune('a' + r.IntN(3)))
+			i.RunID = string([]rune{rune('a' + r.IntN(3)), rune('0' + n)}) // Equal IDs would mean one server.
 			if r.IntN(2) == 0 {
 				i.MasterLinkUp, i.MasterLinkDown = false, time.Duration(r.IntN(3))*5*time.Second
 			}
