@@ -241,6 +241,9 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	if !opts.ReplicateUsers {
 		e.RedisUsers = nil
 	}
+	if m.Options.ConfigRewrite && !opts.ConfigRewrite {
+		d.recordRewrittenProcesses(e)
+	}
 	if !opts.Quarantine {
 		d.endQuarantines(e)
 	}

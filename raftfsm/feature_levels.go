@@ -201,11 +201,13 @@ const (
 	demotedMasterFenceLevel = 13
 )
 
-// Level 14 added the record of a node's repair.
+// Level 14 added the record of a node's repair, and the option config-rewrite.
 const (
 	// NodeRepairLevel lets a registration report that the node has repaired itself.
 	NodeRepairLevel = 14
 	// duplicateAddressLevel drops a second address of a process even if a switch has already recorded its run ID
 	// for both addresses, and prefers to keep an isolated address.
 	duplicateAddressLevel = 14
+	// configRewriteLevel adds the config-rewrite option, and records the processes that ran before it was turned off.
+	configRewriteLevel = 14
 )

@@ -126,7 +126,7 @@ func TestLevelsOfOptions(t *testing.T) {
 		"max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
 		"quarantine": 12, "sync-replication": 12, "announce-proxy": 12,
 		"home-zone": 12, "failback-after-milliseconds": 12, "cross-zone-failover": 12,
-		"replicate-users": 13,
+		"replicate-users": 13, "config-rewrite": 14,
 	}
 	for _, o := range raftfsm.OptionTable() {
 		want := max(levels[o.Name], 1)

@@ -75,6 +75,8 @@ type Options struct {
 	CrossZoneFailover string
 	// ReplicateUsers applies the master's ACL users to every instance.
 	ReplicateUsers bool
+	// ConfigRewrite allows CONFIG REWRITE to be sent to the instances.
+	ConfigRewrite bool
 	// TLS selects whether to connect to the instances over TLS: "yes", "no", or "" to use the
 	// node's tls-replication setting.
 	TLS string
@@ -340,6 +342,18 @@ var optionTable = []Option{
 		Pointer: func(o *Options) any { return &o.ReplicateUsers },
 		Help: "If yes, the ACL users of the master are applied to every instance, and changes to the users of a replica are reverted. " +
 			"This option needs Redis 7.0 or later, and makes sentineld's Redis user an administrator.",
+	},
+	{
+		Name:    ConfigRewriteOption,
+		Field:   "config_rewrite",
+		Default: "yes",
+		Level:   configRewriteLevel,
+		allowed: yesNo,
+		Pointer: func(o *Options) any { return &o.ConfigRewrite },
+		Help: "If yes, sentineld saves each change of an instance's role with CONFIG REWRITE. " +
+			"If no, neither the nodes nor sentinelctl send that command. " +
+			"The value no is safe only if every instance starts as a replica of 127.0.0.1:1 (safe restarts), " +
+			"and has no other replicaof line.",
 	},
 	{
 		Name:     "tls",

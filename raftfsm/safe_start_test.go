@@ -60,3 +60,32 @@ func TestPromotionOfARestartedReplicaKeepsItsSafeStart(t *testing.T) {
 		t.Errorf("got run ID %q and the safe start of %q, want new and run901", in.RunID, in.SafeStartRunID)
 	}
 }
+
+func TestSafeStartBeforeTheLastRewriteDoesNotCount(t *testing.T) {
+	l := newLog(t)
+	l.ok(raise(raftfsm.Level))
+	l.ok(monitor("m", 1))
+	l.ok(l.facts("m", 901))
+	start := func(runID string, safely bool) *raftlogv1.Command {
+		c := l.facts("m", 901)
+		f := c.GetStateFacts().GetInstances()[0]
+		f.RunId, f.SafeStart = runID, safely
+		return c
+	}
+	check := func(c *raftlogv1.Command, want bool) {
+		t.Helper()
+		l.ok(c)
+		l = l.reload()
+		if in := l.master("m").InstanceRef(raftfsm.AddrOf(addr(901))); in.StartedSafelySinceRewrite() != want {
+			t.Errorf("got %v, want %v for %+v", !want, want, in)
+		}
+	}
+	l.ok(start("a", true))
+	check(set("m", "config-rewrite", "no"), false)
+	check(start("b", true), true)
+	check(set("m", "config-rewrite", "no", "parallel-syncs", "2"), true)
+	check(start("c", false), false)
+	check(start("d", true), true)
+	l.ok(set("m", "config-rewrite", "yes"))
+	check(set("m", "config-rewrite", "no"), false)
+}

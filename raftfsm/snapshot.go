@@ -306,6 +306,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
 			SafeStartRunId: in.SafeStartRunID,
+			RewrittenRunId: in.RewrittenRunID,
 			Compatibility:  in.Compatibility.Proto(),
 		})
 	}
@@ -348,6 +349,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Quarantine, i.Waiver, i.Detached = quarantineOf(in.GetQuarantine()), in.GetWaiver(), in.GetDetached()
 		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
 		i.SafeStartRunID = in.GetSafeStartRunId()
+		i.RewrittenRunID = in.GetRewrittenRunId()
 		i.Compatibility = compatibilityOf(in.GetCompatibility())
 		i.internReplIDs(m.Instances)
 		m.Instances = append(m.Instances, i)

@@ -193,6 +193,9 @@ func scenario(l *log) {
 	}))
 	addDataEvidence(l)
 	addDataRestores(l)
+
+	l.ok(raise(14))
+	l.ok(set("evidence", "config-rewrite", "no"))
 }
 
 // addDataEvidence adds a group with a safe start, and with the quarantine evidence of level 13.

@@ -185,6 +185,9 @@ type Instance struct {
 	// address, [QuarantineAddr]. It is empty if there was none, or if a later start has shown that the
 	// instance no longer starts that way.
 	SafeStartRunID string
+	// RewrittenRunID is the run ID that the instance had when config-rewrite was last turned off. The
+	// configuration file may have gained a replicaof line since that process started.
+	RewrittenRunID string
 	// Replaced is set if a different process has taken over the address since the group's data was
 	// seen there, and that process has shown none of the data.
 	Replaced bool

@@ -7465,8 +7465,10 @@ type InstanceRecord struct {
 	SafeStartRunId string `protobuf:"bytes,15,opt,name=safe_start_run_id,json=safeStartRunId,proto3" json:"safe_start_run_id,omitempty"`
 	// Level 13.
 	Compatibility *Compatibility `protobuf:"bytes,16,opt,name=compatibility,proto3" json:"compatibility,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Level 14.
+	RewrittenRunId string `protobuf:"bytes,17,opt,name=rewritten_run_id,json=rewrittenRunId,proto3" json:"rewritten_run_id,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
@@ -7609,6 +7611,13 @@ func (x *InstanceRecord) GetCompatibility() *Compatibility {
 		return x.Compatibility
 	}
 	return nil
+}
+
+func (x *InstanceRecord) GetRewrittenRunId() string {
+	if x != nil {
+		return x.RewrittenRunId
+	}
+	return ""
 }
 
 // FailoverRecord is an open or past failover.
@@ -8983,7 +8992,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\x92\x05\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xbc\x05\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -9005,7 +9014,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"zoneSource\x12\x1a\n" +
 	"\bdetached\x18\x0e \x01(\bR\bdetached\x12)\n" +
 	"\x11safe_start_run_id\x18\x0f \x01(\tR\x0esafeStartRunId\x12?\n" +
-	"\rcompatibility\x18\x10 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\"\xca\n" +
+	"\rcompatibility\x18\x10 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\x12(\n" +
+	"\x10rewritten_run_id\x18\x11 \x01(\tR\x0erewrittenRunId\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +

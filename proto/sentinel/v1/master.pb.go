@@ -332,8 +332,11 @@ type MasterOptions struct {
 	// replicate-users: changes to the master's ACL users are applied to every instance; default false. It needs Redis 7.0
 	// or later.
 	ReplicateUsers *bool `protobuf:"varint,25,opt,name=replicate_users,json=replicateUsers,proto3,oneof" json:"replicate_users,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// config-rewrite: changes of role are saved with CONFIG REWRITE; default true. False is safe only if every instance
+	// starts as a replica of 127.0.0.1:1. Nodes older than v0.16.0 omit the field, and always send the command.
+	ConfigRewrite *bool `protobuf:"varint,26,opt,name=config_rewrite,json=configRewrite,proto3,oneof" json:"config_rewrite,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterOptions) Reset() {
@@ -537,6 +540,13 @@ func (x *MasterOptions) GetCrossZoneFailover() string {
 func (x *MasterOptions) GetReplicateUsers() bool {
 	if x != nil && x.ReplicateUsers != nil {
 		return *x.ReplicateUsers
+	}
+	return false
+}
+
+func (x *MasterOptions) GetConfigRewrite() bool {
+	if x != nil && x.ConfigRewrite != nil {
+		return *x.ConfigRewrite
 	}
 	return false
 }
@@ -1778,7 +1788,7 @@ var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\x96\r\n" +
+	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\xd5\r\n" +
 	"\rMasterOptions\x12\x1b\n" +
 	"\x06quorum\x18\x01 \x01(\x05H\x00R\x06quorum\x88\x01\x01\x12'\n" +
 	"\rdown_after_ms\x18\x02 \x01(\x03H\x01R\vdownAfterMs\x88\x01\x01\x123\n" +
@@ -1808,7 +1818,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\thome_zone\x18\x16 \x01(\tH\x13R\bhomeZone\x88\x01\x01\x12/\n" +
 	"\x11failback_after_ms\x18\x17 \x01(\x03H\x14R\x0ffailbackAfterMs\x88\x01\x01\x123\n" +
 	"\x13cross_zone_failover\x18\x18 \x01(\tH\x15R\x11crossZoneFailover\x88\x01\x01\x12,\n" +
-	"\x0freplicate_users\x18\x19 \x01(\bH\x16R\x0ereplicateUsers\x88\x01\x01\x1a@\n" +
+	"\x0freplicate_users\x18\x19 \x01(\bH\x16R\x0ereplicateUsers\x88\x01\x01\x12*\n" +
+	"\x0econfig_rewrite\x18\x1a \x01(\bH\x17R\rconfigRewrite\x88\x01\x01\x1a@\n" +
 	"\x12RenameCommandEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -1837,7 +1848,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"_home_zoneB\x14\n" +
 	"\x12_failback_after_msB\x16\n" +
 	"\x14_cross_zone_failoverB\x12\n" +
-	"\x10_replicate_users\"\xf5\x06\n" +
+	"\x10_replicate_usersB\x11\n" +
+	"\x0f_config_rewrite\"\xf5\x06\n" +
 	"\x06Master\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\aaddress\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
