@@ -62,7 +62,8 @@ const saveAttempts = 3
 func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
 	pending := v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch
-	return pending && v.Responds(m.Address) && !v.MasterInDoubt() && !topology.IsSuspended(m)
+	return m.Options.ConfigRewrite && pending && v.Responds(m.Address) && !v.MasterInDoubt() &&
+		!topology.IsSuspended(m)
 }
 
 // finishFailover returns the step that records progress in a switched failover, or ends the

@@ -22,7 +22,8 @@ type controlConn struct {
 	id   int64
 	name string
 	// readOffset is the offset in the last INFO.
-	readOffset int64
+	readOffset      int64
+	noConfigRewrite bool
 }
 
 var (
@@ -144,7 +145,9 @@ func (c *controlConn) Follow(_ context.Context, a raftfsm.Addr, disconnect bool)
 			c.r.abortFailover()
 		}
 		c.replicaOf(a, disconnect)
-		c.r.rewrite()
+		if !c.noConfigRewrite {
+			c.r.rewrite()
+		}
 		c.l.c.narrateReplicaOf(c.l.step, c.r.addr, a)
 		return c.r.offset, nil
 	})
@@ -206,7 +209,12 @@ func (c *controlConn) ForceFullResync(context.Context, string, int) error {
 	})
 }
 
+func (c *controlConn) AllowConfigRewrite(allowed bool) { c.noConfigRewrite = !allowed }
+
 func (c *controlConn) SaveConfig(context.Context) error {
+	if c.noConfigRewrite {
+		return nil
+	}
 	return c.exchange(func() error {
 		if c.r.fixed {
 			return redisconn.ReplyError{Text: "ERR Rewriting config file: Read-only file system"}

@@ -33,7 +33,8 @@ var irrelevantOptions = map[string]string{
 
 func TestSchedulesDrawEveryOption(t *testing.T) {
 	for _, option := range raftfsm.OptionTable() {
-		values := slices.Concat(optionValues[option.Name], userOptionValues[option.Name])
+		values := slices.Concat(optionValues[option.Name], userOptionValues[option.Name],
+			rewriteOptionValues[option.Name])
 		values = slices.Compact(slices.Sorted(slices.Values(values)))
 		if drawn, irrelevant := len(values) > 1, irrelevantOptions[option.Name] != ""; drawn == irrelevant {
 			t.Errorf("option %s must have either several optionValues or a reason in irrelevantOptions", option.Name)

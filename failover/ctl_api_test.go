@@ -163,6 +163,7 @@ func (c *cluster) masterMessage() *sentinelv1.Master {
 		Pause: message.Pause(m.Pause), Hold: message.Pause(m.Hold),
 		Options: &sentinelv1.MasterOptions{
 			Fence: new(m.Options.Fence), SyncReplication: new(m.Options.SyncReplication),
+			ConfigRewrite: new(m.Options.ConfigRewrite),
 		},
 	}
 	for _, in := range m.Instances {

@@ -52,6 +52,7 @@ type Conn struct {
 	failed                         error   // Why the connection is unusable, or nil.
 	name                           string  // The name set with CLIENT SETNAME, or "".
 	formerLogin                    bool    // The previous credentials are in use.
+	noConfigRewrite                bool    // See [Conn.AllowConfigRewrite].
 	refused                        Refused // Nil unless [Conn.CacheRefusals] was called.
 }
 

@@ -33,6 +33,8 @@ type Target struct {
 	Rename map[string]string
 	// TLS is the group's tls option: "yes", "no", or "" for the dialer's default.
 	TLS string
+	// NoConfigRewrite is true if the group has config-rewrite no. See [Conn.AllowConfigRewrite].
+	NoConfigRewrite bool
 }
 
 // TargetOf returns the dial parameters for the instance a of group m: the group's TLS option,
@@ -46,7 +48,7 @@ func TargetOf(m *raftfsm.Master, a raftfsm.Addr) Target {
 	}
 	return Target{
 		Addr: a, IP: ip, TLS: o.TLS, User: o.AuthUser, Pass: o.AuthPass, FormerUser: o.FormerAuthUser,
-		FormerPass: o.FormerAuthPass, Rename: o.RenameCommand,
+		FormerPass: o.FormerAuthPass, Rename: o.RenameCommand, NoConfigRewrite: !o.ConfigRewrite,
 	}
 }
 
@@ -97,7 +99,7 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	if d.DirectIO {
 		nc = socket.Direct(nc)
 	}
-	c := &Conn{net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc}}
+	c := &Conn{net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc}, noConfigRewrite: t.NoConfigRewrite}
 	if err := c.initSession(ctx, t, clientName); err != nil {
 		_ = nc.Close()
 		return nil, err

@@ -64,7 +64,8 @@ type Permissions struct {
 //
 // If the check is incomplete, CheckPermissions returns the partial result together with an error.
 func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) {
-	return c.checkCommands(ctx, commandChecks)
+	omitted := func(u commandCheck) bool { return c.omits(u.args) }
+	return c.checkCommands(ctx, slices.DeleteFunc(slices.Clone(commandChecks), omitted))
 }
 
 // MissingBarrierRules returns the ACL rules that synchronous mode needs on an instance with the given

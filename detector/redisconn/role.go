@@ -116,6 +116,9 @@ func (c *Conn) ForceFullResync(ctx context.Context, masterHost string, masterPor
 // for the disk twice and serves no clients meanwhile.
 func (c *Conn) SaveConfig(ctx context.Context) error {
 	save := configRewriteStep()
+	if c.omits(save.args) {
+		return nil
+	}
 	_, err := c.Do(ctx, save.args...)
 	if refused, ok := errors.AsType[ReplyError](err); ok {
 		return save.wrapRefusal(refused)

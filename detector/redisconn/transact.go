@@ -31,6 +31,7 @@ func configRewriteStep() step { return step{args: []string{"CONFIG", "REWRITE"},
 // At maxmemory, Redis 7.0 and earlier refuse to queue any command, although they run these commands
 // outside a transaction. The steps are then sent again without MULTI.
 func (c *Conn) transact(ctx context.Context, steps ...step) (offset int64, optionalErr error, err error) {
+	steps = slices.DeleteFunc(steps, func(s step) bool { return c.omits(s.args) })
 	for {
 		// INFO must be outside the transaction. Inside, it makes Redis 6.0 add an EXEC to the
 		// backlog of a master that is being demoted, which shifts its offsets.

@@ -137,6 +137,10 @@ func (x *execution) establishControl(ctx context.Context, a raftfsm.Addr, c Conn
 	// The lockout is recorded only after the INFO: a connection that has died since may have led to
 	// another instance.
 	x.group.noteLockout(a, refused)
+	// An idle or borrowed connection may be older than the option's value.
+	if m, ok := x.cluster.State().Master(x.group.name); ok {
+		c.AllowConfigRewrite(m.Options.ConfigRewrite)
+	}
 	return info, nil
 }
 

@@ -52,6 +52,7 @@ type Instances interface {
 
 // Conn is a control connection to one instance. Package detector/redisconn documents the methods.
 type Conn interface {
+	AllowConfigRewrite(allowed bool)
 	SetName(ctx context.Context, name string) error
 	Ping(ctx context.Context) (detector.ReplyClass, error)
 	Info(ctx context.Context) (*detector.Info, error)
