@@ -6,8 +6,8 @@ import "maps"
 //
 // Advice and commands may contain placeholders. {master}, {node} and {instance} are replaced by
 // shell-quoted names, {redis-cli} by the command that connects to the instance, and {value} by a
-// value that the check supplies. Steps that lose no data come first, and the advice must name the
-// data that may be lost.
+// value that the check supplies. {persist-acl} and {persist-setting} explain how to save a change.
+// Steps that lose no data come first, and the advice must name the data that may be lost.
 type Entry struct {
 	Severity Severity
 	// Condition describes when the finding is reported, in Markdown, for
@@ -40,13 +40,16 @@ var effects = []string{
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
-// file.
+// file, and with config-rewrite no.
 const configRewriteCommand = "{redis-cli} CONFIG REWRITE"
 
 // persistAdvice ends the advice for a CONFIG SET, because CONFIG REWRITE is not enough in every
-// setup.
-const persistAdvice = ". If Redis gets its settings from Helm chart values, configuration management " +
-	"or command-line arguments, make the same change there"
+// setup. editConfigAdvice replaces it with config-rewrite no.
+const (
+	persistAdvice = ". If Redis gets its settings from Helm chart values, configuration management " +
+		"or command-line arguments, make the same change there"
+	editConfigAdvice = ". config-rewrite is no, so make the same change in the configuration that Redis starts with"
+)
 
 // The advice for maxclients avoids redis-cli, which cannot connect either.
 const (
@@ -81,7 +84,7 @@ var supersededBy = map[string][]string{
 	"maxmemory_differs":    {"master_smaller"},
 	"eviction_differs":     {"master_smaller"},
 	"min_replicas_at_risk": {"min_replicas_unmet"},
-	"restart_unsafe":       {"sync_restart_unsafe"},
+	"restart_unsafe":       {"sync_restart_unsafe", "start_role_unsafe"},
 	"master_silent":        {"master_down"},
 	"rights_unknown":       {"master_loading", "writes_blocked"},
 	"master_unseen":        {"master_silent"},

@@ -7,7 +7,7 @@ var clientEntries = map[string]Entry{
 		Condition: "A master has reached `maxmemory` and does not evict keys.",
 		Why:       "the master rejects every write that needs memory (OOM)",
 		Advice: "if the hosts have enough memory, raise maxmemory on the master and its replicas. " +
-			"Otherwise, delete keys that you do not need" + persistAdvice,
+			"Otherwise, delete keys that you do not need{persist-setting}",
 		Commands: run("{redis-cli} CONFIG SET maxmemory {value}", configRewriteCommand),
 	},
 	"writes_blocked": {

@@ -26,7 +26,7 @@ var settingsEntries = map[string]Entry{
 		Effect:    effectAfterFailover,
 		Condition: "A replica has a lower `maxmemory` than the master, or has a limit although the master has none.",
 		Why:       "if promoted, the replica may reject writes or evict keys, although the current master has room for the data",
-		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value" + persistAdvice,
+		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value{persist-setting}",
 		Commands:  run("{redis-cli} CONFIG SET maxmemory {value}", configRewriteCommand),
 	},
 	"master_smaller": {
@@ -38,7 +38,7 @@ var settingsEntries = map[string]Entry{
 		Why: "the new master evicts keys or rejects writes, although the former master had room for the data",
 		Advice: "if the host has enough memory, give the new master the former master's maxmemory and " +
 			"maxmemory-policy. If that policy is noeviction, the new master will reject writes whenever it " +
-			"reaches maxmemory" + persistAdvice,
+			"reaches maxmemory{persist-setting}",
 	},
 	"maxmemory_differs": {
 		Severity: Warning, Effect: effectNone,
@@ -53,7 +53,7 @@ var settingsEntries = map[string]Entry{
 		Effect:    effectAfterFailover,
 		Condition: "The master uses `maxmemory-policy noeviction`, and a replica uses another policy.",
 		Why:       "if the replica is promoted and reaches maxmemory, it deletes keys to free memory. The current master would keep all keys and reject writes instead",
-		Advice:    "set the replica's maxmemory-policy to the master's value" + persistAdvice,
+		Advice:    "set the replica's maxmemory-policy to the master's value{persist-setting}",
 		Commands:  run("{redis-cli} CONFIG SET maxmemory-policy noeviction", configRewriteCommand),
 	},
 	"eviction_differs": {
@@ -68,7 +68,7 @@ var settingsEntries = map[string]Entry{
 		Effect:    effectAfterFailover,
 		Condition: "The master has persistence enabled, and a replica has neither `appendonly` nor `save` enabled.",
 		Why:       "if the replica is promoted and later restarts, it comes back empty. The other instances then resync from it, and lose their data too",
-		Advice:    "enable the same persistence as on the master" + persistAdvice,
+		Advice:    "enable the same persistence as on the master{persist-setting}",
 		Commands:  run("{redis-cli} CONFIG SET {value}", configRewriteCommand),
 	},
 	"persistence_differs": {
@@ -77,6 +77,18 @@ var settingsEntries = map[string]Entry{
 		Condition: "A replica has persistence enabled, but does not use the same methods (`appendonly`, `save`) as the master.",
 		Why:       "if promoted, the replica may lose more data in a crash than the current master would, or it may cause more disk I/O",
 		Advice:    "use the same appendonly and save settings on all instances of {master}",
+	},
+	"start_role_unsafe": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A master has [`config-rewrite no`](../guides/config-rewrite.md), and the nodes have not seen " +
+			"the running process of an instance start as a replica of the unused address 127.0.0.1:1. A start from " +
+			"before the option was set does not count. Pods of the Helm chart are exempt.",
+		Why: "a promoted master that still has a replicaof line can resync after a crash and lose its data, even " +
+			"in synchronous mode. An old master without any replicaof line restarts as a second master",
+		Advice: "on each of these instances, make replicaof 127.0.0.1 1 the only replicaof line of the " +
+			"configuration. Then restart them one at a time with sentinelctl roll, so that the nodes see the " +
+			"change. docs/guides/config-rewrite.md has the commands",
 	},
 	"restart_unsafe": {
 		Severity: Warning,
@@ -110,8 +122,7 @@ var settingsEntries = map[string]Entry{
 		Severity: Warning, Effect: effectNone,
 		Condition: "A replica has `replica-read-only no`. No writes to it have been detected.",
 		Why:       "writes to the replica never reach the master, and are lost at the next full resync",
-		Advice: "if any keys exist only on the replica, copy them to the master. Then make the replica read-only" +
-			persistAdvice,
+		Advice:    "if any keys exist only on the replica, copy them to the master. Then make the replica read-only{persist-setting}",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}",
 			"{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand),
 	},
@@ -122,7 +133,7 @@ var settingsEntries = map[string]Entry{
 		Why: "these writes are missing from the master, and the next full resync deletes them",
 		Advice: "first copy the replica's extra keys to the master; the copy does not overwrite existing keys. " +
 			"Next, make the replica read-only, and repeat the copy to include keys written in the meantime. " +
-			"Finally, reconfigure the clients to write to the master" + persistAdvice,
+			"Finally, reconfigure the clients to write to the master{persist-setting}",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}",
 			"{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand,
 			"sentinelctl lost-writes copy {master} {instance}"),

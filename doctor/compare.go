@@ -140,14 +140,16 @@ func (c *comparer) addPipedStep(source string, in Instance, risk, from, to strin
 }
 
 // addPersistSteps adds the ACL SAVE and CONFIG REWRITE steps that make the changes to an instance
-// survive a restart. If the instance has no configuration file, it adds a note instead of CONFIG
-// REWRITE.
+// survive a restart. If the instance has no configuration file, or config-rewrite is no, it adds a
+// note instead of CONFIG REWRITE.
 func (c *comparer) addPersistSteps(in Instance) {
 	if slices.Contains(c.changedUsersOn, in.Addr) && in.Setup.Settings["aclfile"] != "" {
 		c.addStep(in, "", "ACL", "SAVE")
 	}
 	switch {
 	case !slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Instance == in.Addr }):
+	case in.Setup.File && !c.group.Master.Options.ConfigRewrite:
+		c.addNote("config-rewrite is no, so also make the changes to %s in its configuration file", in.Addr)
 	case in.Setup.File:
 		c.addStep(in, "", "CONFIG", "REWRITE")
 	default:

@@ -14,6 +14,7 @@ import (
 // identicalGroup returns a group whose master, m, and replica, r, have the same configuration.
 func identicalGroup() Group {
 	g := Group{Master: &raftfsm.Master{Name: "g", Address: raftfsm.Addr{Host: "m", Port: 1}}}
+	g.Master.Options.ConfigRewrite = true
 	for host, role := range map[string]raftfsm.Role{"m": raftfsm.RoleMaster, "r": raftfsm.RoleReplica} {
 		pass := raftfsm.NewSecret("sesame")
 		g.Instances = append(g.Instances, Instance{

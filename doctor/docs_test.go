@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 var update = flag.Bool("update", false, "rewrite the findings reference")
@@ -191,7 +193,8 @@ func writeEntry(b *strings.Builder, code string) {
 	e := Catalogue[code]
 	fill := strings.NewReplacer(
 		"{master}", "NAME", "{node}", "NODE", "{instance}", "HOST:PORT", "{redis-cli}", "redis-cli -h HOST -p PORT",
-		"{value}", keyOf(placeholders, code),
+		"{value}", keyOf(placeholders, code), "{persist-acl}", text.HowToPersistACL(true),
+		"{persist-setting}", persistAdvice,
 	).Replace
 	fmt.Fprintf(b, "\n### %s\n\n", code)
 	item := func(label, text string) { fmt.Fprintln(b, wrap("- **"+label+":** "+text, "  ")) }

@@ -46,7 +46,7 @@ func instance(host string, role raftfsm.Role) Instance {
 
 // healthyFacts returns the facts of a healthy cluster: three nodes, and a master with two replicas.
 func healthyFacts() Facts {
-	m := &raftfsm.Master{Name: "m", Options: raftfsm.Options{Quorum: 2}, Address: at("r1")}
+	m := &raftfsm.Master{Name: "m", Options: raftfsm.Options{Quorum: 2, ConfigRewrite: true}, Address: at("r1")}
 	// a second address of one of its instances
 	m.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "m"}}
 	s := Group{Master: m}

@@ -174,9 +174,15 @@ func adviseOnManualFailover(f *Finding, w MasterView, replica raftfsm.Addr) {
 
 const setPriorityCommand = "{redis-cli} CONFIG SET replica-priority 100"
 
-// restorePriorityAdvice ends the advice for an emergency override. The promotion runs CONFIG
-// REWRITE, so a restart does not undo the override.
-const restorePriorityAdvice = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE"
+// restorePriorityAdvice ends the advice for an emergency override. If the promotion runs CONFIG
+// REWRITE, a restart does not undo the override.
+func restorePriorityAdvice(rep *reporter) string {
+	advice := ". After the failover, set replica-priority back to 0"
+	if rep.allowsConfigRewrite() {
+		advice += " and run CONFIG REWRITE"
+	}
+	return advice
+}
 
 // overridePriorityAdvice is the advice to make a replica with priority 0 eligible for promotion.
 func overridePriorityAdvice(a raftfsm.Addr) string {
@@ -193,7 +199,8 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	if w.Master.Sync != nil { // a replica cannot join the in-sync set while the master is down
 		instead = "promote a replica manually"
 	} else if a := w.bestZeroPriorityReplica(); !a.IsZero() {
-		instead, commands = overridePriorityAdvice(a)+restorePriorityAdvice, rep.expandCommands(a, setPriorityCommand)
+		instead = overridePriorityAdvice(a) + restorePriorityAdvice(rep)
+		commands = rep.expandCommands(a, setPriorityCommand)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	} else if a := w.bestReplicaOutsideFence(); !a.IsZero() {

@@ -166,11 +166,25 @@ func (rep *reporter) addVerbatim(a raftfsm.Addr, code, format string, args ...an
 	return &rep.report.findings[len(rep.report.findings)-1]
 }
 
+// allowsConfigRewrite reports whether advice may ask for CONFIG REWRITE.
+func (rep *reporter) allowsConfigRewrite() bool {
+	return rep.master == nil || rep.master.Options.ConfigRewrite
+}
+
+// howToPersist returns the end of the advice for a CONFIG SET.
+func (rep *reporter) howToPersist() string {
+	if rep.allowsConfigRewrite() {
+		return persistAdvice
+	}
+	return editConfigAdvice
+}
+
 // expandCommands expands command templates for the instance at a. It omits CONFIG REWRITE if the
-// instance is known to have no configuration file.
+// instance is known to have no configuration file, or the group has config-rewrite no.
 func (rep *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []string) {
 	for _, template := range templates {
-		if template != configRewriteCommand || rep.noConfigFile == nil || !rep.noConfigFile(a) {
+		if template != configRewriteCommand ||
+			rep.allowsConfigRewrite() && (rep.noConfigFile == nil || !rep.noConfigFile(a)) {
 			out = append(out, rep.expand(a, template))
 		}
 	}
@@ -205,6 +219,10 @@ func (rep *reporter) expand(a raftfsm.Addr, template string) string {
 			return before + text.Args(rep.subject.Master) + rep.expand(a, rest)
 		}
 		words = []string{rep.subject.Master}
+	case "persist-acl":
+		return before + text.HowToPersistACL(rep.allowsConfigRewrite()) + rep.expand(a, rest)
+	case "persist-setting":
+		return before + rep.howToPersist() + rep.expand(a, rest)
 	case "node":
 		words = []string{rep.subject.Node}
 	case "instance":

@@ -17,6 +17,10 @@ func reportHold(rep *reporter, w MasterView) {
 	choices := []string{fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
 		m.Address, text.Args(m.Name, "--enforce"))}
 	// An adoption does not rewrite the file of the instance, which could restart as a replica.
+	run := "run"
+	if rep.allowsConfigRewrite() {
+		run = "run CONFIG REWRITE on it, then"
+	}
 	adopt := func(addr string) string { return "sentinelctl resume " + text.Args(m.Name, "--adopt", addr) }
 	var b backupPlan
 	var replicas []string
@@ -29,15 +33,15 @@ func reportHold(rep *reporter, w MasterView) {
 		case in.Addr == m.Address:
 		case w.isMaster(in):
 			choices = append(choices,
-				fmt.Sprintf("to keep %s instead, run CONFIG REWRITE on it, then: %s", in.Addr, adopt(in.Addr.String())))
+				fmt.Sprintf("to keep %s instead, %s: %s", in.Addr, run, adopt(in.Addr.String())))
 		case atStake && !o.Down && o.Info != nil && in.Quarantine == nil:
 			replicas = append(replicas, in.Addr.String())
 		}
 	}
 	if len(replicas) > 0 {
 		choices = append(choices,
-			fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE and CONFIG REWRITE on it, then: %s",
-				replicas[0], adopt(replicas[0])))
+			fmt.Sprintf("to keep %s instead, run %s on it, then: %s",
+				replicas[0], text.PromotionCommands(rep.allowsConfigRewrite()), adopt(replicas[0])))
 	}
 	if len(replicas) > 1 {
 		choices = append(choices, "the same steps work for "+text.JoinFirstFew(replicas[1:], ", "))

@@ -25,6 +25,10 @@ func TestHeldMasterAdviceBacksUpDistinctData(t *testing.T) {
 			"redis-cli -h r2 -p 6379 BGSAVE",
 			"REPLICAOF NO ONE and CONFIG REWRITE on it, then: sentinelctl resume m --adopt r2:6379",
 		},
+		"config-rewrite no": {
+			func(s *scene) { s.Options.ConfigRewrite, s.replica.Info.ReplID = false, "b" },
+			master + "; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb", "run REPLICAOF NO ONE on it",
+		},
 		"replica is loading": {
 			func(s *scene) { s.replica.Info.Loading, s.replica.Info.MasterLinkUp = true, false },
 			master, "copy the RDB and AOF files from the disk of r2:6379",

@@ -174,7 +174,7 @@ func adviseOnPriority(f *Finding, rep *reporter, w MasterView, excluded raftfsm.
 		}
 	}
 	if len(broken) == 0 {
-		f.setAdvice("add a replica that may be promoted, or "+overridePriorityAdvice(excluded)+persistAdvice,
+		f.setAdvice("add a replica that may be promoted, or "+overridePriorityAdvice(excluded)+rep.howToPersist(),
 			rep.expandCommands(excluded, setPriorityCommand, configRewriteCommand)...)
 		return
 	}
@@ -200,7 +200,8 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 				"master %s has still not been replaced: %s", m.Name, b.Detail)
 			if w.Ready.PromotionFailed {
 				stuck.setAdvice("fix the error on "+f.To.String()+". If it is NOPERM, grant the permission to "+
-					"sentineld's user, and persist it with ACL SAVE or CONFIG REWRITE. The failover then continues",
+					"sentineld's user, and persist it "+text.HowToPersistACL(rep.allowsConfigRewrite())+
+					". The failover then continues",
 					rep.withACLRules("replicaof", "slaveof").expand(f.To, "{redis-cli} ACL SETUSER {value}"))
 			}
 		}

@@ -88,7 +88,7 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 			what).setAdvice(
 			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, "+
 				"sentinelctl status shows which limit to raise, and how. "+
-				"Persist the permission with ACL SAVE or CONFIG REWRITE",
+				"Persist the permission "+text.HowToPersistACL(rep.allowsConfigRewrite()),
 			rep.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"),
 			rep.expand(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (disconnects > c.Disconnects || !counted && written >= limit/2):
@@ -110,7 +110,7 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 		f.setAdvice(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
 			"The master's host has %s of memory that Redis does not use. "+
 			"Less may be available because of other programs or a container limit", text.Bytes(want),
-			text.Bytes(free))+persistAdvice, commands...)
+			text.Bytes(free))+rep.howToPersist(), commands...)
 	case len(peers) > 0 && took >= replTimeout(peers[0])/2:
 		timeout := replTimeout(peers[0])
 		want := max(10*timeout, time.Minute)
@@ -123,7 +123,8 @@ func checkResyncLoop(rep *reporter, g Group, now time.Time) {
 		}
 		rep.addForInstance(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v",
 			what, took.Round(time.Second), peers[0].Addr, timeout).
-			setAdvice("raise repl-timeout. Redis then takes longer to detect a dead replication link"+persistAdvice,
+			setAdvice("raise repl-timeout. Redis then takes longer to detect a dead replication link"+
+				rep.howToPersist(),
 				commands...)
 	default:
 		rep.addForInstance(master.Addr, "copies_repeat", "%s", what)

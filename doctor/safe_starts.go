@@ -8,8 +8,14 @@ import (
 // startsSafely reports whether the instance is known to restart as a replica of the unused address
 // after it has been the master. Either the nodes have seen it start that way, or it is a pod of the
 // Helm chart, which may have started before the nodes recorded starts.
+//
+// With config-rewrite no, a promotion does not delete a replicaof line, so the evidence must be about
+// the present file.
 func (g Group) startsSafely(in Instance) bool {
 	record, _ := g.Master.Instance(in.Addr)
+	if !g.Master.Options.ConfigRewrite {
+		return record.StartedSafelySinceRewrite() || in.isChartPod()
+	}
 	return record.SafeStartRunID != "" || in.isChartPod()
 }
 
@@ -17,8 +23,8 @@ func (g Group) startsSafely(in Instance) bool {
 // Helm chart.
 func (in Instance) isChartPod() bool { return IsChartPod(in.Addr, in.ChartConfigFile) }
 
-// checkSafeStarts passes if every instance starts safely. In synchronous mode, it reports the
-// instances that may restart as a master, from which the members would resync.
+// checkSafeStarts passes if every instance starts safely. It reports the other instances if the
+// group relies on safe restarts: with config-rewrite no, and in synchronous mode.
 func checkSafeStarts(rep *reporter, g Group) {
 	var unsafe []string
 	for _, in := range g.Instances {
@@ -30,7 +36,13 @@ func checkSafeStarts(rep *reporter, g Group) {
 			unsafe = append(unsafe, in.Addr.String())
 		}
 	}
-	if len(unsafe) > 0 && g.Master.Sync != nil {
+	switch {
+	case len(unsafe) == 0:
+	case !g.Master.Options.ConfigRewrite:
+		rep.add("start_role_unsafe",
+			"config-rewrite is no, but %s may restart with an outdated role instead of as a replica of the "+
+				"unused address", text.JoinFirstFew(unsafe, ", "))
+	case g.Master.Sync != nil:
 		rep.add("sync_restart_unsafe",
 			"synchronous mode may not cover a restart of the master, because the nodes have not seen %s "+
 				"start as a replica of the unused address", text.JoinFirstFew(unsafe, ", "))

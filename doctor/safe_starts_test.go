@@ -29,7 +29,7 @@ func TestSafeStartsAreClaimedOnlyOnEvidence(t *testing.T) {
 	} {
 		c.in.Addr = at(c.host)
 		g := Group{Instances: []Instance{c.in}, Master: &raftfsm.Master{
-			Name: "m", Address: c.in.Addr,
+			Name: "m", Address: c.in.Addr, Options: raftfsm.DefaultOptions(),
 			Instances: []raftfsm.Instance{{Addr: c.in.Addr, RunID: "now", SafeStartRunID: c.seen}},
 		}}
 		if !c.async {

@@ -62,7 +62,7 @@ func TestEverySettingIsPersisted(t *testing.T) {
 	for code, e := range Catalogue {
 		sets := strings.Contains(strings.Join(e.Commands, " "), "CONFIG SET")
 		temporary := code == "min_replicas_unmet"
-		if sets && (!strings.Contains(e.Advice, "chart values") ||
+		if sets && (!strings.Contains(new(reporter).expand(at("r1"), e.Advice), "chart values") ||
 			slices.Contains(e.Commands, configRewriteCommand) == temporary) {
 			t.Errorf("%s: got %q and %q", code, e.Advice, e.Commands)
 		}

@@ -29,11 +29,13 @@ type BlockedProxy struct {
 // blocked for too long. It omits the masters whose own findings explain that.
 func CheckBlockedProxies(st *raftfsm.State, node string, blocked []BlockedProxy, now time.Time) []Finding {
 	var each, grants []string
+	configRewrite := true
 	for _, p := range blocked {
 		m, known := st.Master(p.Master)
 		if known && now.Sub(p.Since) >= proxyBlockedTooLong && !explainsHeldReplies(m) && !isRunningScript(p.Seen) {
 			each = append(each, fmt.Sprintf("master %s (%s)", p.Master, p.Reason))
 			grants = append(grants, barrierGrantCommands(m, p.Reason)...)
+			configRewrite = configRewrite && m.Options.ConfigRewrite
 		}
 	}
 	if len(each) == 0 {
@@ -43,7 +45,8 @@ func CheckBlockedProxies(st *raftfsm.State, node string, blocked []BlockedProxy,
 	f := rep.add("sync_proxy_blocked", "its proxy cannot release the replies of %s", text.JoinFirstFew(each, ", "))
 	if len(grants) > 0 {
 		f.setAdvice("grant the ACL permissions for synchronous mode to sentineld's user on the master, and persist "+
-			"them with ACL SAVE or CONFIG REWRITE. Do the same on the replicas, which need them after a failover",
+			"them "+text.HowToPersistACL(configRewrite)+
+			". Do the same on the replicas, which need them after a failover",
 			grants...)
 	}
 	return rep.report.findings

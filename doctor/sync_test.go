@@ -196,6 +196,9 @@ func syncSetupCases() []findingCase {
 		{"an instance that may start as a master", syncSetupFindings(func(f *Facts, _ *Instance) {
 			f.Groups[0].Master.Instances[1].SafeStartRunID = ""
 		}), "sync_restart_unsafe/", "have not seen r2:6379 start"},
+		{"config-rewrite no without safe restarts", syncSetupFindings(func(f *Facts, _ *Instance) {
+			f.Groups[0].Master.Options.ConfigRewrite = false
+		}), "start_role_unsafe/", "may restart with an outdated role"},
 	}
 }
 

@@ -195,16 +195,13 @@ func groupBlockers(v observed.View) []Blocker {
 	}
 	if v.MasterIsReplica() && !m.Unverified {
 		i, _ := v.Info(m.Address)
-		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so it does not accept writes", m.Address,
-			i.MasterHost, i.MasterPort)
+		detail := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so it does not accept writes",
+			m.Address, i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
-			text += fmt.Sprintf(
-				"; it is not promoted automatically because %s; "+
-					"to promote it anyway, run REPLICAOF NO ONE and CONFIG REWRITE on %s",
-				why, m.Address,
-			)
+			detail += fmt.Sprintf("; it is not promoted automatically because %s; to promote it anyway, run %s on %s",
+				why, text.PromotionCommands(m.Options.ConfigRewrite), m.Address)
 		}
-		out = append(out, Blocker{BlockMasterRole, text})
+		out = append(out, Blocker{BlockMasterRole, detail})
 	}
 	out = append(out, quorumBlockers(v, m.Options.Quorum)...)
 	if wait := cooldownLeft(v); wait > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -99,24 +100,24 @@ func unverifiedReason(v observed.View) string {
 	a := v.Master.Address
 	o, _ := v.Observe(a)
 	i, _ := v.Info(a)
-	text := "no instance is reconfigured until the group's master is found: "
+	prefix := "no instance is reconfigured until the group's master is found: "
 	switch {
 	case o.AuthRejected:
-		return text + fmt.Sprintf("%s %s", a, o.RejectionReason())
+		return prefix + fmt.Sprintf("%s %s", a, o.RejectionReason())
 	case o.Down:
-		return text + fmt.Sprintf("%s does not respond: %s", a, o.DownReason())
+		return prefix + fmt.Sprintf("%s does not respond: %s", a, o.DownReason())
 	case i == nil:
-		return text + fmt.Sprintf("%s has not responded yet", a)
+		return prefix + fmt.Sprintf("%s has not responded yet", a)
 	case needsManualAppointment(v):
-		return text + fmt.Sprintf(
-			"%s; if the missing master is permanently gone, run REPLICAOF NO ONE and CONFIG REWRITE on %s",
-			v.Memory.Search.NotFoundReason, a)
+		return prefix + fmt.Sprintf(
+			"%s; if the missing master is permanently gone, run %s on %s",
+			v.Memory.Search.NotFoundReason, text.PromotionCommands(v.Master.Options.ConfigRewrite), a)
 	case v.Memory.Search.NotFoundReason != "":
-		return text + v.Memory.Search.NotFoundReason
+		return prefix + v.Memory.Search.NotFoundReason
 	case i.Role == raftfsm.RoleReplica:
-		return text + fmt.Sprintf("%s is a replica of %s:%d", a, i.MasterHost, i.MasterPort)
+		return prefix + fmt.Sprintf("%s is a replica of %s:%d", a, i.MasterHost, i.MasterPort)
 	}
-	return text + fmt.Sprintf("%s is being checked", a)
+	return prefix + fmt.Sprintf("%s is being checked", a)
 }
 
 // unverifiedBlocker returns [unverifiedReason] as a blocker, or nil if the group is verified or

@@ -87,7 +87,7 @@ func (c *Checker) checkNewMaster(
 	case seen.Info == nil:
 		return nil
 	}
-	if err := v.checkPermissions([]raftfsm.Instance{{Addr: a}}, []inspectResult{{inspection: seen}}); err != nil {
+	if err := v.checkPermissions(o, []raftfsm.Instance{{Addr: a}}, []inspectResult{{inspection: seen}}); err != nil {
 		return err
 	}
 	v.warnUnchecked(a, seen)

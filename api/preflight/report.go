@@ -113,7 +113,7 @@ func (v *Report) warnUnchecked(a raftfsm.Addr, seen Inspection) {
 // option needs. With Force it only adds a warning. It reports the first missing permission, with
 // all instances that are missing that permission. found has one result per instance, in the same
 // order.
-func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectResult) error {
+func (v *Report) checkPermissions(o raftfsm.Options, instances []raftfsm.Instance, found []inspectResult) error {
 	var first MissingPermission
 	var addrs []string
 	for i, f := range found {
@@ -131,7 +131,8 @@ func (v *Report) checkPermissions(instances []raftfsm.Instance, found []inspectR
 	}
 	fix := "grant " + first.Permission + " to its user there"
 	if first.Grant != "" {
-		fix = "run the Redis command `" + first.Grant + "` there, and persist it with ACL SAVE or CONFIG REWRITE"
+		fix = "run the Redis command `" + first.Grant + "` there, and persist it " +
+			text.HowToPersistACL(o.ConfigRewrite)
 	}
 	return v.RefuseUnlessForced(apierror.New(codes.FailedPrecondition,
 		sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,

@@ -135,8 +135,9 @@ func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 		codes.FailedPrecondition,
 		sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 		"%s %s; only a master can be adopted, so nothing was changed. Adopt the current master and then switch over, or first make this instance a master by running "+
-			"REPLICAOF NO ONE and CONFIG REWRITE on it",
+			"%s on it",
 		a,
 		why,
+		text.PromotionCommands(m.Options.ConfigRewrite),
 	)
 }

@@ -55,7 +55,7 @@ func (c *Checker) checkSyncReplicas(
 	if err := v.CheckStrictReplicas(name, o, promotable); err != nil {
 		return err
 	}
-	return v.checkPermissions(replicas, found)
+	return v.checkPermissions(o, replicas, found)
 }
 
 // listedReplicas returns the replicas in the INFO of a master.

@@ -169,7 +169,7 @@ func (c *Checker) checkOptionPermissions(
 	}
 	ctx, cancel := WithTimeout(ctx)
 	defer cancel()
-	return v.checkPermissions(m.Instances, c.inspectAll(ctx, m.Instances, o))
+	return v.checkPermissions(o, m.Instances, c.inspectAll(ctx, m.Instances, o))
 }
 
 // canFallBack reports whether the nodes can keep using the current or the former credentials on

@@ -40,7 +40,7 @@ func (c *Checker) checkUserReplication(ctx context.Context, v *Report, m *raftfs
 			master = found[i].inspection
 		}
 	}
-	if err := v.checkPermissions(m.Instances, found); err != nil {
+	if err := v.checkPermissions(o, m.Instances, found); err != nil {
 		return err
 	}
 	if master.Users == nil {
