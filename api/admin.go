@@ -95,6 +95,9 @@ func (s *adminService) MonitorMaster(
 	if opts.Synchronous() && out.Changed && !req.GetValidateOnly() {
 		report.Warnings = append(report.Warnings, syncSetupUnchecked(name))
 	}
+	if out.Changed {
+		report.Warnings = append(report.Warnings, configRewriteWarning(name, raftfsm.DefaultOptions(), opts)...)
+	}
 	return &sentinelv1.MonitorMasterResponse{
 		ClusterId: out.State.Cluster().PublicID, Revision: out.Index, Changed: out.Changed,
 		Master:   s.reader.MasterMessage(out.State, name),
@@ -260,7 +263,7 @@ func (s *adminService) UpdateMaster(
 		ClusterId: out.State.Cluster().PublicID, Revision: out.Index, Changed: out.Changed,
 		Master: s.reader.MasterMessage(out.State, m.Name),
 		Warnings: slices.Concat(report.Warnings, quorumWarning(out.State, m.Name), crashAfterWarning(m, wanted, values),
-			discardWarnings(m, wanted)),
+			discardWarnings(m, wanted), configRewriteWarning(m.Name, m.Options, wanted)),
 	}, nil
 }
 
