@@ -240,7 +240,7 @@ func finishNeedsTheFirstStep(r rotation) {
 		r.configure(v, "masterauth", newSecret)
 	}
 	r.finish(exit.Refused, "auth-pass is not the new password")
-	r.begin(exit.OK, "#config-rewrite-traps")
+	r.begin(exit.OK, "docs/guides/config-rewrite.md")
 	r.start(r.args("--finish")...).expectExit(exit.Usage, "standalone proxies", "command line", "--yes")
 	r.runOnTerminal("n\n", r.args("--finish")...).expectExit(exit.Failed, "not confirmed")
 	r.checkAccepted(oldSecret, true)

@@ -141,6 +141,9 @@ func (r *Restorer) completeSwitch(ctx context.Context, p *RestorePlan, replID st
 	} else if seen.fields["master_replid2"] != replID {
 		return exit.Failedf("%s has become the master, but has restarted or resynced since it loaded the file; "+
 			"check its data, and see sentinelctl status", p.target)
+	} else if !session.AllowsConfigRewrite(p.group) {
+		r.Console.Noticef("warning: config-rewrite is no, so the new role of %s is not saved in its configuration "+
+			"file. Make sure that its only replicaof line is replicaof 127.0.0.1 1", p.target)
 	} else if seen.fields["config_file"] != "" {
 		if _, err := p.target.do(ctx, "CONFIG", "REWRITE"); err != nil {
 			r.Console.Noticef("warning: the new role is not saved in the configuration file: %v", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -36,7 +37,7 @@ func (r *Rotation) readGroup(ctx context.Context, g *group) error {
 		if err != nil {
 			return err
 		}
-		in := &instance{state: state, server: server}
+		in := &instance{state: state, server: server, allowsRewrite: session.AllowsConfigRewrite(g.state)}
 		g.instances = append(g.instances, in)
 		if in.String() == client.HostPort(g.state.GetAddress()) {
 			g.master = in
@@ -145,11 +146,11 @@ func (r *Rotation) checkNothingWithheld(ctx context.Context, g *group) error {
 
 // warnAboutSaving warns about the instances for which saving is risky or impossible.
 func (r *Rotation) warnAboutSaving(g *group) {
-	rewritten := g.filter(func(in *instance) bool { return in.aclFile == "" && in.configFile != "" })
+	rewritten := g.filter(func(in *instance) bool { return in.aclFile == "" && in.canSaveSettings() })
 	if len(rewritten) > 0 {
 		r.warnf("there is no aclfile on %s, so the users are saved with CONFIG REWRITE. If users are defined in an "+
 			"included file or with --user, Redis then fails to start until you remove the duplicates. "+
-			"See docs/guides/redis-users.md#config-rewrite-traps", join(rewritten))
+			"See docs/guides/config-rewrite.md", join(rewritten))
 	}
 	clients := g.replicationClients()
 	if unsaved := g.filter(func(in *instance) bool {
@@ -158,6 +159,27 @@ func (r *Rotation) warnAboutSaving(g *group) {
 		r.warnf("there is no configuration file on %s, so a restart brings back the old password. "+
 			"Put the new password on the command line of Redis", join(unsaved))
 	}
+	if unsaved := g.unsavedWithoutRewrite(); len(unsaved) > 0 {
+		r.warnf("config-rewrite is no, so this command cannot save %s. A restart brings back the old password, "+
+			"and can lock out the nodes, the replicas and the applications. Put the new password into the "+
+			"configuration files before an instance restarts", strings.Join(unsaved, "; "))
+	}
+}
+
+// unsavedWithoutRewrite names the settings that keep the old password in a configuration file because of
+// config-rewrite no, each with its instances.
+func (g *group) unsavedWithoutRewrite() (unsaved []string) {
+	add := func(setting string, applies func(*instance) bool) {
+		on := g.filter(func(in *instance) bool { return in.configFile != "" && !in.allowsRewrite && applies(in) })
+		if len(on) > 0 {
+			unsaved = append(unsaved, setting+" on "+join(on))
+		}
+	}
+	clients := g.replicationClients()
+	add("Redis user "+g.account, func(in *instance) bool { return in.aclFile == "" })
+	add("masterauth", func(in *instance) bool { return slices.Contains(clients, in) })
+	add("requirepass", func(in *instance) bool { return g.account == redisacl.DefaultUser && in.requirePass != "" })
+	return unsaved
 }
 
 // saveUsers saves the users of every instance, even if some of them fail.

@@ -28,6 +28,8 @@ type instance struct {
 	version string
 	// These are the instance's settings. configFile and aclFile are empty if it has no such file.
 	configFile, aclFile, masterUser, masterAuth, requirePass string
+	// allowsRewrite is the group's option config-rewrite.
+	allowsRewrite bool
 }
 
 func (in *instance) String() string { return client.HostPort(in.state.GetAddress()) }
@@ -137,9 +139,12 @@ func (in *instance) saveUsers(ctx context.Context) error {
 	return err
 }
 
-// saveSettings rewrites the configuration file, if the instance has one.
+// canSaveSettings reports whether the instance has a configuration file that may be rewritten.
+func (in *instance) canSaveSettings() bool { return in.configFile != "" && in.allowsRewrite }
+
+// saveSettings rewrites the configuration file, if that is possible and allowed.
 func (in *instance) saveSettings(ctx context.Context) error {
-	if in.configFile == "" {
+	if !in.canSaveSettings() {
 		return nil
 	}
 	_, err := in.do(ctx, "CONFIG", "REWRITE")
