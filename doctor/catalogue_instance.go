@@ -92,8 +92,9 @@ var instanceEntries = map[string]Entry{
 		Effect:    effectNoFailover,
 		Condition: "The ACL user of sentineld is not permitted to run a required command on an instance.",
 		Why:       "monitoring, failovers or switchovers fail without this command",
-		Advice:    "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. Then run the checks again",
-		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
+		Advice: "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. " +
+			"Then run the checks again",
+		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"fence_denied": {
 		Severity:  Problem,
@@ -102,7 +103,8 @@ var instanceEntries = map[string]Entry{
 		Why: "the fence option does not work on this instance. If the option has already raised " +
 			"min-replicas-to-write on the master, sentineld cannot lower it again. The master then rejects " +
 			"writes whenever it has fewer replicas than that setting requires",
-		Advice:   "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. Then run the checks again",
+		Advice: "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. " +
+			"Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"switchover_limited": {
@@ -110,8 +112,9 @@ var instanceEntries = map[string]Entry{
 		Effect:    effectNone,
 		Condition: "A command that only switchovers use, such as `CLIENT PAUSE`, is denied, renamed or disabled on an instance.",
 		Why:       "during the next switchover, writes will fail briefly instead of being paused, and all clients will be disconnected at the same time. Failovers are not affected",
-		Advice:    "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. Then run the checks again",
-		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
+		Advice: "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. " +
+			"Then run the checks again",
+		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"command_missing": {
 		Severity:  Problem,
@@ -141,8 +144,9 @@ var instanceEntries = map[string]Entry{
 		Effect:    effectNone,
 		Condition: "sentineld cannot read some settings of an instance, usually because `CONFIG GET` is not permitted.",
 		Why:       "sentineld cannot check whether the instance's settings would cause problems after a promotion",
-		Advice:    "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. Then run the checks again",
-		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
+		Advice: "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. " +
+			"Then run the checks again",
+		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"certificate_expired": {
 		Severity: Problem, Effect: effectSomeClients,

@@ -122,7 +122,8 @@ var settingsEntries = map[string]Entry{
 		Severity: Warning, Effect: effectNone,
 		Condition: "A replica has `replica-read-only no`. No writes to it have been detected.",
 		Why:       "writes to the replica never reach the master, and are lost at the next full resync",
-		Advice:    "if any keys exist only on the replica, copy them to the master. Then make the replica read-only{persist-setting}",
+		Advice: "if any keys exist only on the replica, copy them to the master. Then make the replica read-only" +
+			"{persist-setting}",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}",
 			"{redis-cli} CONFIG SET replica-read-only yes", configRewriteCommand),
 	},

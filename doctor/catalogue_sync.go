@@ -133,7 +133,8 @@ var syncEntries = map[string]Entry{
 		Why: "each barrier adds about 80 bytes to the replication stream, even if clients only read. At 5,000 " +
 			"barriers a second, a backlog of 1 MiB lasts under 3 seconds. A replica that is disconnected for longer " +
 			"needs a full resync",
-		Advice:   "raise repl-backlog-size to at least 16mb on every instance. Add the size that your own writes need{persist-setting}",
+		Advice: "raise repl-backlog-size to at least 16mb on every instance. Add the size that your own writes need" +
+			"{persist-setting}",
 		Commands: run("{redis-cli} CONFIG SET repl-backlog-size 16mb", configRewriteCommand),
 	},
 	"sync_restart_unsafe": {
