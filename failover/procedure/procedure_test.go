@@ -104,6 +104,8 @@ type process struct {
 	runID string
 }
 
+func (process) AllowConfigRewrite(bool) {}
+
 func (process) SetName(context.Context, string) error { return nil }
 
 func (process) ControlClients(context.Context, string) (map[int64]string, error) { return nil, nil }

@@ -43,7 +43,7 @@ func TestCheckUpReportsInstanceStateAndChangesNothing(t *testing.T) {
 			defer cancel()
 			return i.CheckUp(ctx, &raftfsm.Master{Options: o}, a, diagnosis.CheckOptions{})
 		}
-		var o raftfsm.Options
+		o := raftfsm.DefaultOptions()
 		got := check(o)
 		if got.ConnectError+got.AuthError+got.RightsUnknown+got.SettingsUnknown != "" ||
 			len(got.Denied)+len(got.Missing) != 0 ||
@@ -107,9 +107,10 @@ func TestCheckUpDoesNotRepeatDeniedCommands(t *testing.T) {
 		redis := network.Add("10.0.0.1:6379")
 		redis.Deny("config|rewrite", "config|get", "pubsub|numsub")
 		v := diagnosis.CheckOptions{Refused: redisconn.Refused{}}
+		m := &raftfsm.Master{Options: raftfsm.DefaultOptions()}
 		seen := 0
 		for _, first := range []bool{true, false} {
-			got, refusals := i.CheckUp(t.Context(), &raftfsm.Master{}, redis.Addr(), v), 0
+			got, refusals := i.CheckUp(t.Context(), m, redis.Addr(), v), 0
 			for _, c := range network.Log()[seen:] {
 				seen++
 				refusals += strings.Count(c.Err, "NOPERM")
