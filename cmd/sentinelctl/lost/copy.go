@@ -75,7 +75,7 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 	if quarantined {
 		return cp.copyQuarantined(ctx, &c, m, at)
 	}
-	err = c.Run(ctx)
+	err = runCopy(ctx, &c)
 	save := cp.Redis.CLICommand(m, at)
 	if errors.Is(err, replay.ErrNotInSync) {
 		err = fmt.Errorf("%w. Increase --timeout, or save the replica's data and copy its RDB file: %s BGSAVE", err,
@@ -96,6 +96,15 @@ func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) 
 		)
 	}
 	return cmp.Or(redislogin.WithLoginHint(err), cp.Console.PrintLines(document, lines...))
+}
+
+// runCopy runs a copy, and reports an unknown outcome if the master did not respond to a write.
+func runCopy(ctx context.Context, c *replay.Copy) error {
+	err := c.Run(ctx)
+	if errors.Is(err, replay.ErrCopyUnconfirmed) && ctx.Err() == nil {
+		return exit.With(exit.Unknown, err)
+	}
+	return err
 }
 
 // confirmQuarantineCopy explains the effects of a copy from a quarantined instance, and
@@ -128,7 +137,7 @@ func (cp *Copier) copyQuarantined(
 	at *sentinelv1.Address,
 ) error {
 	c.Detached = true
-	err := c.Run(ctx)
+	err := runCopy(ctx, c)
 	switch {
 	case redis.HasErrorPrefix(err, "MASTERDOWN"):
 		err = fmt.Errorf(

@@ -142,6 +142,9 @@ func (c *Copy) awaitCatchUp(ctx context.Context) error {
 		c.Wait, ErrNotInSync)
 }
 
+// ErrCopyUnconfirmed means that keys may or may not have been copied.
+var ErrCopyUnconfirmed = errors.New("keys were sent to the master, but it did not respond")
+
 // copyMissing copies keys, which must be in one database, from the replica to the master. It adds
 // them to c.Copied, and returns their names, which are valid only without an error. A key is copied
 // only if it stays missing on the master while the replica catches up and until the write. This
@@ -161,7 +164,13 @@ func (c *Copy) copyMissing(ctx context.Context, keys []Key) (copied []string, er
 	if err != nil {
 		return nil, err
 	}
-	replies, err := c.Master.transact(ctx, commands)
+	if err := c.Master.queue(ctx, commands); err != nil {
+		return nil, err
+	}
+	replies, err := c.Master.exec(ctx)
+	if err != nil && len(commands) > 0 && !isRefusal(err) {
+		return nil, fmt.Errorf("%w: %w", ErrCopyUnconfirmed, err)
+	}
 	if err != nil {
 		return nil, err
 	}

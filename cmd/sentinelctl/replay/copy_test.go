@@ -1,7 +1,9 @@
 package replay
 
 import (
+	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -124,4 +126,34 @@ func (r *rig) do(s *Server, command ...string) {
 	r.t.Helper()
 	_, err := s.Do(r.t.Context(), command...)
 	r.must(err)
+}
+
+func TestCopyReportsAWriteWithoutAReply(t *testing.T) {
+	r := newRig(t)
+	c := Copy{
+		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Detached: true,
+	}
+	r.do(c.Replica, "SET", "k", "value")
+	c.Master.conn.AddHook(execReplyDropper{})
+	if _, err := c.copyMissing(t.Context(), []Key{{0, "k"}}); !errors.Is(err, ErrCopyUnconfirmed) {
+		t.Errorf("got %v; want %v", err, ErrCopyUnconfirmed)
+	}
+}
+
+// execReplyDropper is a go-redis hook that loses the reply to EXEC.
+type execReplyDropper struct{}
+
+func (execReplyDropper) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (execReplyDropper) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (execReplyDropper) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, commands []redis.Cmder) error {
+		err := next(ctx, commands)
+		if commands[0].Name() == "exec" {
+			return io.EOF
+		}
+		return err
+	}
 }

@@ -91,9 +91,21 @@ func (in *instance) do(ctx context.Context, command ...string) ([]string, error)
 		return nil, explainReply(in.String(), command[0]+" "+command[1], reply, command[len(command)-1])
 	}
 	if err != nil && ctx.Err() == nil {
+		if isChange(command) {
+			return nil, exit.With(exit.Unknown, err)
+		}
 		return nil, exit.With(exit.Failed, err)
 	}
 	return values, err
+}
+
+// isChange reports whether a command changes the users or the configuration of an instance.
+func isChange(command []string) bool {
+	switch command[0] + " " + command[1] {
+	case "ACL SETUSER", "ACL SAVE", "CONFIG SET", "CONFIG REWRITE":
+		return true
+	}
+	return false
 }
 
 // read reads the instance's settings and the rules of the user.

@@ -1,0 +1,41 @@
+package rotate
+
+import (
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/replay"
+)
+
+func TestChangeWithoutAReplyHasAnUnknownOutcome(t *testing.T) {
+	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+		t.Skip(err)
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	stage, err := harness.New(t.TempDir())
+	must(err)
+	defer stage.Close()
+	process, err := stage.Redis(harness.RedisOptions{})
+	must(err)
+	must(process.Start(t.Context()))
+	server, err := replay.Dial(t.Context(), redis.Options{Addr: process.Addr()}, nil, "")
+	must(err)
+	defer server.Close()
+	must(process.Kill())
+
+	in := &instance{server: server}
+	if _, err := in.do(t.Context(), "ACL", "SETUSER", "app"); exit.Code(err, true, false) != exit.Unknown {
+		t.Errorf("a change: got %v; want an unknown outcome", err)
+	}
+	if _, err := in.do(t.Context(), "ACL", "LIST"); exit.Code(err, true, false) != exit.Failed {
+		t.Errorf("a read: got %v; want a failure", err)
+	}
+}
