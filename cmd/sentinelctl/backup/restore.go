@@ -89,7 +89,7 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	}
 	done, err := r.sendBackup(ctx, data, false)
 	// The connection broke, and no node confirmed that nothing changed.
-	if status.Code(err) == codes.Unavailable && len(status.Convert(err).Details()) == 0 {
+	if status.Code(err) == codes.Unavailable && exit.IsInconclusive(err) {
 		return exit.With(exit.Unknown, errors.New(exit.Message(err)))
 	}
 	if err != nil {

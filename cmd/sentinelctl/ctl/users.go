@@ -103,7 +103,7 @@ To change a user that is defined in a node's configuration file, edit that file.
 				rules = append(rules, "resetpass", "#"+acl.Hash(password))
 			}
 			resp, err := a.session.API.SetUser(cmd.Context(), &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
-			if generate && mayBeApplied(err) {
+			if generate && (mayBeApplied(err) || a.session.HasUnconfirmedChange()) {
 				a.console.Noticef("generated password for %s, which is not shown again: %s", args[0], password)
 				if err != nil {
 					a.console.Noticef(

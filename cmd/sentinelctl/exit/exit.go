@@ -25,6 +25,9 @@ const (
 	Interrupted = 130
 )
 
+// IsDefiniteFailure reports whether an exit code means a failure whose outcome is known.
+func IsDefiniteFailure(code int) bool { return code != OK && code != Unknown && code != Interrupted }
+
 // Error is an error with an explicit exit code.
 type Error struct {
 	code int

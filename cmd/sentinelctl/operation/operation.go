@@ -155,8 +155,8 @@ func Outcome(f *sentinelv1.Failover) error {
 // ReportID prints the command that looks up the operation id, if err leaves the outcome unknown or
 // is an interrupt. It returns err.
 func (t *Tracker) ReportID(ctx context.Context, err error, id string) error {
-	switch exit.Code(err, true, ctx.Err() != nil) {
-	case exit.Unknown, exit.Interrupted:
+	code := exit.Code(err, true, ctx.Err() != nil)
+	if err != nil && (!exit.IsDefiniteFailure(code) || t.Session.HasUnconfirmedChange()) {
 		t.Console.Noticef("the operation ID is %s; to check the outcome, run: sentinelctl operation %s", id,
 			text.Args(id, "--wait"))
 	}

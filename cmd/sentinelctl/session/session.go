@@ -49,6 +49,8 @@ type Session struct {
 	// password caches the contents of Settings.PasswordFile.
 	password string
 	cluster  *client.Client
+
+	unconfirmed unconfirmedChanges
 }
 
 // New returns a session that prints its warnings on c. The session connects on first use, so its
@@ -73,7 +75,8 @@ func (s *Session) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.Dial(s.Settings.EndpointList(), slices.Concat(secure, login, s.Settings.DialOptions)...)
+	c, err := client.Dial(s.Settings.EndpointList(),
+		slices.Concat(secure, login, s.unconfirmed.dialOptions(), s.Settings.DialOptions)...)
 	if err != nil {
 		return nil, exit.Usagef("%w", err)
 	}
