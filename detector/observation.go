@@ -142,6 +142,14 @@ func (o *Observation) UnresponsiveFor(now time.Time) time.Duration {
 	return 0
 }
 
+// IsUnreachable reports whether this node has failed to get any reply from the instance for
+// [UnresponsiveAfter], regardless of down-after. Unlike [Observation.UnresponsiveFor], it spans connection
+// attempts and local errors. An instance that has never replied is unreachable after the first failure.
+func (o *Observation) IsUnreachable(now time.Time) bool {
+	failing := o.LocalError != "" || o.LatestCause != 0 && o.Refusal == ReplyNone
+	return failing && now.Sub(o.LastAnyReply) > UnresponsiveAfter || o.UnresponsiveFor(now) > UnresponsiveAfter
+}
+
 // HasEvidence reports whether the instance is down or has ever replied, even with an error. Earlier
 // replies do not count while a local error prevents probing.
 func (o *Observation) HasEvidence() bool {

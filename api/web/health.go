@@ -75,9 +75,10 @@ func (s *Server) livez(w http.ResponseWriter, r *http.Request) {
 // readyz reports whether this node can serve as a member. The node must be alive, have a state that
 // it can serve and that is not far behind, and be in contact with a leader. Unless it is an
 // observer, it must also be a voter and have tried to probe every instance. Its proxies must be
-// listening. Probe results do not count, because one dead Redis would then remove every node from
-// its load balancers.
+// listening. A dead master does not count, because it would remove every node from its load
+// balancers, but a broken link to a live master does; see [brokenLinks.check].
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	all, proxiesErr := requestedProxies(r, s.o.Proxies)
 	found := s.runLivenessChecks()
 	if found[0].err == nil { // Otherwise these calls would hang.
 		st, _, err := s.o.Node.Local()
@@ -87,9 +88,12 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 		if err == nil && s.o.CountUnprobed != nil {
 			found = append(found, checkResult{"instances", checkAllProbed(s.o.CountUnprobed(st))})
 		}
+		if err == nil && s.links != nil {
+			found = append(found, checkResult{"masters", s.links.check(r.Context(), st, all)})
+		}
 	}
 	if s.o.Proxies != nil {
-		found = append(found, checkResult{"proxies", checkProxiesListening(s.o.Proxies())})
+		found = append(found, checkResult{"proxies", proxiesErr})
 	}
 	writeCheckResults(w, r, found)
 }
@@ -98,29 +102,52 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 // alive, have a state that it can serve, and have at least one proxy; all proxies must be
 // listening. It requires a leader only if no proxy has a target, because the last known master may
 // be healthy even when the cluster has no majority. In synchronous mode, the proxies must also be
-// able to release replies; see [withoutSharedStalls] for the exceptions.
+// able to release replies; see [withoutSharedStalls] for the exceptions. A broken link to a master
+// counts as in readyz.
 func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	found := s.runLivenessChecks()
-	var all []proxy.Status
-	if s.o.Proxies != nil {
-		all = s.o.Proxies()
+	all, proxiesErr := requestedProxies(r, s.o.Proxies)
+	if len(all) == 0 && proxiesErr == nil {
+		proxiesErr = errors.New("this node has no proxies")
 	}
-	if len(all) == 0 {
-		found = append(found, checkResult{"proxies", errors.New("this node has no proxies")})
-	} else {
-		found = append(found, checkResult{"proxies", checkProxiesListening(all)})
-	}
+	found = append(found, checkResult{"proxies", proxiesErr})
 	if found[0].err == nil { // Otherwise these calls would hang.
-		_, _, err := s.o.Node.Local()
+		st, _, err := s.o.Node.Local()
 		found = append(found, checkResult{"state", err})
 		if !slices.ContainsFunc(all, func(p proxy.Status) bool { return p.HasTarget }) {
 			found = append(found, checkResult{"leader", CheckLeaderContact(s.o.Node.Status())})
+		}
+		if err == nil && s.links != nil {
+			found = append(found, checkResult{"masters", s.links.check(r.Context(), st, all)})
 		}
 		all = withoutSharedStalls(all, CheckLeaderContact(s.o.Node.Status()) == nil)
 		found = append(found, checkResult{"replies", checkRepliesReleased(all)})
 	}
 	writeCheckResults(w, r, found)
 }
+
+// requestedProxies returns the proxies that a health check covers: those of the master in the parameter
+// "master", or else all. It also returns an error if one is not listening, or if that master has none. list may
+// be nil.
+func requestedProxies(r *http.Request, list func() []proxy.Status) ([]proxy.Status, error) {
+	var all []proxy.Status
+	if list != nil {
+		all = list()
+	}
+	if names, given := r.URL.Query()["master"]; given {
+		if len(names) > 1 {
+			return nil, fmt.Errorf("master is given %d times; use one check for each master", len(names))
+		}
+		all = slices.DeleteFunc(slices.Clone(all), func(p proxy.Status) bool { return p.Name != names[0] })
+		if len(all) == 0 {
+			return nil, fmt.Errorf("there is no proxy for master %q; check the name, or add a proxy", names[0])
+		}
+	}
+	return all, checkProxiesListening(all)
+}
+
+// isServing reports whether a proxy has an instance for new clients, and can release its replies.
+func isServing(p proxy.Status) bool { return p.HasTarget && p.SyncError == "" }
 
 // withoutSharedStalls returns the proxies whose stall makes a node unhealthy. A stall may affect every node.
 // It is therefore ignored while the node serves another master, whose clients would lose all nodes. If the
@@ -129,7 +156,7 @@ func withoutSharedStalls(all []proxy.Status, hasLeader bool) []proxy.Status {
 	var out []proxy.Status
 	for _, p := range all {
 		servesOther := slices.ContainsFunc(all, func(other proxy.Status) bool {
-			return other.Name != p.Name && other.HasTarget && other.SyncError == ""
+			return other.Name != p.Name && isServing(other)
 		})
 		if (p.HasTarget || !hasLeader) && !servesOther {
 			out = append(out, p)

@@ -87,12 +87,14 @@ func NewStandalone(o StandaloneOptions) *Server {
 		return appendFamilies(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)),
 			err
 	})
-	readiness := func() []checkResult {
-		return []checkResult{{"masters", o.Ready()}, {"proxies", checkProxiesListening(o.Proxies())}}
-	}
-	readyz := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeCheckResults(w, r, readiness()) })
+	readyz := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, err := requestedProxies(r, o.Proxies)
+		writeCheckResults(w, r, []checkResult{{"masters", o.Ready()}, {"proxies", err}})
+	})
 	proxyz := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		writeCheckResults(w, r, append(readiness(), checkResult{"replies", checkRepliesReleased(o.Proxies())}))
+		all, err := requestedProxies(r, o.Proxies)
+		writeCheckResults(w, r,
+			[]checkResult{{"masters", o.Ready()}, {"proxies", err}, {"replies", checkRepliesReleased(all)}})
 	})
 	mux := http.NewServeMux()
 	for path, h := range map[string]http.Handler{

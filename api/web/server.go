@@ -62,6 +62,8 @@ type Options struct {
 	// CountUnprobed counts the instances that this node has not tried to reach since it started. It
 	// is nil on a node that probes nothing.
 	CountUnprobed func(*raftfsm.State) int
+	// VotersReaching is [api.Server.VotersReaching]. It is nil on a node that probes nothing.
+	VotersReaching func(ctx context.Context, instance raftfsm.Addr, among []string) []string
 	// Outlook returns the current blockers of a failover and a switchover. It is nil on a node that
 	// cannot determine them.
 	Outlook func(*raftfsm.State, *raftfsm.Master) Outlook
@@ -99,6 +101,7 @@ type Server struct {
 	metrics        *metrics
 	livenessChecks []Check
 	runningChecks  singleflight.Group // Keyed by the name of the check.
+	links          *brokenLinks       // Nil on a node that probes nothing.
 	began          time.Time
 	handler        http.Handler
 	// requests tracks the requests in progress.
@@ -120,6 +123,9 @@ func New(o Options) (*Server, error) {
 	o.Log = o.Log.With("component", "web")
 	s := &Server{o: o, app: sentinelv1.NewSentinelServiceClient(o.API), began: time.Now()}
 	s.livenessChecks = append([]Check{{"node", s.checkNodeLocks}}, o.LivenessChecks...)
+	if o.Fleet != nil && o.VotersReaching != nil {
+		s.links = &brokenLinks{fleet: o.Fleet, votersReaching: o.VotersReaching, silences: map[raftfsm.Addr]*silence{}}
+	}
 	s.metrics = newMetrics(o, s.began)
 	mux := http.NewServeMux()
 	for pattern, r := range s.routes() {

@@ -277,7 +277,7 @@ func documentedConfig(t *testing.T, page string, words ...string) string {
 // proxy guide, and returns its address.
 func newProxyBalancer(t *testing.T, s *lab.Lab, nodes []*lab.Node, proxies []string) string {
 	t.Helper()
-	words := []string{"bind :6400", "bind 127.0.0.1:%d"}
+	words := []string{"bind :6400", "bind 127.0.0.1:%d", "master=mymaster", "master=" + lab.MasterName}
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), proxies[i]+" port "+portOf(n.HTTPAddr()))
 	}

@@ -51,8 +51,10 @@ func (f *proxyClient) waitRoutesTo(v *server) {
 	})
 }
 
-func readyz(n *node) (int, string) {
-	r, err := http.Get("http://" + n.HTTPAddr() + "/readyz")
+func readyz(n *node) (int, string) { return getHealth(n, "/readyz") }
+
+func getHealth(n *node, path string) (int, string) {
+	r, err := http.Get("http://" + n.HTTPAddr() + path)
 	if err != nil {
 		return 0, err.Error()
 	}

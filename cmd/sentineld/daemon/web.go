@@ -34,6 +34,7 @@ func (d *Daemon) webOptions(self nodeAdapter) web.Options {
 	}
 	if d.config.NodeRole != config.RoleObserver {
 		o.Fleet, o.CountUnprobed, o.Outlook = d.fleet, d.fleet.CountUnprobed, outlookFunc(d.executor)
+		o.VotersReaching = d.api.VotersReaching
 		o.LivenessChecks = append(o.LivenessChecks,
 			progressCheck("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
 	}
