@@ -113,7 +113,7 @@ var allowed = map[string][]string{
 	"cmd/sentinelctl/rotate": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
 		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/replay", "cmd/sentinelctl/session", "doctor",
-		"internal/redisacl", "internal/terminal", "proto/sentinel/v1", "raftfsm",
+		"internal/redisacl", "internal/release", "internal/terminal", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/session": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/render", "internal/certs",
@@ -138,7 +138,7 @@ var allowed = map[string][]string{
 	"cmd/sentineld/diskusage": {"doctor"},
 	"cmd/sentineld/inspect": {
 		"api", "api/diagnosis", "api/preflight", "detector", "detector/redisconn", "doctor", "failover/lineage",
-		"failover/procedure", "raftfsm",
+		"failover/procedure", "internal/release", "raftfsm",
 	},
 	"cmd/sentineld/kubernetes": {
 		"api", "cmd/sentineld/daemon", "config", "internal/podsecret", "proto/sentinel/v1", "raftfsm", "raftfsm/node",
@@ -215,7 +215,7 @@ var allowed = map[string][]string{
 
 	"doctor": {
 		"detector", "failover", "failover/candidates", "failover/lineage", "failover/observed", "failover/users",
-		"internal/redisacl", "internal/text", "raftfsm",
+		"internal/redisacl", "internal/release", "internal/text", "raftfsm",
 	},
 
 	"failover": {
@@ -258,7 +258,7 @@ var allowed = map[string][]string{
 		"detector", "detector/redisconn", "internal/watchdog", "proto/raftlog/v1", "raftfsm",
 	},
 	"detector/redisconn": {
-		"detector", "internal/redisacl", "internal/socket", "internal/text", "raftfsm",
+		"detector", "internal/redisacl", "internal/release", "internal/socket", "internal/text", "raftfsm",
 	},
 
 	"config":         {"internal/acl", "internal/redisargs", "raftfsm"},

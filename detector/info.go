@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -328,11 +329,7 @@ func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 
 // IsRedis7OrLater reports whether a redis_version is 7.0 or later. Valkey also reports a
 // redis_version.
-func IsRedis7OrLater(version string) bool {
-	major, _, _ := strings.Cut(version, ".")
-	n, err := strconv.Atoi(major)
-	return err == nil && n >= 7
-}
+func IsRedis7OrLater(version string) bool { return release.Release{Redis: version}.IsAtLeast(7, 0) }
 
 // parseRole converts the role field of INFO. Any other role, such as sentinel, gives
 // [raftfsm.RoleUnknown].

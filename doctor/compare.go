@@ -160,21 +160,13 @@ func (c *comparer) addPersistSteps(in Instance) {
 	}
 }
 
-// productAndVersion returns a text such as "Redis 7.2.4" or "Valkey 8.0.1".
-func productAndVersion(in Instance) string {
-	if in.Valkey != "" {
-		return "Valkey " + in.Valkey
-	}
-	return "Redis " + in.Version
-}
-
 // compareVersionAndModules records differences from the master's version and modules, without steps
 // to fix them. It does nothing if either version is unknown.
 func (c *comparer) compareVersionAndModules(in Instance) {
 	if in.Version == "" || c.master.Version == "" { // INFO was denied.
 		return
 	}
-	if has, wants := productAndVersion(in), productAndVersion(c.master); has != wants {
+	if has, wants := in.release().String(), c.master.release().String(); has != wants {
 		c.addDifference(in, "version", has, wants)
 	}
 	if has, wants := strings.Join(in.Setup.Modules, ", "), strings.Join(c.master.Setup.Modules, ", "); has != wants {

@@ -118,8 +118,7 @@ const riskLockout = "clients of this user then need the same password, and get t
 // the steps that fix the differences.
 func (c *comparer) compareUsers(in Instance) {
 	own, masters := in.Setup.Users, c.master.Setup.Users
-	series := func(in Instance) string { p := productAndVersion(in); return p[:max(strings.LastIndex(p, "."), 0)] }
-	same, both := series(in) == series(c.master), own != nil && masters != nil
+	same, both := in.release().Series() == c.master.release().Series(), own != nil && masters != nil
 	passwords := func(user redisacl.Rules) string { p, _ := user.Normalize(false); return p }
 	_, known := in.Settings["requirepass"]
 	_, knownToo := c.master.Settings["requirepass"]

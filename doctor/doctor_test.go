@@ -313,7 +313,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"saving_fails", "master m", "r2:6379 cannot save its data", func(f *Facts) {
 			f.Groups[0].Instances[1].RightsUnknown = "MISCONF Redis is configured to save"
 		}},
-		{"version_older", "master m", "r3:6379 runs Redis 6.2.14, but the master runs 7.2.4", func(f *Facts) {
+		{"version_older", "master m", "r3:6379 runs Redis 6.2.14, but the master runs Redis 7.2.4", func(f *Facts) {
 			f.Groups[0].Instances[2].Version = "6.2.14"
 		}},
 		{"version_mixed", "master m", "r3:6379 runs Redis 8.0.0-rc1", func(f *Facts) {

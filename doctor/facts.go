@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -255,6 +256,10 @@ type Instance struct {
 	// Writers lists the clients of a replica whose last command was a write. Slow holds the SLOWLOG
 	// entries, which are read only if [RepeatedFailovers] returns failovers.
 	Writers, Slow []Call
+}
+
+func (in Instance) release() release.Release {
+	return release.Release{Redis: in.Version, Valkey: in.Valkey}
 }
 
 // InfoFields lists the numeric INFO fields that the checks read.

@@ -197,16 +197,7 @@ func CheckCandidates(g Group) []Finding {
 // checkReplicaAgainstMaster reports differences between a replica and its master in version, memory
 // limit, eviction policy and persistence.
 func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
-	if a, b := parseVersion(master.Version), parseVersion(in.Version); a != nil && b != nil {
-		switch order := slices.Compare(b[:2], a[:2]); {
-		case order < 0:
-			rep.addForInstance(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version,
-				master.Version)
-		case order > 0 || slices.Compare(b, a) != 0:
-			rep.addForInstance(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version,
-				master.Version)
-		}
-	}
+	checkRelease(rep, master, in)
 	had, has, known := settingOfBoth(master, in, "maxmemory")
 	if most, limit := intOrZero(had), intOrZero(has); known && most != limit {
 		code := "maxmemory_differs"
@@ -224,6 +215,18 @@ func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 		rep.addForInstance(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
 	}
 	checkPersistence(rep, master, in)
+}
+
+// checkRelease reports a replica that runs another release than its master.
+func checkRelease(rep *reporter, master, in Instance) {
+	const differs = "runs %s, but the master runs %s"
+	switch own, masters := in.release(), master.release(); {
+	case !own.IsKnown() || !masters.IsKnown():
+	case own.IsOlderThan(masters):
+		rep.addForInstance(in.Addr, "version_older", differs, own, masters)
+	case own != masters:
+		rep.addForInstance(in.Addr, "version_mixed", differs, own, masters)
+	}
 }
 
 // checkPersistence reports a replica that differs from its master in whether it writes an AOF or
@@ -304,26 +307,4 @@ func formatMemoryLimit(n int64) string {
 		return "0 (no limit)"
 	}
 	return text.Bytes(n)
-}
-
-// parseVersion returns the three numbers of a version, or nil if v is not a version. It ignores a
-// suffix such as "-rc1".
-func parseVersion(v string) []int {
-	words := strings.SplitN(v, ".", 3)
-	if len(words) != 3 {
-		return nil
-	}
-	out := make([]int, 3)
-	for i, w := range words {
-		end := strings.IndexFunc(w, func(r rune) bool { return r < '0' || r > '9' })
-		if end >= 0 {
-			w = w[:end]
-		}
-		n, err := strconv.Atoi(w)
-		if err != nil {
-			return nil
-		}
-		out[i] = n
-	}
-	return out
 }

@@ -2,8 +2,6 @@ package preflight
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -42,22 +40,12 @@ func (c *Checker) CheckSwitchover(m *raftfsm.Master) error {
 // switchover.
 func (c *Checker) VersionWarnings(m *raftfsm.Master) []string {
 	o := c.Observe(m.Address)
-	if o.Info == nil || o.Info.Version == "" || supportsWritePause(o.Info.Version) {
+	if o.Info == nil || o.Info.Release().CanPauseWrites() {
 		return nil
 	}
 	return []string{
-		fmt.Sprintf("master %s at %s runs version %s, which cannot pause writes (this requires 6.2 or later). "+
+		fmt.Sprintf("master %s at %s runs %s, which cannot pause writes (this requires 6.2 or later). "+
 			"Writes that arrive while it is demoted will fail. If the new master would miss a write, the switchover is retried once and then rolled back", m.Name, m.Address,
-			o.Info.Version),
+			o.Info.Release()),
 	}
-}
-
-// supportsWritePause reports whether a Redis version has CLIENT PAUSE WRITE, which was added in
-// 6.2. It returns true for a version that it cannot parse.
-func supportsWritePause(version string) bool {
-	major, rest, _ := strings.Cut(version, ".")
-	minor, _, _ := strings.Cut(rest, ".")
-	a, err1 := strconv.Atoi(major)
-	b, err2 := strconv.Atoi(minor)
-	return err1 != nil || err2 != nil || a > 6 || a == 6 && b >= 2
 }

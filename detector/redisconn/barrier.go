@@ -8,10 +8,10 @@ import (
 	"math"
 	"net"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -90,7 +90,7 @@ func (b *Barrier) identify(ctx context.Context) error {
 		return fmt.Errorf("instance %s: %w", b.conn.addr, errNotMaster)
 	}
 	b.runID = info.RunID
-	usable, err := b.canPublish(ctx, info.Version)
+	usable, err := b.canPublish(ctx, info.Release())
 	if usable {
 		b.publish = appendCommand(nil, b.conn.commandName("SPUBLISH"), []string{BarrierChannel, ""})
 	}
@@ -99,23 +99,15 @@ func (b *Barrier) identify(ctx context.Context) error {
 
 // canPublish reports whether the barrier uses SPUBLISH. Redis 7.2 and later require the command, and
 // Redis 6 does not have it. On Redis 7.0 it is optional, so canPublish tries it once.
-func (b *Barrier) canPublish(ctx context.Context, version string) (bool, error) {
-	if !strings.HasPrefix(version, "7.0.") {
-		return waitNeedsOwnWrite(version), nil
+func (b *Barrier) canPublish(ctx context.Context, server release.Release) (bool, error) {
+	if !server.IsRedis(7, 0) {
+		return server.WaitNeedsOwnWrite(), nil
 	}
 	_, err := b.conn.Do(ctx, "SPUBLISH", BarrierChannel, "")
 	if _, refused := errors.AsType[ReplyError](err); refused && !isBusy(err) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// waitNeedsOwnWrite reports whether WAIT only waits for the writes of its own connection, as it does
-// since Redis 7.2. Valkey reports that version.
-func waitNeedsOwnWrite(version string) bool {
-	var major, minor int
-	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
-	return major > 7 || major == 7 && minor >= 2
 }
 
 // RunID returns the run ID of the master's process.

@@ -33,7 +33,7 @@ func TestBarrierWorksWithTheDocumentedPermissions(t *testing.T) {
 		}
 	}
 	setUser("on", ">secret", "+info", "+role", "+wait", "+client|setname")
-	if waitNeedsOwnWrite(infoOf(t, admin).Version) {
+	if info := infoOf(t, admin); info.Release().WaitNeedsOwnWrite() {
 		setUser("+spublish", "&__sentineld__:barrier")
 	}
 	tg.User, tg.Pass, tg.Rename = "barrier", raftfsm.NewSecret("secret"), map[string]string{"wait": "HOLD"}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/release"
 )
 
 var (
@@ -69,9 +71,9 @@ func (c *Conn) CheckPermissions(ctx context.Context) (r Permissions, err error) 
 }
 
 // MissingBarrierRules returns the ACL rules that synchronous mode needs on an instance with the given
-// redis_version, and that the user does not have. As with [Conn.CheckPermissions], the connection is
+// release, and that the user does not have. As with [Conn.CheckPermissions], the connection is
 // unusable afterwards.
-func (c *Conn) MissingBarrierRules(ctx context.Context, version string) (rules []string, err error) {
+func (c *Conn) MissingBarrierRules(ctx context.Context, server release.Release) (rules []string, err error) {
 	checks := []commandCheck{
 		{args: []string{"CLIENT", "SETNAME", "sentineld-inspect"}},
 		{args: []string{"CLIENT", "LIST"}},
@@ -79,7 +81,7 @@ func (c *Conn) MissingBarrierRules(ctx context.Context, version string) (rules [
 		{args: []string{"ROLE"}},
 		{args: []string{"WAIT", "0", "1"}},
 	}
-	if waitNeedsOwnWrite(version) {
+	if server.WaitNeedsOwnWrite() {
 		// Only the reply shows whether the command or the channel is denied. Redis rejects a channel
 		// rule for a user that has all channels, so the rule must not be suggested needlessly.
 		_, err := c.Do(ctx, "SPUBLISH", BarrierChannel, "")

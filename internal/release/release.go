@@ -13,12 +13,37 @@ type Release struct {
 	Redis, Valkey string
 }
 
+// FromInfo returns the release in the fields of an INFO reply.
+func FromInfo(fields map[string]string) Release {
+	return Release{Redis: fields["redis_version"], Valkey: fields["valkey_version"]}
+}
+
 // String returns the product and its version, such as "Valkey 8.1.0".
 func (r Release) String() string {
 	if r.Valkey != "" {
 		return "Valkey " + r.Valkey
 	}
 	return "Redis " + r.Redis
+}
+
+// Series returns the product with its major and minor version, such as "Valkey 8.1".
+func (r Release) Series() string {
+	full := r.String()
+	return full[:max(strings.LastIndex(full, "."), 0)]
+}
+
+// IsKnown reports whether the server has reported a version number.
+func (r Release) IsKnown() bool { return r.IsAtLeast(1, 0) }
+
+// IsAtLeast reports whether r has the features of the given Redis version. Every Valkey has those of Redis 7.2.
+// The result is false if the release is unknown.
+func (r Release) IsAtLeast(major, minor int) bool {
+	return slices.Compare(majorMinor(r.Redis), []int{major, minor}) >= 0
+}
+
+// IsRedis reports whether r is Redis with the given major and minor version.
+func (r Release) IsRedis(major, minor int) bool {
+	return r.Valkey == "" && slices.Equal(majorMinor(r.Redis), []int{major, minor})
 }
 
 // IsOlderThan compares the Redis versions and then the Valkey versions, so Redis 7.2 is older than every
@@ -53,6 +78,12 @@ func (r Release) CountsAllErrors() bool { return !r.IsOlderThan(Release{Redis: "
 // HasRedis7Commands reports whether r has the commands and options that Redis 7.0 added, such as FUNCTION and
 // SHUTDOWN NOW. The result is true if the release is unknown.
 func (r Release) HasRedis7Commands() bool { return !r.IsOlderThan(Release{Redis: "7.0"}) }
+
+// CanPauseWrites reports whether r has CLIENT PAUSE WRITE. The result is true if the release is unknown.
+func (r Release) CanPauseWrites() bool { return !r.IsKnown() || r.IsAtLeast(6, 2) }
+
+// WaitNeedsOwnWrite reports whether WAIT only waits for the writes of its own connection.
+func (r Release) WaitNeedsOwnWrite() bool { return r.IsAtLeast(7, 2) }
 
 // majorMinor returns the first two numbers of a version. A missing number is 0.
 func majorMinor(version string) []int {

@@ -107,7 +107,7 @@ func (i info) number(name string) int64 {
 }
 
 func (i info) release() release.Release {
-	return release.Release{Redis: i.fields["redis_version"], Valkey: i.fields["valkey_version"]}
+	return release.FromInfo(i.fields)
 }
 
 func (i info) isMaster() bool { return i.fields["role"] == "master" }

@@ -118,7 +118,7 @@ func (g *group) checkPassword(password string) error {
 		return nil
 	}
 	for _, in := range g.instances {
-		if strings.HasPrefix(in.version, "6.0.") && in.requirePass != "" {
+		if in.release.IsRedis(6, 0) && in.requirePass != "" {
 			return refusef("%s runs Redis 6.0, which saves requirepass without quotes and would then fail to start; "+
 				"choose a password without spaces and quotes", in)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/replay"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -23,9 +24,8 @@ type instance struct {
 	state  *sentinelv1.Instance
 	server *replay.Server
 	// rules are those of the rotated user.
-	rules redisacl.Rules
-	// version is the redis_version of INFO.
-	version string
+	rules   redisacl.Rules
+	release release.Release
 	// These are the instance's settings. configFile and aclFile are empty if it has no such file.
 	configFile, aclFile, masterUser, masterAuth, requirePass string
 	// allowsRewrite is the group's option config-rewrite.
@@ -114,7 +114,7 @@ func (in *instance) read(ctx context.Context, user string) (err error) {
 	if err != nil {
 		return err
 	}
-	in.version, in.configFile = info["redis_version"], info["config_file"]
+	in.release, in.configFile = release.FromInfo(info), info["config_file"]
 	for name, value := range map[string]*string{
 		"aclfile": &in.aclFile, "masteruser": &in.masterUser, "masterauth": &in.masterAuth, "requirepass": &in.requirePass,
 	} {

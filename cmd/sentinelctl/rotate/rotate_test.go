@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -37,7 +38,8 @@ func TestRequirePassMustNotNeedQuotesOnRedis60(t *testing.T) {
 		{"6.0.16", "one-word", false},
 		{"7.0.15", "two words", false},
 	} {
-		g := &group{account: redisacl.DefaultUser, instances: []*instance{{version: c.version, requirePass: "old"}}}
+		in := &instance{release: release.Release{Redis: c.version}, requirePass: "old"}
+		g := &group{account: redisacl.DefaultUser, instances: []*instance{in}}
 		if err := g.checkPassword(c.password); (err != nil) != c.refused {
 			t.Errorf("%+v: got %v", c, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -54,18 +55,18 @@ func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 		r, err := conn.CheckPermissions(ctx)
 		seen.MissingCommands, seen.CommandsUnknown = r.Missing, errorText(err)
 	}
-	seen.MissingPermissions = i.checkOptionPermissions(ctx, target, o, survey.Info.Version)
+	seen.MissingPermissions = i.checkOptionPermissions(ctx, target, o, survey.Info.Release())
 	return seen, nil
 }
 
 // checkOptionPermissions returns the missing permissions that the options enabled in o need on an
-// instance with the given redis_version. Each test uses its own connection, which it leaves unusable. A test that cannot be
-// run does not count as a refusal.
+// instance with the given release. Each test uses its own connection, which it leaves unusable. A test that
+// cannot be run does not count as a refusal.
 func (i Inspector) checkOptionPermissions(
 	ctx context.Context,
 	target redisconn.Target,
 	o raftfsm.Options,
-	version string,
+	server release.Release,
 ) (out []preflight.MissingPermission) {
 	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
@@ -103,7 +104,7 @@ func (i Inspector) checkOptionPermissions(
 	}
 	if o.Synchronous() {
 		ask(func(conn *redisconn.Conn) {
-			rules, _ := conn.MissingBarrierRules(ctx, version)
+			rules, _ := conn.MissingBarrierRules(ctx, server)
 			needs(raftfsm.SyncOption, rules)
 		})
 	}
