@@ -278,6 +278,7 @@ test-servers: redis nft runner ## the core of e2e with six Redis and Valkey vers
 		$(RUN) PATH=$(CURDIR)/bin/servers/bookworm-redis:$$PATH E2E_NEWER=$(CURDIR)/bin/servers/$$newer/redis-server \
 			TEST_EXTENDED=1 -timeout 6m -run '^TestRedisUsersIn|^TestRotatePasswordInMixedGroup$$' ./test/e2e; \
 	done
+	@$(RUN) E2E_SERVERS=$(CURDIR)/bin/servers TEST_EXTENDED=1 -timeout 6m -run '^TestReleases' ./test/e2e
 
 # The benchmark is built first, because go run would replace its exit code with 1.
 BENCH := bin/test/bench

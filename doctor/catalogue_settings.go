@@ -105,17 +105,19 @@ var settingsEntries = map[string]Entry{
 	},
 	"version_older": {
 		Severity: Problem, Effect: effectAfterFailover,
-		Condition: "A replica runs an older major or minor version of Redis than the master.",
-		Why: "the replica may be unable to load data from its master, which runs a newer Redis version. If the " +
+		Condition: "A replica runs an older major or minor version than the master. Every Valkey counts as " +
+			"newer than Redis 7.2, and as older than Redis 7.4.",
+		Why: "the replica may be unable to load data from its master, which runs a newer version. If the " +
 			"replica is promoted, instances with a newer version may be unable to replicate from it",
-		Advice:   "upgrade the replicas before the master, then perform a switchover",
+		Advice: "upgrade the replicas before the master, then perform a switchover. If the RDB formats are " +
+			"incompatible, run the same product on every instance instead",
 		Commands: run("{redis-cli} INFO server"),
 	},
 	"version_mixed": {
 		Severity: Warning, Effect: effectNone,
-		Condition: "A replica runs a newer version of Redis than the master. The finding also appears if the two " +
+		Condition: "A replica runs a newer version than the master. The finding also appears if the two " +
 			"versions differ only in the patch number, such as 7.2.4 and 7.2.5.",
-		Why:    "Redis versions differ in their features, so clients may see different behavior after a failover",
+		Why:    "versions differ in their features, so clients may see different behavior after a failover",
 		Advice: "finish upgrading the instances of {master}",
 	},
 	"replica_writable": {

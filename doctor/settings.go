@@ -222,6 +222,8 @@ func checkRelease(rep *reporter, master, in Instance) {
 	const differs = "runs %s, but the master runs %s"
 	switch own, masters := in.release(), master.release(); {
 	case !own.IsKnown() || !masters.IsKnown():
+	case own.IsOlderThan(masters) && own.IsIncompatibleWith(masters):
+		rep.addForInstance(in.Addr, "version_older", differs+"; their RDB formats are incompatible", own, masters)
 	case own.IsOlderThan(masters):
 		rep.addForInstance(in.Addr, "version_older", differs, own, masters)
 	case own != masters:

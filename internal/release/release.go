@@ -131,3 +131,12 @@ func (r Release) LoadsRDB(format int, writer Release) bool {
 	}
 	return false
 }
+
+// IsIncompatibleWith reports whether writer is the other product, and has an RDB format that no release of r's
+// product loads. The formats diverged with Redis 7.4 and Valkey 9.0. The result is false if a release is unknown.
+func (r Release) IsIncompatibleWith(writer Release) bool {
+	if r.Valkey != "" {
+		return writer.IsAtLeast(7, 4)
+	}
+	return r.IsKnown() && majorMinor(writer.Valkey)[0] >= 9
+}

@@ -73,3 +73,26 @@ func TestWritePauseIsUnsupportedOnOldRedisVersions(t *testing.T) {
 		}
 	}
 }
+
+func TestRDBFormatsDivergeWithRedis74AndValkey9(t *testing.T) {
+	redis := func(version string) release.Release { return release.Release{Redis: version} }
+	valkey := func(version string) release.Release { return release.Release{Redis: "7.2.4", Valkey: version} }
+	for _, c := range []struct {
+		reader, writer release.Release
+		want           bool
+	}{
+		{valkey("9.1.2"), redis("7.4.0"), true},
+		{valkey("8.1.1"), redis("8.10.0"), true},
+		{redis("8.8.0"), valkey("9.0.0"), true},
+		{valkey("8.1.1"), redis("7.2.9"), false},
+		{redis("7.0.15"), valkey("8.1.1"), false},
+		{valkey("8.1.1"), valkey("9.1.2"), false},
+		{redis("7.0.15"), redis("8.0.2"), false},
+		{release.Release{}, valkey("9.1.2"), false},
+		{valkey("9.1.2"), release.Release{}, false},
+	} {
+		if got := c.reader.IsIncompatibleWith(c.writer); got != c.want {
+			t.Errorf("%s reads a file of %s: got incompatible %t, want %t", c.reader, c.writer, got, c.want)
+		}
+	}
+}

@@ -11,5 +11,6 @@
 //	E2E_SETS    how many random groups TestExplainPredictsThePromotedReplica tries
 //	E2E_SEED    the seed of those groups
 //	E2E_NEWER   the path of a newer server, for the tests of upgrades
+//	E2E_SERVERS the path of bin/servers, for the tests that mix Redis and Valkey
 //	E2E_RACE    if set, sentineld and sentinelctl are built with the race detector
 package e2e

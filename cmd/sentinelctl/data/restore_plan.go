@@ -119,7 +119,14 @@ func (r *Restorer) Plan(ctx context.Context, req RestoreRequest) (*RestorePlan, 
 func (p *RestorePlan) checkReleases() error {
 	target := p.releases[p.target.String()]
 	for _, at := range slices.Sorted(maps.Keys(p.releases)) {
-		if other := p.releases[at]; other.IsOlderThan(target) {
+		switch other := p.releases[at]; {
+		case !other.IsOlderThan(target):
+		case other.IsIncompatibleWith(target):
+			return refusef("%s runs %s, and would have to resync from %s, which runs %s. "+
+				"Their RDB formats are incompatible; nothing was changed. "+
+				"Choose a replica that runs %[2]s with --to HOST:PORT, or run the same product on every instance",
+				at, other, p.target, target)
+		default:
 			return refusef("%s runs %s, and may be unable to resync from %s, which runs %s; nothing was changed. "+
 				"Choose a replica with the oldest release with --to HOST:PORT, or finish the upgrade first",
 				at, other, p.target, target)
@@ -273,6 +280,10 @@ const memoryTolerance = 0.1
 // number of databases, or 0 if that is unknown.
 func whyNotLoadable(f FileInfo, server info, databases int) string {
 	if !server.release().LoadsRDB(f.Format, f.Writer) {
+		if server.release().IsIncompatibleWith(f.Writer) {
+			return fmt.Sprintf("it runs %s, but %s wrote the file. Their RDB formats are incompatible. "+
+				"Restore the file into a group that runs %s or later", server.release(), f.Writer, f.Writer.Series())
+		}
 		return fmt.Sprintf("%s does not support RDB format %d. Upgrade the instance first", server.release(), f.Format)
 	}
 	if limit := server.number("maxmemory"); limit > 0 && float64(f.UsedMemory) > float64(limit)*(1+memoryTolerance) {

@@ -137,22 +137,27 @@ func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) erro
 // checkVersions returns an error for the first replica that runs an older release than master.
 func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentinelv1.Instance) error {
 	for _, in := range replicas {
-		if IsOlder(in, master) {
-			return fmt.Errorf(
-				"instance %s of %s runs %s, which is too old for a full resync from %s (%s); upgrade the older instance first",
-				address(in),
-				name,
-				Version(in),
-				address(master),
-				Version(master),
-			)
+		if err := CheckResync(in, master, address(master)); err != nil {
+			return fmt.Errorf("instance %s of %s runs %w", address(in), name, err)
 		}
 	}
 	return nil
 }
 
-// IsOlder reports whether a runs an older release than b: see [release.Release.IsOlderThan].
-func IsOlder(a, b *sentinelv1.Instance) bool { return releaseOf(a).IsOlderThan(releaseOf(b)) }
+// CheckResync returns an error if in runs an older release than master: see [release.Release.IsOlderThan].
+// The error begins with the release of in, and refers to the master as source.
+func CheckResync(in, master *sentinelv1.Instance, source string) error {
+	switch own, masters := releaseOf(in), releaseOf(master); {
+	case !own.IsOlderThan(masters):
+		return nil
+	case own.IsIncompatibleWith(masters):
+		return fmt.Errorf("%s, but %s runs %s. Their RDB formats are incompatible, so a full resync can fail; "+
+			"run the same product on both instances", own, source, masters)
+	default:
+		return fmt.Errorf("%s, which is too old for a full resync from %s (%s); upgrade the older instance first",
+			own, source, masters)
+	}
+}
 
 // Version returns the product and version of an instance, such as "Valkey 8.1.0".
 func Version(in *sentinelv1.Instance) string { return releaseOf(in).String() }

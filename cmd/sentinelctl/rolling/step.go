@@ -295,14 +295,9 @@ func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, 
 				name)
 		case o.GetLoading():
 			return poll.NotYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
-		case roll.IsOlder(in, master):
-			return exit.Checkf(
-				"instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
-				at,
-				name,
-				roll.Version(in),
-				roll.Version(master),
-			)
+		}
+		if err := roll.CheckResync(in, master, "its master"); err != nil {
+			return exit.Checkf("instance %s of %s came back with %w", at, name, err)
 		}
 		r.Console.Progressf("step %d: %s is back, running %s", s.Number, at, roll.Version(in))
 		return nil

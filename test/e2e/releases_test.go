@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+)
+
+// These are directories in E2E_SERVERS.
+const (
+	redis8  = "trixie-redis"
+	valkey8 = "trixie-valkey"
+	valkey9 = "sid-valkey"
+)
+
+// serverPath returns the path of one of the servers that "make test-servers" provides.
+func serverPath(t *testing.T, name string) string {
+	dir := os.Getenv("E2E_SERVERS")
+	if dir == "" {
+		tier.Elsewhere(t, "needs Redis and Valkey; run make test-servers")
+	}
+	return filepath.Join(dir, name, "redis-server")
+}
+
+// newMixedGroup starts and monitors a master and a replica that run the given programs.
+func (l *testLab) newMixedGroup(name, masterPath, replicaPath string) *group {
+	s := l.emptyGroup(name)
+	master := s.add(harness.RedisOptions{Name: name + "-0", Binary: masterPath})
+	s.add(harness.RedisOptions{Name: name + "-1", Binary: replicaPath, ReplicaOf: master.At})
+	s.monitor(l.Nodes[0], steady)
+	s.waitSettled(master)
+	return s
+}
+
+// Both servers report redis_version 7.2.4.
+func TestReleasesOfValkeyAreCompared(t *testing.T) {
+	older, newer := serverPath(t, valkey8), serverPath(t, valkey9)
+	l := newLab(t)
+	l.newMixedGroup("older", newer, older)
+	l.newMixedGroup("newer", older, newer)
+	d, _ := l.doctor(l.leader())
+	if !d.hasFinding("version_older", "runs Valkey 8.", "the master runs Valkey 9.") ||
+		!d.hasFinding("version_mixed", "runs Valkey 9.", "the master runs Valkey 8.") {
+		t.Errorf("got %+v; want version_older and version_mixed with the versions of Valkey", d)
+	}
+}
+
+func TestReleasesWithIncompatibleFormatsAreRefused(t *testing.T) {
+	const incompatible = "RDB formats are incompatible"
+	redisPath, valkeyPath := serverPath(t, redis8), serverPath(t, valkey9)
+	l := newLab(t)
+	redis, valkey := l.newMixedGroup("redis", redisPath, redisPath), l.newMixedGroup("valkey", valkeyPath, valkeyPath)
+	mixed := l.newMixedGroup("mixed", serverPath(t, valkey8), redisPath)
+
+	valkey.startRestore(redis.backUpData().Path).expectExit(exit.Refused, incompatible, "group that runs Redis 8.")
+	redis.startRestore(valkey.backUpData().Path).expectExit(exit.Refused, incompatible, "group that runs Valkey 9.")
+	mixed.startRestore(mixed.backUpData("--from", mixed.Servers[0].At).Path).
+		expectExit(exit.Refused, incompatible, "replica that runs Valkey 8.")
+
+	replica := redis.Servers[1]
+	command := l.serviceManager("$HOST:$PORT", func(string) error {
+		replica.SetProgram(valkeyPath)
+		return errors.Join(replica.Stop(), os.Remove(filepath.Join(replica.Dir(), "dump.rdb")),
+			replica.Start(t.Context()))
+	})
+	l.start("roll", redis.Name, "--force", "--exec", command).
+		expectExit(5, "came back with Valkey 9.", incompatible)
+}
