@@ -119,6 +119,9 @@ func (s *adminService) CheckQuorum(
 		return nil, masterNotFound(req.GetName())
 	}
 	ready := s.failovers.Ready(st, m)
+	if req.GetNodesOnly() {
+		ready = ready.NodesOnly()
+	}
 	check := ready.Quorum
 	ok, text := ready.CheckQuorum()
 	return &sentinelv1.CheckQuorumResponse{

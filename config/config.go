@@ -59,6 +59,8 @@ type Config struct {
 	ACLFile string
 	// MetricsLogin makes /metrics require authentication.
 	MetricsLogin bool
+	// CkquorumNodesOnly makes SENTINEL CKQUORUM ignore the state of the group.
+	CkquorumNodesOnly bool
 	// Proxy configures the ports that forward clients to masters and replicas.
 	Proxy ProxyConfig
 	// TLS configures encryption for incoming and outgoing connections.

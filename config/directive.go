@@ -102,6 +102,7 @@ var directiveTable = slices.Concat([]directive{
 	settingDirective("failover-brake"),
 	settingDirective("remove-dead-nodes-after"),
 	boolDirective("metrics-login", func(c *Config) *bool { return &c.MetricsLogin }),
+	boolDirective("ckquorum-nodes-only", func(c *Config) *bool { return &c.CkquorumNodesOnly }),
 	{
 		name: "requirepass", minArgs: 1, maxArgs: 1, expected: "a password, or an empty string for no password",
 		secret: true, set: setRequirePass,

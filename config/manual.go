@@ -169,6 +169,10 @@ var manual = []Chapter{
 				"26379",
 				"Sentinel protocol port that this node announces to clients. Defaults to the value of the port directive.",
 			),
+			entryWithDefault("ckquorum-nodes-only", "no",
+				"If set to yes, SENTINEL CKQUORUM on this node checks only that enough nodes are reachable, "+
+					"as in Redis Sentinel. With no, it also checks that a failover would succeed. "+
+					"Set it to yes if a liveness or readiness probe sends the command."),
 		},
 	},
 	{

@@ -117,6 +117,13 @@ func (r Readiness) Faults() []Blocker {
 	})
 }
 
+// NodesOnly returns the readiness as Redis Sentinel judges it, regardless of the group's state. Every
+// reachable voter is usable, even if it gets no responses from the master.
+func (r Readiness) NodesOnly() Readiness {
+	q := r.Quorum
+	return Readiness{Quorum: CheckQuorum(q.Reachable, q.Reachable, q.Voters, q.Quorum)}
+}
+
 // CheckQuorum returns the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading
 // OK or NOQUORUM. Unlike in Sentinel, ok is also false if the quorum is met but [Readiness.Faults]
 // has another reason, which text then includes.

@@ -252,7 +252,7 @@ func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	req := &sentinelv1.CheckQuorumRequest{Name: args[0]}
+	req := &sentinelv1.CheckQuorumRequest{Name: args[0], NodesOnly: s.o.CkquorumNodesOnly()}
 	resp, err := s.admin.CheckQuorum(ctx, req)
 	if err != nil && s.o.Node.Status().LeaderID == "" {
 		req.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL

@@ -66,6 +66,9 @@ type Options struct {
 	// configuration is reloaded. Nil means that there is no ACL file. ReadUsers reloads the file.
 	HasUsersFile func() bool
 	ReadUsers    func() error
+	// CkquorumNodesOnly reports whether SENTINEL CKQUORUM checks only the nodes, which can change when
+	// the configuration is reloaded. Nil means false.
+	CkquorumNodesOnly func() bool
 	// LookupHost resolves host names. Nil means the system resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Local holds the settings that apply only to this node.
@@ -124,6 +127,9 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Access == nil {
 		o.Access = access.New(o.Log)
+	}
+	if o.CkquorumNodesOnly == nil {
+		o.CkquorumNodesOnly = func() bool { return false }
 	}
 	if o.LookupHost == nil {
 		o.LookupHost = net.DefaultResolver.LookupHost

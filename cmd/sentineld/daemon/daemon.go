@@ -407,6 +407,7 @@ func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 		},
 		Version: version.String(), Log: d.log,
 	}
+	o.CkquorumNodesOnly = func() bool { return d.live.Load().CkquorumNodesOnly }
 	if d.options.Reload != nil {
 		o.HasUsersFile, o.ReadUsers = func() bool { return d.live.Load().ACLFile != "" }, d.reloadUsers
 	}

@@ -38,6 +38,13 @@ func TestCkquorumFailsIfTooFewNodesReachTheMaster(t *testing.T) {
 				t.Errorf("got %v; want an error, %q in it", err, "NOQUORUM 1 usable Sentinels. ")
 			}
 		}
+		nodesOnly := *nodes[0].live.Load()
+		nodesOnly.CkquorumNodesOnly = true
+		full := nodes[0].live.Swap(&nodesOnly)
+		if got, err := nodes[0].command("SENTINEL", "CKQUORUM", "m"); !strings.HasPrefix(fmt.Sprint(got), "OK 3 ") {
+			t.Errorf("with ckquorum-nodes-only: got %v, %v; want 3 usable nodes", got, err)
+		}
+		nodes[0].live.Store(full)
 		far(w.redis.Heal)
 		w.waitUntil("CKQUORUM returns OK", func() bool {
 			got, err := nodes[0].command("SENTINEL", "CKQUORUM", "m")

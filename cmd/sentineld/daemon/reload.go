@@ -184,6 +184,7 @@ func mergeReloadable(before, next *config.Config) config.Config {
 	after.Port, after.AnnounceIP, after.AnnouncePort = next.Port, next.AnnounceIP, next.AnnouncePort
 	after.ClusterSecretFile, after.SecondarySecretFile = next.ClusterSecretFile, next.SecondarySecretFile
 	after.Users, after.ACLFile = next.Users, next.ACLFile
+	after.CkquorumNodesOnly = next.CkquorumNodesOnly
 	after.TLS = next.TLS
 	after.TLS.Cluster, after.TLS.HTTP, after.TLS.Replication = before.TLS.Cluster, before.TLS.HTTP,
 		before.TLS.Replication
@@ -244,6 +245,7 @@ func reloadableChanges(a, b *config.Config) []string {
 		{"tls-auth-clients-user", a.TLS.ClientUser, b.TLS.ClientUser},
 		{"announce-ip", a.AnnounceIP, b.AnnounceIP},
 		{"announce-port", a.AnnouncePort, b.AnnouncePort},
+		{"ckquorum-nodes-only", a.CkquorumNodesOnly, b.CkquorumNodesOnly},
 		{"cluster-secret-file", a.ClusterSecretFile, b.ClusterSecretFile},
 		{"secondary-cluster-secret-file", a.SecondarySecretFile, b.SecondarySecretFile},
 		{"users", a.Users.Lines(), b.Users.Lines()},

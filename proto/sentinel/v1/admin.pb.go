@@ -2444,9 +2444,12 @@ func (x *ResumeMasterResponse) GetMasterIsReplica() bool {
 
 // CheckQuorumRequest names a master.
 type CheckQuorumRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Consistency Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
+	// Check only the nodes, as Redis Sentinel does: every reachable voter is usable, and no blockers are returned.
+	// Versions before 0.16.0 ignore this field.
+	NodesOnly     bool `protobuf:"varint,3,opt,name=nodes_only,json=nodesOnly,proto3" json:"nodes_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2493,6 +2496,13 @@ func (x *CheckQuorumRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *CheckQuorumRequest) GetNodesOnly() bool {
+	if x != nil {
+		return x.NodesOnly
+	}
+	return false
 }
 
 // CheckQuorumResponse reports whether a failover would succeed.
@@ -4870,10 +4880,12 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12/\n" +
 	"\x13master_unresponsive\x18\x06 \x01(\bR\x12masterUnresponsive\x12*\n" +
-	"\x11master_is_replica\x18\a \x01(\bR\x0fmasterIsReplica\"d\n" +
+	"\x11master_is_replica\x18\a \x01(\bR\x0fmasterIsReplica\"\x83\x01\n" +
 	"\x12CheckQuorumRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xe5\x02\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x1d\n" +
+	"\n" +
+	"nodes_only\x18\x03 \x01(\bR\tnodesOnly\"\xe5\x02\n" +
 	"\x13CheckQuorumResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
