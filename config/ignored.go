@@ -25,8 +25,11 @@ var ignoredByReason = map[string]string{
 	"only TCP is supported": `
 		unixsocket unixsocketperm unixsocketgroup bind-source-addr socket-mark-id mptcp
 		rdma-bind rdma-port rdma-rx-size rdma-completion-vector`,
+	"Go cannot restrict the ciphers of TLS 1.3, so AES-128-GCM, AES-256-GCM and ChaCha20-Poly1305 stay enabled; " +
+		"to restrict ciphers, use tls-protocols TLSv1.2 and tls-ciphers": `
+		tls-ciphersuites`,
 	"Go's TLS library handles this automatically": `
-		tls-ciphersuites tls-prefer-server-ciphers tls-dh-params-file tls-session-caching
+		tls-prefer-server-ciphers tls-dh-params-file tls-session-caching
 		tls-session-cache-size tls-session-cache-timeout tls-auto-reload-interval`,
 	"sentineld's own commands cannot be renamed; if commands are renamed on the Redis instances, use sentinel rename-command NAME": `
 		rename-command`,

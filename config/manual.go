@@ -217,6 +217,10 @@ var manual = []Chapter{
 			entryWithExample("tls-ciphers", "ECDHE-RSA-AES128-GCM-SHA256",
 				"Colon-separated list of TLS 1.2 ciphers, using OpenSSL names. "+
 					"OpenSSL expressions such as HIGH:!aNULL are ignored, and Go's default ciphers are used instead."),
+			entryWithExample("tls-groups", "X25519:P-256",
+				"Colon-separated list of the key exchange groups to allow, using OpenSSL names. The order is ignored. "+
+					"The supported groups are X25519, P-256 (prime256v1), P-384 (secp384r1) and P-521 (secp521r1), "+
+					"and with TLS 1.3 also X25519MLKEM768, SecP256r1MLKEM768 and SecP384r1MLKEM1024."),
 			entryWithDefault(
 				"tls-verify-hostnames",
 				"no",

@@ -15,7 +15,7 @@ import (
 func TestManualCoversEveryDirective(t *testing.T) {
 	var want []string
 	for _, d := range directiveTable {
-		if d.ignoreReason == "" && !d.flagOnly && d.name != "state-key-file" {
+		if d.ignoreReason == "" && !d.flagOnly && d.name != "state-key-file" && d.name != "tls-expected-peer-name" {
 			want = append(want, d.name)
 		}
 	}

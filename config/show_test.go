@@ -60,6 +60,7 @@ func TestShowCoversEveryDirective(t *testing.T) {
 		"user": true, "requirepass": true, // shown as users
 		"proxy":             true, // a line each
 		"tls-key-file-pass": true, "tls-client-key-file-pass": true, "state-key-file": true,
+		"tls-expected-peer-name": true,
 	}
 	for _, d := range directiveTable {
 		if d.show == nil && d.field == nil && d.ignoreReason == "" && !without[d.name] {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -26,6 +27,8 @@ type TLS struct {
 	// Ciphers lists the TLS 1.2 cipher suites by their Go names. If it is empty, Go's defaults
 	// apply.
 	Ciphers []string
+	// Groups lists the key exchange groups, from supportedGroups. If it is empty, Go's defaults apply.
+	Groups []string
 	// VerifyHostnames requires a server's certificate to match the host that was dialed.
 	VerifyHostnames bool
 	// Replication enables TLS for connections to Redis, unless a master's tls option overrides it.
@@ -79,6 +82,9 @@ func tlsDirectives() []directive {
 			" ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
 		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names",
 			":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
+		list("tls-groups", "a colon-separated list of OpenSSL group names",
+			":", func(c *Config) *[]string { return &c.TLS.Groups }, setGroups),
+		{name: "tls-expected-peer-name", minArgs: 1, expected: "an empty string", set: refusePeerName},
 		boolDirective("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.VerifyHostnames }),
 		boolDirective("tls-replication", func(c *Config) *bool { return &c.TLS.Replication }),
 		boolDirective("http-tls", func(c *Config) *bool { return &c.TLS.HTTP }),
@@ -144,6 +150,47 @@ func setCiphers(to *[]string, v string) error {
 // isCipherExpression reports whether a word is an OpenSSL rule rather than the name of a cipher.
 func isCipherExpression(word string) bool {
 	return !strings.Contains(word, "-") || strings.ContainsAny(word[:1], "!+-@") || strings.Contains(word, "+")
+}
+
+// supportedGroups lists the OpenSSL names of the key exchange groups that Go implements.
+var supportedGroups = []string{
+	"X25519", "P-256", "P-384", "P-521", "X25519MLKEM768", "SecP256r1MLKEM768", "SecP384r1MLKEM1024",
+}
+
+// groupAliases maps OpenSSL's other names of a group to the one in supportedGroups.
+var groupAliases = map[string]string{
+	"prime256v1": "P-256", "secp256r1": "P-256", "secp384r1": "P-384", "secp521r1": "P-521",
+}
+
+// setGroups stores a list of key exchange groups. It fails on any other word, because that may be an
+// OpenSSL rule that removes a group. An empty value selects the defaults, as in Redis.
+func setGroups(to *[]string, v string) error {
+	*to = nil
+	if v == "" {
+		return nil
+	}
+	for name := range strings.SplitSeq(v, ":") {
+		alias := groupAliases[strings.ToLower(name)]
+		i := slices.IndexFunc(supportedGroups, func(g string) bool { return g == alias || strings.EqualFold(g, name) })
+		if i < 0 {
+			return fmt.Errorf("%q is not a supported group; use only %s", name, strings.Join(supportedGroups, ", "))
+		}
+		*to = append(*to, supportedGroups[i])
+	}
+	return nil
+}
+
+var errPeerName = errors.New(
+	"sentineld cannot require a fixed name in certificates, and ignoring this line would weaken TLS; " +
+		"replace it with tls-verify-hostnames yes, or use a CA that signs only the certificates of this deployment",
+)
+
+// refusePeerName rejects tls-expected-peer-name, unless its value is empty and so restricts nothing.
+func refusePeerName(_ *Config, names []string) error {
+	if strings.Join(names, "") != "" {
+		return errPeerName
+	}
+	return nil
 }
 
 // Serves reports whether any port of the node needs a certificate.

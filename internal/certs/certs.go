@@ -38,6 +38,8 @@ type Files struct {
 	// 1.2 cipher suites. Zero values select the defaults.
 	MinVersion, MaxVersion uint16
 	Ciphers                []uint16
+	// Groups are the allowed key exchange groups. Nil selects the defaults.
+	Groups []tls.CurveID
 }
 
 // Store provides TLS configurations that use the most recently loaded certificates.
@@ -187,6 +189,7 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 				Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.cas,
 				NextProtos: protocols,
 				MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion, CipherSuites: m.files.Ciphers,
+				CurvePreferences: m.files.Groups,
 			}, nil
 		},
 	}
@@ -198,7 +201,8 @@ func (s *Store) Client(host string) *tls.Config {
 	m := s.current.Load()
 	c := &tls.Config{
 		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion,
-		CipherSuites: m.files.Ciphers,
+		CipherSuites:     m.files.Ciphers,
+		CurvePreferences: m.files.Groups,
 	}
 	if m.client != nil {
 		c.Certificates = []tls.Certificate{*m.client}

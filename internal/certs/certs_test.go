@@ -341,3 +341,17 @@ func TestConcurrentRefreshDoesNotUndoReload(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsRestrictOutgoingConnections(t *testing.T) {
+	f := issue(t, t.TempDir(), "node", "127.0.0.1")
+	address := serve(t, open(t, f), false)
+	f.Groups = []tls.CurveID{tls.CurveP384}
+	conn, err := tls.Dial("tcp", address, open(t, f).Client("127.0.0.1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if got := conn.ConnectionState().CurveID; got != tls.CurveP384 {
+		t.Errorf("got the group %v; want %v", got, tls.CurveP384)
+	}
+}

@@ -32,6 +32,7 @@ var liveFields = []string{
 	"Users", "ACLFile", "TLS.Port", "TLS.Cert", "TLS.Key", "TLS.KeyPass", "TLS.ClientCert",
 	"TLS.ClientKey", "TLS.ClientKeyPass",
 	"TLS.CAFile", "TLS.CADir", "TLS.AuthClients", "TLS.ClientUser", "TLS.Versions", "TLS.Ciphers",
+	"TLS.Groups", "CkquorumNodesOnly",
 	"TLS.VerifyHostnames", "TLS.Proxy", "Proxy",
 }
 

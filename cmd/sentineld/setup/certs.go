@@ -34,7 +34,17 @@ func CertFiles(t config.TLS) certs.Files {
 			}
 		}
 	}
+	for _, name := range t.Groups {
+		f.Groups = append(f.Groups, groupIDs[name])
+	}
 	return f
+}
+
+// groupIDs has an entry for each name that [config.TLS.Groups] may contain.
+var groupIDs = map[string]tls.CurveID{
+	"X25519": tls.X25519, "P-256": tls.CurveP256, "P-384": tls.CurveP384, "P-521": tls.CurveP521,
+	"X25519MLKEM768": tls.X25519MLKEM768, "SecP256r1MLKEM768": tls.SecP256r1MLKEM768,
+	"SecP384r1MLKEM1024": tls.SecP384r1MLKEM1024,
 }
 
 // CheckCertificates returns an error if the configured certificates cannot be loaded.
