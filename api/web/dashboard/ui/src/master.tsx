@@ -127,7 +127,7 @@ function Card({ i, m }: { i: Instance; m: Master }) {
   return <div class={"card " + kind}>
     <p><b>{at(i.address)}</b> <span class={"badge " + kind}>{state}</span></p>
     <p>{top ? "master" : "replica"}{i.zone && ` in zone ${i.zone}`}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
-      : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, version {o.version}</span>}</>)}</p>
+      : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, {o.valkey_version ? `Valkey ${o.valkey_version}` : `Redis ${o.version}`}</span>}</>)}</p>
     {top !== isMaster(i, m) && <p>The cluster expects this instance to be {top ? "a replica" : "the master"}.</p>}
     {m.sync_set && !isMaster(i, m) && <p>{membership(m, i.address)}</p>}
     {i.votes.length > 0 && <p>{seenDown(i.votes)}.</p>}

@@ -88,6 +88,7 @@ export interface Observation {
   last_reply_age_ms: number
   info_age_ms: number
   version: string
+  valkey_version: string
   offset_bytes: number
   loading: boolean
   follows: Address | null
