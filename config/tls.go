@@ -218,6 +218,12 @@ func (p *parser) checkTLS(in Input) {
 	if len(p.faults) > before {
 		return
 	}
+	worksWithTLS12 := func(group string) bool { return !strings.Contains(group, "MLKEM") }
+	if slices.Equal(t.Versions, []string{"1.2"}) && len(t.Groups) > 0 &&
+		!slices.ContainsFunc(t.Groups, worksWithTLS12) {
+		p.addFault(p.locationOf("tls-groups"), "every group in tls-groups needs TLSv1.3, but tls-protocols allows "+
+			"only TLSv1.2, so every handshake would fail; add a group such as X25519")
+	}
 	serving := map[string]bool{
 		"tls-port": t.Port != 0, "http-tls": t.HTTP, "tls-proxy": t.Proxy, "tls-cluster": t.Cluster != ClusterNo,
 	}

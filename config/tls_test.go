@@ -19,8 +19,9 @@ func TestTLSGroupsAcceptOpenSSLNames(t *testing.T) {
 
 func TestUnenforceableTLSRestrictionsAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
-		"tls-groups X25519:ffdhe2048":      `"ffdhe2048" is not a supported group`,
-		"tls-groups X25519:P-256:-P-256":   `"-P-256" is not a supported group`,
+		"tls-groups X25519:ffdhe2048":                      `"ffdhe2048" is not a supported group`,
+		"tls-groups X25519:P-256:-P-256":                   `"-P-256" is not a supported group`,
+		"tls-protocols TLSv1.2\ntls-groups X25519MLKEM768": "needs TLSv1.3",
 		"tls-groups :":                     `"" is not a supported group`,
 		"tls-expected-peer-name a.test":    errPeerName.Error(),
 		`tls-expected-peer-name "" a.test`: errPeerName.Error(),
