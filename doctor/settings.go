@@ -219,15 +219,18 @@ func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 
 // checkRelease reports a replica that runs another release than its master.
 func checkRelease(rep *reporter, master, in Instance) {
-	const differs = "runs %s, but the master runs %s"
-	switch own, masters := in.release(), master.release(); {
-	case !own.IsKnown() || !masters.IsKnown():
-	case own.IsOlderThan(masters) && own.IsIncompatibleWith(masters):
-		rep.addForInstance(in.Addr, "version_older", differs+"; their RDB formats are incompatible", own, masters)
-	case own.IsOlderThan(masters):
-		rep.addForInstance(in.Addr, "version_older", differs, own, masters)
-	case own != masters:
-		rep.addForInstance(in.Addr, "version_mixed", differs, own, masters)
+	own, masters := in.release(), master.release()
+	if !own.IsKnown() || !masters.IsKnown() || own == masters {
+		return
+	}
+	code := "version_mixed"
+	if own.IsOlderThan(masters) {
+		code = "version_older"
+	}
+	f := rep.addForInstance(in.Addr, code, "runs %s, but the master runs %s", own, masters)
+	if own.IsIncompatibleWith(masters) {
+		f.Text += "; their RDB formats are incompatible"
+		f.Advice = "run the same product on every instance. No upgrade makes the formats compatible"
 	}
 }
 
