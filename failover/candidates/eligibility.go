@@ -120,7 +120,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detector.Info) bool {
 	isolated := follows == raftfsm.QuarantineAddr &&
 		(v.State.MayBeDetached(v.Master, a) || lineage.IsIntactMember(v, a, i) || awaitsMaster(v, a, i) ||
-			awaitsSuccessor(v, a, i))
+			lineage.HasHandedOver(v, a, i))
 	if follows == v.Master.Address || isolated {
 		return false
 	}
@@ -135,13 +135,6 @@ func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detecto
 func awaitsMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	return v.MasterIsReplica() && i.MasterLinkDown < 0 && i.ReplID == in.SyncedReplID
-}
-
-// awaitsSuccessor reports whether the replica at a has stepped down for the committed master, and has all the
-// data that this master was promoted with.
-func awaitsSuccessor(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
-	master := v.MasterRecord()
-	return lineage.ReplacedAsMaster(v, a) && i.ReplID == master.ReplID2 && i.Offset >= master.SecondOffset-1
 }
 
 // maintenanceReason explains why an instance in maintenance mode is not a candidate.

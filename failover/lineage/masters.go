@@ -290,3 +290,19 @@ func SteppedDownInAbortedFailover(v observed.View, master *detector.Info) bool {
 	keptItsData := observed.IsKnownID(f.OldReplID) && master.ReplID == f.OldReplID && master.Offset >= f.OldOffset
 	return (parked || targetsCandidate) && keptItsData && !master.SyncInProgress && !master.Loading
 }
+
+// HasHandedOver reports whether the replica at a stepped down in the last switch, and has exactly the data
+// that its successor was promoted with. It is then as good as any replica that has not been repointed yet.
+func HasHandedOver(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	master := v.MasterRecord()
+	if i.Role != raftfsm.RoleReplica || i.SyncInProgress || i.Loading ||
+		i.ReplID != master.ReplID2 || i.Offset != master.SecondOffset-1 {
+		return false
+	}
+	for _, f := range v.Failovers() {
+		if f.Switched {
+			return f.From == a && f.To == master.Addr && (f.HandedOver() || f.Kind == raftfsm.KindPlanned)
+		}
+	}
+	return false
+}

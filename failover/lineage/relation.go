@@ -84,6 +84,8 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress || HasCompleteCopy(v, in, i); {
 	case HasFirstSync(v, in, i):
 		out.Relation, out.Shared = Current, l.Offset
+	case HasHandedOver(v, in.Addr, i):
+		out.Relation, out.Shared = Previous, l.Offset
 	case whole && l.SameHistory(observed.HistoryOf(master)):
 		out.Relation, out.Shared = Current, l.Offset
 	case whole && l.PromotedFrom(master.ReplID):
@@ -108,7 +110,7 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 // set has, even at offset 0.
 func HasCompleteCopy(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	isMember := !i.SyncInProgress && IsIntactMember(v, in.Addr, i)
-	return isMember || i.Promotable(in.SyncedReplID, MasterOffset(v, i))
+	return isMember || HasHandedOver(v, in.Addr, i) || i.Promotable(in.SyncedReplID, MasterOffset(v, i))
 }
 
 // HistoryMismatchReason explains why the data of a replica is not the group's data. It assumes that
