@@ -115,9 +115,17 @@ func (o *Observation) Untouched() bool {
 // IsVolatile reports whether the instance is known to have neither an AOF nor save points.
 func (o *Observation) IsVolatile() bool { return o.Info != nil && !o.Info.AOF && o.SavesNothing }
 
-// CannotSave reports whether the instance rejects writes with MISCONF. It counts as down after down-after,
-// but still accepts INFO and REPLICAOF.
-func (o *Observation) CannotSave() bool { return o.Refusal == ReplyMisconf }
+// CannotSave reports whether the instance rejects writes with MISCONF, or is parked for that reason. It may count
+// as down, but still accepts INFO and REPLICAOF.
+func (o *Observation) CannotSave() bool {
+	return o.Refusal == ReplyMisconf || !o.Down && o.Info != nil && o.Info.IsParkedWithoutMisconf()
+}
+
+// IsParkedWithoutMisconf reports whether a replica of the unused address still cannot save, although it responds to
+// PING. Before Redis 7.0, only a master returns MISCONF. Every full resync of such a replica would fail.
+func (i *Info) IsParkedWithoutMisconf() bool {
+	return i.SaveFailed && i.ReplicatesFromUnusedAddr() && !IsRedis7OrLater(i.Version)
+}
 
 // ReadSinceOutage reports whether there is an INFO from after the instance's last outage. An earlier
 // INFO may come from a process that has exited.

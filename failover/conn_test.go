@@ -175,7 +175,7 @@ func (c *controlConn) replicaOf(a raftfsm.Addr, disconnect bool) {
 	if to := c.l.c.server(a); to != nil && !c.isOvertaken(to) {
 		c.l.c.checkRepoint(c.r, to)
 	}
-	if c.r.cannotSave && a != unusedAddr {
+	if c.r.pingReply() == detector.ReplyMisconf && a != unusedAddr {
 		c.l.c.t.Fatalf("%s is made to replicate although it cannot save", c.r.addr)
 	}
 	c.r.follow(a)

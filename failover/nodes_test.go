@@ -98,7 +98,7 @@ func (n *node) probe(r *redis, c *cluster) {
 	back := !o.Connected || o.Info == nil || o.Info.RunID != r.runID
 	o.Connected, o.Down, o.Cause, o.LastPingSent, o.LastReply, o.LastAnyReply = true, false, 0,
 		time.Time{}, c.now, c.now
-	if was := n.obs[r.addr]; r.cannotSave {
+	if was := n.obs[r.addr]; r.pingReply() == detector.ReplyMisconf {
 		o.Refusal, o.LastReply, o.LastPong = detector.ReplyMisconf, was.LastReply, was.LastPong
 		if downAt := later(o.LastReply, n.began).Add(c.master().Options.DownAfter); !c.now.Before(downAt) {
 			o.Down, o.DownSince, o.Cause = true, downAt, raftfsm.CauseError

@@ -123,7 +123,7 @@ func (r *redis) loads(now time.Time) bool { return now.Before(r.loaded) }
 func (r *redis) isPaused(now time.Time) bool { return now.Before(r.pausedUntil) }
 
 func (r *redis) pingReply() detector.ReplyClass {
-	if r.cannotSave {
+	if r.cannotSave && (r.role == raftfsm.RoleMaster || detector.IsRedis7OrLater(r.version)) {
 		return detector.ReplyMisconf
 	}
 	return detector.ReplyPong

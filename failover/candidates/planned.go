@@ -54,6 +54,9 @@ func checkHandover(v observed.View, in raftfsm.Instance, o detector.Observation)
 		return code, detail
 	}
 	master, _ := v.Observe(v.Master.Address)
+	if o.CannotSave() {
+		return RejectDown, detector.ReplyMisconf.Fault()
+	}
 	if !o.Info.MasterLinkUp {
 		return RejectLink, "its link to the master is down"
 	}

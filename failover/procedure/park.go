@@ -17,6 +17,9 @@ func (x *execution) checkCanSave(ctx context.Context, a raftfsm.Addr, c Conn, in
 	if !info.SaveFailed {
 		return nil
 	}
+	if info.IsParkedWithoutMisconf() {
+		return errCannotSave
+	}
 	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
 	class, err := c.Ping(ctx)
