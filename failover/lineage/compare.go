@@ -8,56 +8,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Comparison describes how the data of an instance relates to the data of the committed master,
-// based on replication IDs and offsets.
-type Comparison struct {
-	// Base is the last position that the instance reached in a history of the group. Its offset is
-	// exact if Exact is set, -1 if it is unknown, and EndOfHistory if the instance was that
-	// history's master.
-	Base  raftfsm.Position
-	Exact bool
-	// Ahead is set unless the master is known to have everything up to Base.
-	Ahead bool
-	// OwnWrites is set if the instance may have writes after Base, in a history that the master
-	// never had.
-	OwnWrites bool
-	// LaterWrites is set if the instance may have more writes of Base's history, which arrived
-	// after its last reading.
-	LaterWrites bool
-	// Baseline is the amount of data to compare the instance with. It is normally what the master had
-	// when it left the history of the instance, so that later deletions and writes do not matter.
-	Baseline detector.Baseline
-
-	// successor is the branch with which the master left the history of the instance, and predecessor is the
-	// branch before it. Both are zero if the master is still in that history.
-	successor, predecessor raftfsm.Branch
-	// reached is set if the instance is known to have all data up to Base, and masterPlaced if the
-	// position at which the successor began is known.
-	reached, masterPlaced bool
-	// announcedWrites is set if OwnWrites include those of a committed master. stray is set instead if the
-	// restart guard replaced that master.
-	announcedWrites, stray bool
-	// baseKeys is the key count of the instance at Base, or 0 if it is unknown.
-	baseKeys int64
-	// fromState is set if no reading places the instance, so that Base is only the state's last record of it.
-	fromState bool
-}
-
-// OnlyBehind reports whether the master has, or once had, every write that the instance has.
-func (c Comparison) OnlyBehind() bool { return !c.Ahead && !c.OwnWrites && !c.LaterWrites }
-
-// Contains reports whether offsets prove that the instance of c has every write of the instance of d.
-func (c Comparison) Contains(d Comparison) bool {
-	return c.Exact && d.Exact && !d.OwnWrites && c.Base.ReplID == d.Base.ReplID && c.Base.Offset >= d.Base.Offset
-}
-
 // Compare determines whether an instance may have writes that the committed master never had, and
 // which amount of data to compare the instance with. The master's INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
 	l := masterBranches(v)
 	o, _ := v.Observe(in.Addr)
 	c := compareProcess(v, l, in, i, o.WithInfo(i, o.InfoAt).Start)
-	if c.fromState {
+	if c.precision == recorded {
 		if source, ok := compareResyncSource(v, l, i); ok {
 			return source
 		}
@@ -83,8 +40,8 @@ func compareResyncSource(v observed.View, l branches, i *detector.Info) (Compari
 		}
 		c := compareProcess(v, l, in, source, o.Start)
 		mayHaveMore := i.Offset > source.Offset || hidesOffset(v, i) || i.Writable
-		c.OwnWrites = c.OwnWrites || mayHaveMore
-		return c, !c.fromState
+		c.own = max(c.own, strayWritesIf(mayHaveMore))
+		return c, c.precision != recorded
 	}
 	return Comparison{}, false
 }
@@ -92,56 +49,85 @@ func compareResyncSource(v observed.View, l branches, i *detector.Info) (Compari
 // compareProcess is [Compare] for a process with the start s, without evidence from other instances.
 func compareProcess(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
 	if mayHaveObsoleteFile(v, l, s, i) {
-		c := compareWithAncestry(v, l, s, lastReadPosition(v, in, i, s))
-		if !c.Ahead || c.successor.Failover && c.successor.Dropped.None() {
-			c.Ahead, c.Baseline.Keys.Total = false, max(c.Baseline.Keys.Total, s.LeastKeys)
+		c := compareWithAncestry(v, l, s, lastReadLocation(v, in, i, s))
+		if c.outcome.includesBase() || c.successor.Failover && c.successor.Dropped.None() {
+			c.outcome, c.precision = included, uncertain
+			c.baseline.Keys.Total = max(c.baseline.Keys.Total, s.LeastKeys)
 			return c
 		}
 	}
-	c := locatePosition(v, l, in, i, s)
-	c.reached = c.Exact || s.Estimated && c.Base == s.Parent
-	return compareWithAncestry(v, l, s, c)
+	return compareWithAncestry(v, l, s, locate(v, l, in, i, s))
 }
 
-// compareWithAncestry completes c, the position of an instance with the start s. It walks back through
+// compareWithAncestry compares the location of an instance with the start s. It walks back through
 // abandoned histories until it reaches a history that the master's data descends from.
-func compareWithAncestry(v observed.View, l branches, s *detector.Start, c Comparison) Comparison {
+func compareWithAncestry(v observed.View, l branches, s *detector.Start, at location) Comparison {
 	for end := len(l); ; {
-		if len(l) > 0 && c.Base.ReplID == l[len(l)-1].ReplID {
-			c.LaterWrites = false
-			if c.announcedWrites { // A failover has returned to a master that was never demoted.
-				c.masterPlaced = true
-				return c.withSuccessor(l, len(l)-1)
-			}
-			master, _ := v.Observe(v.Master.Address)
-			c.Baseline.Keys = raftfsm.KeyCount{Total: max(master.Info.Keys, c.baseKeys), Expiring: master.Info.Expiring}
-			return c
+		if len(l) > 0 && at.base.ReplID == l[len(l)-1].ReplID {
+			return compareInSameHistory(v, l, at)
 		}
-		if n := l.departure(c.Base.ReplID); n >= 0 {
-			c.Ahead, c.stray, c.masterPlaced = !branchIncludes(l[n], c.Base), false, true
-			// At exactly the estimated position, the data of the instance is better evidence than the estimate.
-			c.LaterWrites = c.LaterWrites || l[n].Estimated && c.Exact && c.Base == l[n].Parent
-			return c.withSuccessor(l, n)
+		if n := l.departure(at.base.ReplID); n >= 0 {
+			return newComparison(at, outcomeAtDeparture(l[n], at), l, n)
 		}
-		// The history was abandoned. Its writes are the instance's own, on top of its parent.
-		n := l.index(c.Base.ReplID, end)
-		c.stray = n >= 0 && wasReplacedByGuard(v, l[n].RunID)
+		n := l.index(at.base.ReplID, end)
 		if n < 0 || l[n].Estimated || l[n].Parent.ReplID == "" {
-			abandoned := n
-			if n < 0 && c.announcedWrites { // The branch at end began with imported data, as after a data restore.
-				abandoned = end
-			}
-			c.Ahead, c.masterPlaced = true, abandoned >= 0 && l.hasKnownStart(l.successor(abandoned))
-			return c.withSuccessor(l, l.successor(n))
+			return newComparison(at, outcomeWithoutAncestor(v, l, at, n, end), l, l.successor(n))
 		}
-		if c.Base.Offset < 0 || c.Base.Offset > l[n].Parent.Offset {
-			c.OwnWrites, c.announcedWrites = true, c.announcedWrites || !c.stray
-		}
-		c.Base, c.baseKeys, end = l[n].Parent, l[n].Keys.Total, n
-		if s.RunID == l[n].RunID && s.Witnessed() {
-			c.baseKeys = min(c.baseKeys, s.LeastKeys)
-		}
+		at, end = at.inParentOf(v, l[n], s), n
 	}
+}
+
+func compareInSameHistory(v observed.View, l branches, at location) Comparison {
+	if at.own == announcedWrites { // A failover has returned to a master that was never demoted.
+		return newComparison(at, sameHistory, l, len(l)-1)
+	}
+	master, _ := v.Observe(v.Master.Address)
+	keys := raftfsm.KeyCount{Total: max(master.Info.Keys, at.baseKeys), Expiring: master.Info.Expiring}
+	return Comparison{location: at, outcome: sameHistory, baseline: detector.Baseline{Keys: keys}}
+}
+
+// outcomeAtDeparture returns the outcome if the master has left the history of the location with the branch b.
+func outcomeAtDeparture(b raftfsm.Branch, at location) outcome {
+	switch {
+	case !branchIncludes(b, at.base):
+		return diverged
+	case b.Estimated && at.precision == exact && at.base == b.Parent:
+		return includedByEstimate
+	}
+	return included
+}
+
+// outcomeWithoutAncestor returns the outcome if the walk cannot continue. n is the index of the branch that began
+// the location's history, or -1, and end is the index of the branch from which the walk came.
+func outcomeWithoutAncestor(v observed.View, l branches, at location, n, end int) outcome {
+	if n < 0 && at.own == announcedWrites { // That branch began with imported data, as after a data restore.
+		n = end
+	}
+	switch {
+	case n < 0:
+	case at.own != announcedWrites && wasReplacedByGuard(v, l[n].RunID):
+		return rejectedByGuard
+	case l.hasKnownStart(l.successor(n)):
+		return diverged
+	}
+	return undetermined
+}
+
+// inParentOf moves a location from the abandoned branch b to the parent of b. The writes in b become the
+// instance's own.
+func (at location) inParentOf(v observed.View, b raftfsm.Branch, s *detector.Start) location {
+	switch {
+	case at.base.Offset >= 0 && at.base.Offset <= b.Parent.Offset:
+	case wasReplacedByGuard(v, b.RunID):
+		at.own = max(at.own, strayWrites)
+	default:
+		at.own = announcedWrites
+	}
+	at.base, at.baseKeys = b.Parent, b.Keys.Total
+	if s.RunID == b.RunID && s.Witnessed() {
+		at.baseKeys = min(at.baseKeys, s.LeastKeys)
+	}
+	return at
 }
 
 // wasReplacedByGuard reports whether the restart guard has replaced the process with the given run ID.
@@ -151,17 +137,15 @@ func wasReplacedByGuard(v observed.View, runID string) bool {
 	})
 }
 
-// withSuccessor returns c with the branch at index n as its successor and baseline. Unless c is Ahead, the
-// baseline is at least c.baseKeys, so that only the keys that the instance has gained since Base
-// count as extra.
-func (c Comparison) withSuccessor(l branches, n int) Comparison {
+// newComparison returns a comparison with the branch at index n as its successor and baseline. If the master had
+// the base, only the keys that the instance has gained since then count as extra.
+func newComparison(at location, o outcome, l branches, n int) Comparison {
 	b := l.at(n)
-	c.successor, c.predecessor = b, l.at(n-1)
-	c.Baseline = detector.Baseline{Keys: b.Keys, Size: b.Size, Libraries: b.Libraries}
-	if !c.Ahead {
-		c.Baseline.Keys.Total = max(b.Keys.Total, c.baseKeys)
+	baseline := detector.Baseline{Keys: b.Keys, Size: b.Size, Libraries: b.Libraries}
+	if o.includesBase() {
+		baseline.Keys.Total = max(b.Keys.Total, at.baseKeys)
 	}
-	return c
+	return Comparison{location: at, outcome: o, successor: b, predecessor: l.at(n - 1), baseline: baseline}
 }
 
 // mayHaveObsoleteFile reports whether the instance has the data of an RDB file that its previous process did
@@ -179,11 +163,15 @@ func isUnsynced(s *detector.Start, i *detector.Info) bool {
 	return i.Role != raftfsm.RoleReplica || i.ReplID == s.Loaded.ReplID
 }
 
-// lastReadPosition locates a restarted instance at this node's last reading of its previous process.
-func lastReadPosition(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
+// lastReadLocation locates a restarted instance at this node's last reading of its previous process.
+func lastReadLocation(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) location {
 	wasMaster := i.Role != raftfsm.RoleReplica || s.Loaded.Master // It may just have been demoted.
 	hasWritten := wasMaster && !v.NoWritesSinceStart(in.Addr, i)
-	return Comparison{Base: s.Before.Position, OwnWrites: hasWritten, baseKeys: s.LeastKeys}
+	at := location{base: s.Before.Position, precision: lastRead, own: strayWritesIf(hasWritten), baseKeys: s.LeastKeys}
+	if !s.Estimated {
+		at.precision = uncertain
+	}
+	return at
 }
 
 // branchIncludes reports whether a branch began with all data up to a position in its parent
@@ -198,10 +186,9 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
-// locatePosition returns a partial [Comparison], without Ahead or Baseline, that locates an instance
-// with the start s in the histories of the group. It uses the best available evidence: the instance's
+// locate returns the location of an instance with the start s. It uses the best available evidence: the instance's
 // replication IDs, then this node's last reading before a restart, then the state.
-func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, s *detector.Start) Comparison {
+func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, s *detector.Start) location {
 	replica, unsynced := i.Role == raftfsm.RoleReplica, isUnsynced(s, i)
 	var ownStart int64
 	if s.Witnessed() && unsynced {
@@ -209,32 +196,32 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 	}
 	switch {
 	case l.includesID(i.ReplID) && hidesOffset(v, i):
-		return Comparison{Base: raftfsm.Position{ReplID: i.ReplID, Offset: -1}}
+		return location{base: raftfsm.Position{ReplID: i.ReplID, Offset: -1}, precision: uncertain}
 	case l.includesID(i.ReplID):
-		return Comparison{Base: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset}, Exact: true}
+		return location{base: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset}, precision: exact}
 	case l.includesID(i.ReplID2) && (!i.AOF || s.Promoted || !s.Witnessed()):
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
-		return Comparison{Base: base, Exact: true, OwnWrites: i.Offset > base.Offset, baseKeys: ownStart}
+		return location{base: base, precision: exact, own: strayWritesIf(i.Offset > base.Offset), baseKeys: ownStart}
 	case l.includesID(s.Before.ReplID) && unsynced:
-		c := lastReadPosition(v, in, i, s)
+		at := lastReadLocation(v, in, i, s)
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
-			c.Base.Offset = 0
+			at.base.Offset, at.precision = 0, uncertain
 		case s.Loaded.Keys <= s.Before.Keys && !s.Loaded.Exceeds(s.Before.Baseline()):
 		case s.Crashed && !i.AOF: // the RDB file may be from before the extra keys were deleted
-			c.Base.Offset = -1
+			at.base.Offset, at.precision = -1, uncertain
 		default:
-			c.LaterWrites, c.baseKeys = true, s.Before.Keys
+			at.precision, at.baseKeys = pastLastRead, s.Before.Keys
 			// A replica that came back as a master may have taken writes in a run that no node saw.
-			c.OwnWrites = c.OwnWrites || !replica && !s.Before.Master
+			at.own = max(at.own, strayWritesIf(!replica && !s.Before.Master))
 		}
-		return c
+		return at
 	}
 	// A replica that was only restarted has no more than it had when it was last in sync.
 	neverMaster := in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
 	hadOutsideData := s.Before.ReplID == i.ReplID // It resynced elsewhere before the restart, as in a data restore.
 	restarted := replica && i.MasterLinkDown < 0 && neverMaster && !hadOutsideData
-	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted, fromState: true}
+	return location{base: l.lastRecorded(in), precision: recorded, own: strayWritesIf(!restarted)}
 }
 
 // hidesOffset reports whether the offset of a replica, if it is 0 or 1, may understate its data.

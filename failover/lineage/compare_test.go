@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -65,8 +66,8 @@ func TestReplicaIsOnlyClearedByItsResyncSourceWithProof(t *testing.T) {
 				replica: detector.Info{Role: raftfsm.RoleReplica, ReplID: restartedID, Offset: 20},
 			}
 			tt.change(&s)
-			if c := s.compare(); c.OnlyBehind() != tt.onlyBehind {
-				t.Errorf("got %+v, want OnlyBehind to be %t", c, tt.onlyBehind)
+			if c := s.compare(); (c.position(&s.replica) == discard.Behind) != tt.onlyBehind {
+				t.Errorf("got %+v, want it to be only behind: %t", c, tt.onlyBehind)
 			}
 		})
 	}

@@ -15,9 +15,11 @@ import (
 func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
 	master, _ := v.Observe(v.Master.Address)
 	c := Compare(v, in, i)
-	c.masterPlaced = c.masterPlaced || replacedWithOutsideData(v, c)
+	if c.outcome == undetermined && replacedWithOutsideData(v, c) {
+		c.outcome = diverged
+	}
 	e := discard.Evidence{
-		Data: i.Dataset(), Position: c.position(i), Baseline: c.Baseline, Replaced: c.wasReplaced(),
+		Data: i.Dataset(), Position: c.position(i), Baseline: c.baseline, Replaced: c.wasReplaced(),
 		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),
 		InSyncSet: IsIntactMember(v, in.Addr, i),
 	}
@@ -35,26 +37,6 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	return e
 }
 
-// position summarizes the comparison of an instance with the INFO i.
-func (c Comparison) position(i *detector.Info) discard.Position {
-	// The master is only estimated to have all data up to its last reading, which did not count libraries.
-	estimated := c.successor.Estimated && !c.wasReplaced()
-	switch {
-	case estimated && (c.Ahead || c.Baseline.IsMissingLibraries(i.Dataset())):
-		return discard.Unknown
-	case c.OnlyBehind():
-		return discard.Behind
-	case c.Ahead && !c.stray || c.announcedWrites:
-		if c.reached && c.masterPlaced {
-			return discard.Ahead
-		}
-		return discard.Unknown
-	case c.LaterWrites:
-		return discard.Unknown
-	}
-	return discard.Stray
-}
-
 // replacedWithOutsideData reports whether the successor of c is a replica that was promoted from a history outside
 // the group, as in a canceled data restore. Its key count does not show that it has any of the group's data.
 func replacedWithOutsideData(v observed.View, c Comparison) bool {
@@ -64,11 +46,6 @@ func replacedWithOutsideData(v observed.View, c Comparison) bool {
 	// The candidate of a failover may have loaded an AOF. Redis then makes up a history, which has no offset.
 	replaced := c.wasReplaced() && (!b.Failover || b.Parent.Offset > 1)
 	return promoted && replaced && !b.Estimated && !l[:l.index(b.ReplID, len(l))].includesID(b.Parent.ReplID)
-}
-
-// wasReplaced reports whether the successor began with a failover or an adoption.
-func (c Comparison) wasReplaced() bool {
-	return c.successor.Failover || c.predecessor.ReplID != "" && c.predecessor.Master != c.successor.Master
 }
 
 // WouldEmpty reports whether a resync from an empty master would erase keys that no client has

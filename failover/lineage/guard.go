@@ -153,7 +153,7 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 	if !i.HasData() {   // The master has brought back keys that clients had deleted.
 		return inSync && e.Position == discard.Ahead
 	}
-	descends := Compare(v, in, i).Base.ReplID == master.Start.Parent.ReplID
+	descends := Compare(v, in, i).base.ReplID == master.Start.Parent.ReplID
 	startedEmpty := master.Start.Source == detector.SourceNothing ||
 		master.Start.Source == detector.SourceUnproven && !master.Start.Estimated
 	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)
