@@ -105,7 +105,7 @@ test-clients: redis clients runner ## real client libraries, HAProxy and redis_e
 	@$(RUN) TEST_EXTENDED=1 ./test/clients
 
 # Each part must take less than an hour. .github/workflows/long.yml runs each in a job of its own.
-LONG_PARTS := $(addprefix test-long-,units simulation e2e servers deploy kube chaos sites)
+LONG_PARTS := $(addprefix test-long-,units simulation e2e servers deploy kube chaos explore sites)
 .PHONY: test-long $(LONG_PARTS)
 test-long: ## before a release: all of the following parts, one at a time; needs root
 	$(MAKE) -j1 $(LONG_PARTS)
@@ -129,6 +129,9 @@ test-long-deploy: ## the dashboard, upgrades, systemd, the packages and publishi
 
 test-long-kube: ## the Helm chart, with all faults and operations
 	TEST_LONG=1 $(MAKE) -j1 test-chart test-kube
+
+test-long-explore: ## an hour of random stories with fresh seeds
+	$(MAKE) explore EXPLORE=55m SEED=0
 
 test-long-chaos: ## faults under writes, without and with synchronous mode
 	$(MAKE) chaos CHAOS=15m
@@ -218,6 +221,12 @@ SCHEDULES ?= 200
 SEED      ?= 1
 simulate: ## whole clusters under random faults and commands, in virtual time; SCHEDULES=200 and SEED=1 by default
 	$(GO) test -C test/sim -timeout 0 -run '^Test(Schedules|Histories|LossyLeader)$$' -seed $(SEED) -schedules $(SCHEDULES) -histories $$(( ($(SCHEDULES) + 9) / 10 ))
+
+.PHONY: explore
+explore: redis nft ## random stories on groups of real servers; needs root and micromamba. See test/explore/DESIGN.md for STORIES, SEED, RS=1 and more
+	@scripts/get-servers.sh --all >/dev/null && $(GO) build -o bin/ ./test/explore
+	@bin/explore -seed $(SEED) -stories $(or $(STORIES),60) -for $(or $(EXPLORE),0) -groups $(or $(AT_ONCE),$(if $(RS),30,60)) \
+		$(if $(RACE_FREE),-race-free) $(if $(UNGUARDED),-unguarded) $(if $(RS),-redis-sentinel)
 
 .PHONY: chaos
 CHAOS ?= 0s

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [units, simulation, e2e, servers, deploy, kube, chaos, sites]
+        part: [units, simulation, e2e, servers, deploy, kube, chaos, explore, sites]
     uses: ./.github/workflows/suite.yml
     with:
       arguments: test-long-${{ matrix.part }}

@@ -1,0 +1,207 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/lab"
+)
+
+// action changes one instance of a group.
+type action func(in *instance, ctx context.Context) error
+
+// fault is a kind of event. A repair must accept an instance that a later event has already repaired.
+type fault struct {
+	what   string
+	inject []action
+	// repair is nil for an event that leaves nothing to repair.
+	repair *repair
+	// hitsAll is true if the fault affects every instance.
+	hitsAll bool
+	// leavesServing is true if a master keeps serving the nodes, so that its last writes are no accepted tail.
+	leavesServing bool
+}
+
+type repair struct {
+	what string
+	do   []action
+}
+
+var (
+	starts     = &repair{"starts", []action{(*instance).start}}
+	boots      = &repair{"boots", []action{(*instance).reconnect, (*instance).start}}
+	reconnects = &repair{"is connected again", []action{(*instance).reconnect}}
+	resumes    = &repair{"resumes", []action{(*instance).thaw}}
+
+	shutDown, kill action = (*instance).shutDown, (*instance).kill
+	reset                 = []action{(*instance).partition, kill}
+)
+
+var faults = []*fault{
+	{what: "shuts down", inject: []action{shutDown}, repair: starts},
+	{what: "crashes", inject: []action{kill}, repair: starts},
+	{what: "is reset with its host, and sends no FIN", inject: reset, repair: boots},
+	{what: "crashes and loses its disk", inject: []action{kill, (*instance).wipeDisk}, repair: starts},
+	{what: "crashes, and its disk is rolled back", inject: []action{kill, (*instance).rollBackDisk}, repair: starts},
+	{what: "shuts down for an upgrade", inject: []action{shutDown, (*instance).upgrade}, repair: starts},
+	{what: "hangs", inject: []action{(*instance).freeze}, repair: resumes},
+	{what: "is partitioned", inject: []action{(*instance).partition}, repair: reconnects},
+	{
+		what: "loses its replication links", inject: []action{(*instance).breakReplication}, repair: reconnects,
+		leavesServing: true,
+	},
+	{what: "shuts down in a reboot of all hosts", inject: []action{shutDown}, repair: starts, hitsAll: true},
+	{what: "loses power with all hosts", inject: reset, repair: boots, hitsAll: true},
+	{what: "turns its AOF on or off at run time", inject: []action{(*instance).toggleAOF}, leavesServing: true},
+	{what: "is in a group that gets a switchover", inject: []action{(*instance).requestSwitchover}, leavesServing: true},
+	{what: "receives FLUSHALL", inject: []action{(*instance).flush}, leavesServing: true},
+}
+
+// playEvents plays the events of the story, and repairs all faults.
+func (g *group) playEvents(ctx context.Context) error {
+	var pending []func() error
+	for i, e := range g.story.events {
+		targets := g.targetsOf(e)
+		if err := g.inject(ctx, e.fault, targets); err != nil {
+			return err
+		}
+		if e.repair != nil {
+			g.pass(ctx, e.length)
+			pending = append(pending, func() error { return g.repair(ctx, e, targets) })
+		}
+		if e.overlaps && i < len(g.story.events)-1 {
+			continue
+		}
+		for ; len(pending) > 0; pending = pending[:len(pending)-1] {
+			if err := pending[len(pending)-1](); err != nil {
+				return err
+			}
+		}
+		g.pass(ctx, e.pause)
+	}
+	return nil
+}
+
+func (g *group) targetsOf(e event) (targets []*instance) {
+	switch {
+	case e.hitsAll:
+		for _, i := range e.order {
+			targets = append(targets, g.instances[i])
+		}
+	case e.target == 0:
+		targets = append(targets, g.master)
+	default:
+		others := g.master.peers()
+		targets = append(targets, others[e.target%len(others)])
+	}
+	return targets
+}
+
+// inject applies a fault between two readings of all instances, so that its losses are not blamed on a resync.
+func (g *group) inject(ctx context.Context, f *fault, targets []*instance) error {
+	g.inspect(ctx)
+	for _, in := range targets {
+		g.logf("%s %s", in.name, f.what)
+		if !f.leavesServing {
+			g.ledger.acceptTail(in.name, time.Now())
+		}
+	}
+	err := lab.Each(targets, func(in *instance) error { return in.apply(ctx, f.inject) })
+	g.inspect(ctx)
+	return err
+}
+
+func (g *group) repair(ctx context.Context, e event, targets []*instance) (err error) {
+	for i, in := range targets {
+		if i > 0 {
+			g.pass(ctx, e.pause/2)
+		}
+		g.logf("%s %s", in.name, e.repair.what)
+		err = errors.Join(err, in.apply(ctx, e.repair.do))
+	}
+	return err
+}
+
+func (in *instance) apply(ctx context.Context, actions []action) error {
+	for _, act := range actions {
+		if err := act(in, ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (in *instance) freeze(context.Context) error {
+	if in.frozen = in.Running(); !in.frozen {
+		return nil
+	}
+	return in.Freeze()
+}
+
+func (in *instance) thaw(context.Context) error {
+	if !in.frozen {
+		return nil
+	}
+	in.frozen = false
+	return in.Thaw()
+}
+
+func (in *instance) peerHosts() (hosts []string) {
+	for _, peer := range in.peers() {
+		hosts = append(hosts, peer.host)
+	}
+	return hosts
+}
+
+// partition separates the instance from the nodes and the other instances. The application still reaches it.
+func (in *instance) partition(ctx context.Context) error {
+	in.partitioned = true
+	return setLinks(ctx, false, in.host, append(in.peerHosts(), nodesHost))
+}
+
+func (in *instance) breakReplication(ctx context.Context) error {
+	return setLinks(ctx, false, in.host, in.peerHosts())
+}
+
+func (in *instance) reconnect(ctx context.Context) error {
+	in.partitioned = false
+	hosts := []string{nodesHost}
+	for _, peer := range in.peers() {
+		if !peer.partitioned {
+			hosts = append(hosts, peer.host)
+		}
+	}
+	return setLinks(ctx, true, in.host, hosts)
+}
+
+// The remaining actions are an operator's commands. If one is refused, the story continues.
+
+func (in *instance) toggleAOF(ctx context.Context) error {
+	if in.responds() {
+		value := "yes"
+		if in.client.ConfigGet(ctx, "appendonly").Val()["appendonly"] == value {
+			value = "no"
+		}
+		in.group.logf("%v", in.client.ConfigSet(ctx, "appendonly", value))
+	}
+	return nil
+}
+
+func (in *instance) requestSwitchover(ctx context.Context) error {
+	in.group.logf("%v", in.group.monitor.clients[0].Do(ctx, "SENTINEL", "FAILOVER", in.group.name))
+	return nil
+}
+
+func (in *instance) flush(ctx context.Context) error {
+	if !in.responds() {
+		return nil
+	}
+	result := in.client.FlushAll(ctx)
+	if in.group.logf("%v", result); !isRefusal(result.Err()) {
+		for id := range in.contents {
+			in.group.ledger.retire(id)
+		}
+	}
+	return nil
+}

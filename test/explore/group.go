@@ -1,0 +1,197 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
+)
+
+const (
+	writeInterval, inspectionInterval = 250 * time.Millisecond, 2 * time.Second
+	// leadIn is the time from the snapshot of the disks to the first event. It is longer than the accepted tail.
+	leadIn = 15 * time.Second
+)
+
+// group plays one story. One goroutine writes, injects the faults and reads the servers, so that no write is in
+// flight during a reading or a kill.
+type group struct {
+	*world
+	number    int
+	name      string
+	story     story
+	instances []*instance
+	// master is the instance to which the application was last sent.
+	master *instance
+	// proxy is the application's connection in synchronous mode, and otherwise nil.
+	proxy  *redis.Client
+	ledger ledger
+
+	began, inspectedAt, ackedAt time.Time
+	log                         []logLine
+	// err is the first failure of the test itself.
+	err error
+}
+
+type logLine struct {
+	at   time.Time
+	text string
+}
+
+func (g *group) logAt(at time.Time, text string) { g.log = append(g.log, logLine{at, text}) }
+
+func (g *group) logf(format string, args ...any) { g.logAt(time.Now(), fmt.Sprintf(format, args...)) }
+
+// play plays a story on a new group. It keeps the servers' files unless the verdict is correct.
+func (w *world) play(ctx context.Context, number int, s story) result {
+	g := &group{world: w, number: number, name: fmt.Sprintf("%d-%d", s.seed, number), story: s, began: time.Now()}
+	r := result{story: s}
+	err := g.setUp(ctx)
+	if err == nil {
+		err = g.playEvents(ctx)
+	}
+	if err == nil {
+		r.verdict, r.reason, err = g.judge(ctx)
+	}
+	if err = cmp.Or(err, g.err, ctx.Err()); err != nil {
+		r.verdict, r.reason = unplayable, err.Error()
+	}
+	g.monitor.logDecisions(ctx, g)
+	r.log = g.formatLog()
+	if err := g.tearDown(ctx, r.verdict != correct); err != nil && r.verdict == correct {
+		r.verdict, r.reason = unplayable, err.Error()
+	}
+	return r
+}
+
+func (g *group) setUp(ctx context.Context) (err error) {
+	for _, setup := range g.story.instances {
+		if err := g.startInstance(ctx, setup); err != nil {
+			return err
+		}
+	}
+	if err := lab.Poll.Until(ctx, func(ctx context.Context) error {
+		if g.inspect(ctx); slices.ContainsFunc(g.master.peers(), func(in *instance) bool { return !in.followsMaster() }) {
+			return errors.New("a link is down")
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	if err := errors.Join(g.fill(ctx), g.monitor.add(ctx, g)); err != nil {
+		return err
+	}
+	if g.story.hasOption("sync-replication") {
+		if g.proxy, err = g.monitor.addProxy(ctx, g); err != nil {
+			return err
+		}
+	}
+	err = lab.Each(g.instances, func(in *instance) error { return in.snapshotDisk(ctx) })
+	g.pass(ctx, leadIn)
+	g.began, g.log = time.Now(), nil
+	return err
+}
+
+// startInstance adds an instance, and gives it its first role.
+func (g *group) startInstance(ctx context.Context, setup instanceSetup) error {
+	in, err := g.addInstance(setup)
+	if err != nil {
+		return err
+	}
+	if err := in.start(ctx); err != nil {
+		return err
+	}
+	if g.master != nil {
+		return in.client.Do(ctx, "REPLICAOF", g.master.host, redisPort).Err()
+	}
+	g.master = in
+	if err := in.client.Do(ctx, "REPLICAOF", "NO", "ONE").Err(); err != nil || !g.story.dataFirst {
+		return err
+	}
+	return g.fill(ctx)
+}
+
+// fill makes the initial writes, unless that has been done.
+func (g *group) fill(ctx context.Context) error {
+	for len(g.ledger.writes) <= initialWrites {
+		if err := g.write(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *group) tearDown(ctx context.Context, keepFiles bool) error {
+	err := g.monitor.remove(ctx, g)
+	if g.proxy != nil {
+		err = errors.Join(err, g.proxy.Close())
+	}
+	for _, in := range g.instances {
+		if err = errors.Join(err, in.Kill(), in.client.Close()); !keepFiles {
+			err = errors.Join(err, os.RemoveAll(in.path("")))
+		}
+	}
+	return err
+}
+
+// pass lets the application write for a while, and keeps reading the servers.
+func (g *group) pass(ctx context.Context, d time.Duration) {
+	for until := time.Now().Add(d); time.Now().Before(until) && ctx.Err() == nil; wait.Sleep(ctx, writeInterval) {
+		if time.Since(g.inspectedAt) >= inspectionInterval {
+			g.inspect(ctx)
+		}
+		if g.lookUpMaster(ctx); g.master.responds() {
+			_ = g.write(ctx) // Writes fail during faults.
+		}
+	}
+}
+
+func (g *group) lookUpMaster(ctx context.Context) {
+	addr, _ := lab.LookUp(ctx, g.monitor.clients[0], g.name) // After an error, the application keeps its address.
+	for _, in := range g.master.peers() {
+		if addr == in.host+":"+redisPort {
+			g.ledger.acceptTail(g.master.name, time.Now())
+			g.master = in
+			g.logf("  the application is sent to %s", in.name)
+		}
+	}
+}
+
+func (g *group) write(ctx context.Context) error {
+	w, err := g.story.workload.write(ctx, cmp.Or(g.proxy, g.master.client), &g.ledger)
+	if err != nil {
+		return err
+	}
+	if g.proxy != nil { // The proxy may have waited for a new master.
+		g.lookUpMaster(ctx)
+	}
+	g.ackedAt = w.ackedAt
+	w.ackedBy, w.holders, w.inTail = g.master.name, []string{g.master.name}, g.master.partitioned
+	if g.master.contents != nil {
+		g.master.contents[w.id] = true
+	}
+	return nil
+}
+
+// formatLog returns the log in the order of time, with the names of the instances in place of their addresses.
+func (g *group) formatLog() (lines []string) {
+	var names []string
+	for _, in := range g.instances {
+		names = append(names, in.host+":"+redisPort, in.name, in.host, in.name)
+	}
+	replacer := strings.NewReplacer(names...)
+	slices.SortStableFunc(g.log, func(a, b logLine) int { return a.at.Compare(b.at) })
+	for _, line := range g.log {
+		lines = append(lines, line.at.Format("15:04:05.0 ")+replacer.Replace(line.text))
+	}
+	return lines
+}

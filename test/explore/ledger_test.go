@@ -1,0 +1,36 @@
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+func TestLedgerNamesTheCauseOfALoss(t *testing.T) {
+	now := time.Now()
+	crashed, resynced := reading{name: "A", afterFault: true}, reading{name: "B"}
+	for name, tc := range map[string]struct {
+		write   write
+		age     time.Duration
+		replica reading
+		want    losses
+	}{
+		"a copy survives":      {write{}, time.Minute, reading{name: "B", contents: contents{0: true}}, losses{}},
+		"both copies crash":    {write{}, time.Minute, reading{name: "B", afterFault: true}, losses{inFault: 1}},
+		"the survivor resyncs": {write{}, time.Minute, resynced, losses{destroyed: 1}},
+		"a recent write":       {write{}, time.Second, resynced, losses{inTail: 1}},
+		"a deleted value":      {write{retired: true}, time.Minute, resynced, losses{}},
+		"an expired value":     {write{expires: now}, time.Minute, resynced, losses{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tc.write.ackedAt, tc.write.ackedBy, tc.write.holders = now.Add(-tc.age), "A", []string{"A", "B"}
+			l := ledger{writes: []*write{&tc.write}}
+			l.acceptTail("A", now)
+			if got := l.compare([]reading{crashed, tc.replica}, now); got != tc.want {
+				t.Errorf("got %+v, want %+v", got, tc.want)
+			}
+			if got := len(l.destroyed()); got != tc.want.destroyed {
+				t.Errorf("%d writes count as destroyed, want %d", got, tc.want.destroyed)
+			}
+		})
+	}
+}
