@@ -101,6 +101,10 @@ func (i *Info) ReplicaPriority() int {
 	return i.Priority
 }
 
+// HasNoPosition reports whether a replica does not know which offset its data has. It then reports the offset 1.
+// The offset 0 is a position like any other: that of a first sync.
+func (i *Info) HasNoPosition() bool { return i.Role == raftfsm.RoleReplica && i.Offset == 1 }
+
 // InSync reports whether the instance is a replica that has a complete dataset and is connected to
 // its master. Nodes record this in the Raft log as the replication ID under which the replica was
 // last in sync.

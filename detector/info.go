@@ -107,6 +107,9 @@ func ParseInfo(text []byte) (*Info, error) {
 		i.Size -= i.StatisticsSize
 	}
 	i.AOF, i.AOFComplete = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed
+	if i.AOFComplete {
+		i.AOFSize = max(0, kept.aofSize)
+	}
 	i.SaveFailed = kept.writeFailed
 	i.Saved = kept.backgroundSave || kept.saves > 0 || kept.lastSaveIsAfterStart(i.Uptime)
 	i.Untouched = kept.hasNoWrites(i.Saved && i.Keys > 0)

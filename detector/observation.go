@@ -243,6 +243,8 @@ type Info struct {
 	// whole dataset.
 	AOF         bool
 	AOFComplete bool
+	// AOFSize is the size of a complete AOF in bytes, and otherwise 0. It only shrinks in a rewrite.
+	AOFSize int64
 	// Untouched is true if this reading alone shows that the process has received no write since it
 	// started. See [Observation.Untouched].
 	Untouched bool

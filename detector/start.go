@@ -110,7 +110,8 @@ func (o *Observation) NextStart(i *Info, at time.Time) *Start {
 func (o *Observation) startOfNewProcess(i *Info) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
-	case o.Start != nil && o.Start.At.IsZero(): // The previous process exited while it was loading.
+	case o.Start != nil && (o.Start.At.IsZero() || o.Start.hasOnlyWaited(o.Info)):
+		// The previous process has not changed the files, and its own predecessor shows more about them.
 		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
 		s.BeforeRunID, s.Volatile = o.Start.BeforeRunID, o.Start.Volatile
 	case o.Info != nil && !o.Info.Loading:
@@ -121,6 +122,13 @@ func (o *Observation) startOfNewProcess(i *Info) *Start {
 		}
 	}
 	return s
+}
+
+// hasOnlyWaited reports whether the process with the reading i has been a replica without a position ever since a
+// restart that this node saw.
+func (s *Start) hasOnlyWaited(i *Info) bool {
+	return !s.BeforeAt.IsZero() && !s.Loaded.Master && s.Loaded.Offset == i.Offset && s.Loaded.ReplID == i.ReplID &&
+		i.HasNoPosition() && !i.SyncInProgress
 }
 
 // recentStartUptime is the uptime up to which a process counts as just started, even if this node
@@ -141,12 +149,17 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 		s.Keys = raftfsm.KeyCount{}
 	}
 	s.LeastKeys = s.leastKeys(i)
-	rdbWithoutOffsets := s.Source == SourceFile && !i.AOF
-	switch {
-	case i.Role == raftfsm.RoleMaster && rdbWithoutOffsets && IsRedis7OrLater(i.Version) && s.Before.Backlog:
+	reportsPosition := !i.AOF && isValidReplID(i.ReplID2) || i.Role == raftfsm.RoleReplica && !i.HasNoPosition()
+	loadsReplID := IsRedis7OrLater(i.Version) || i.Role == raftfsm.RoleReplica
+	switch older := (raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}); {
+	case reportsPosition || !s.Witnessed():
+		s.Parent = i.parentPosition()
+	case s.Source == SourceFile && !i.AOF && loadsReplID && s.Before.Backlog:
 		// The file has no replication ID, so it was saved before the previous history began.
-		s.Source, s.Parent = SourceOffsets, raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}
-	case (i.AOF || !isValidReplID(i.ReplID2)) && s.Witnessed() && !s.HasLessDataThan(s.Before):
+		s.Source, s.Parent = SourceOffsets, older
+	case s.fileIsOutdated():
+		s.Parent = older
+	case !s.HasLessDataThan(s.Before):
 		s.Parent, s.Estimated = s.Before.Position, true
 	default:
 		s.Parent = i.parentPosition()
@@ -157,6 +170,25 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 	}
 	return &s
 }
+
+// fileIsOutdated reports whether the process has loaded a file that its predecessor did not keep up to date, or
+// an AOF that has shrunk. Unlike key counts, this also reveals lost updates. A manual save or a rewrite after the
+// last reading makes the result wrong, which can only cause a needless failover or quarantine.
+func (s *Start) fileIsOutdated() bool {
+	switch {
+	case s.Source == SourceNothing:
+		return false
+	case s.Loaded.AOF != s.Before.AOF:
+		return true
+	case s.Loaded.AOF:
+		return s.Loaded.AOFSize > 0 && s.Loaded.AOFSize < s.Before.AOFSize
+	}
+	return s.Volatile && s.Before.Unsaved
+}
+
+// IsOutdated reports whether the instance is known to have begun with older data than its previous process had,
+// and the position of that data is unknown.
+func (s *Start) IsOutdated() bool { return s != nil && s.Parent.ReplID != "" && s.Parent.Offset < 0 }
 
 // leastKeys returns [Start.LeastKeys] for the first reading i. Redis resets its count of writes whenever it saves
 // an RDB file, so the keys that this count does not explain may still come from clients.
@@ -206,12 +238,13 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 		next.Keys = raftfsm.KeyCount{Total: was.Keys, Expiring: was.Expiring}
 	}
 	next.LeastKeys = next.Keys.Total
-	// The instance has not synced since it restarted from an AOF. If it was connected at the first
-	// reading, it had synced before this node saw it, and the position that it reports is exact.
-	// So is the position in an RDB file.
-	loadedNoPosition := !s.Loaded.Linked && (i.AOF || s.Loaded.Offset <= 1)
-	if s.Estimated && loadedNoPosition && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID {
-		next.Parent, next.Estimated = s.Parent, true
+	// Redis forgets the parent when it creates a backlog, which it already has if it has ever synced.
+	if next.Parent.ReplID == "" && was.BacklogFrom == 0 && !was.Loading {
+		next.Parent = was.Dataset().Position
+	}
+	// Redis has made up the history of a file without a position, so the evidence from the restart still applies.
+	if (s.Estimated || s.IsOutdated()) && was.Offset <= 1 && next.Parent.ReplID == s.Loaded.ReplID {
+		next.Parent, next.Estimated = s.Parent, s.Estimated
 	}
 	return next
 }

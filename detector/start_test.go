@@ -28,10 +28,14 @@ func TestParentOfReplicaPromotedAfterRestart(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			at := time.Unix(1000, 0)
 			var o Observation
+			offset := int64(800)
+			if tt.aof && !tt.linkUp {
+				offset = 1 // An AOF has no position.
+			}
 			for _, i := range []*Info{
-				{RunID: "old", Role: raftfsm.RoleMaster, ReplID: before, Offset: 500, Keys: 100},
+				{RunID: "old", Role: raftfsm.RoleMaster, ReplID: before, Offset: 500, Keys: 100, AOF: tt.aof},
 				{
-					RunID: "new", Role: raftfsm.RoleReplica, ReplID: current, Offset: 800, Keys: 100,
+					RunID: "new", Role: raftfsm.RoleReplica, ReplID: current, Offset: offset, Keys: 100,
 					MasterLinkUp: tt.linkUp, AOF: tt.aof,
 				},
 				{

@@ -67,6 +67,8 @@ type redis struct {
 	lists     []raftfsm.Addr
 	moves     string // master_failover_state
 
+	// noPosition is set for a replica that has started without a replication ID, and has not synced since.
+	noPosition bool
 	// unread is set until the leader has read the present process.
 	unread bool
 	// overwritten is the data that a full resync has just replaced, until the cluster has checked it.
@@ -182,6 +184,7 @@ func (r *redis) start(now time.Time) {
 	if len(r.writes) == 0 {
 		r.emptyAt = now
 	}
+	r.noPosition = r.role == raftfsm.RoleReplica && (r.aof || r.rdb == nil || r.rdb.id == "")
 	r.backlogStart, r.loadedKeys = r.offset, r.keys
 	r.began, r.beganSize, r.backlog = r.keys, r.size(), r.role == raftfsm.RoleMaster && r.former != ""
 }
@@ -322,7 +325,7 @@ func (r *redis) save() {
 func (r *redis) promote() {
 	if r.role != raftfsm.RoleMaster {
 		r.turns++
-		r.moves = noFailover
+		r.moves, r.noPosition = noFailover, false
 		r.role, r.of, r.link, r.resyncUntil = raftfsm.RoleMaster, raftfsm.Addr{}, false, time.Time{}
 		r.begin(r.id, r.offset+1)
 		r.began, r.beganSize = r.keys, r.size()
@@ -416,7 +419,7 @@ func (r *redis) unlink(now time.Time) {
 
 func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
-	r.needs = m.needs
+	r.needs, r.noPosition = m.needs, false
 	r.keys, r.flushed, r.offset, r.lastIO = m.keys, m.flushed, m.offset, now
 	r.writes, r.batches, r.backlog, r.beyondBacklog = m.writes, m.batches, true, false
 	r.libraries, r.previous, r.unplacedAt, r.emptyAt, r.volatile = m.libraries, m.previous, m.unplacedAt, m.emptyAt, nil
@@ -441,6 +444,12 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	i.Expiring, i.Expired, i.ErrorReplies = r.expiring(), r.expired, r.errorReplies
 	if r.backlog {
 		i.BacklogFrom, i.BacklogSize, i.BacklogLimit = r.backlogStart+1, max(0, r.offset-r.backlogStart), backlogLimit
+	}
+	if i.AOFComplete {
+		i.AOFSize = int64(1 + len(r.writes))
+	}
+	if r.noPosition {
+		i.Offset = 1
 	}
 	if i.Loading { // it reports its history once the file is loaded
 		i.Keys, i.Expiring, i.ReplID, i.ReplID2, i.SecondOffset, i.Offset = r.keys/2, 0, "loading-"+r.runID, "", -1, 0

@@ -39,7 +39,7 @@ func compareResyncSource(v observed.View, l branches, i *detector.Info) (Compari
 			break
 		}
 		c := compareProcess(v, l, in, source, o.Start)
-		mayHaveMore := i.Offset > source.Offset || hidesOffset(v, i) || i.Writable
+		mayHaveMore := i.Offset > source.Offset || i.HasNoPosition() || i.Writable
 		c.own = max(c.own, strayWritesIf(mayHaveMore))
 		return c, c.precision != recorded
 	}
@@ -167,11 +167,7 @@ func isUnsynced(s *detector.Start, i *detector.Info) bool {
 func lastReadLocation(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) location {
 	wasMaster := i.Role != raftfsm.RoleReplica || s.Loaded.Master // It may just have been demoted.
 	hasWritten := wasMaster && !v.NoWritesSinceStart(in.Addr, i)
-	at := location{base: s.Before.Position, precision: lastRead, own: strayWritesIf(hasWritten), baseKeys: s.LeastKeys}
-	if !s.Estimated {
-		at.precision = uncertain
-	}
-	return at
+	return location{base: s.Before.Position, precision: lastRead, own: strayWritesIf(hasWritten), baseKeys: s.LeastKeys}
 }
 
 // branchIncludes reports whether a branch began with all data up to a position in its parent
@@ -195,7 +191,7 @@ func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, 
 		ownStart = s.LeastKeys
 	}
 	switch {
-	case l.includesID(i.ReplID) && hidesOffset(v, i):
+	case l.includesID(i.ReplID) && i.HasNoPosition():
 		return location{base: raftfsm.Position{ReplID: i.ReplID, Offset: -1}, precision: uncertain}
 	case l.includesID(i.ReplID):
 		return location{base: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset}, precision: exact}
@@ -222,16 +218,4 @@ func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, 
 	hadOutsideData := s.Before.ReplID == i.ReplID // It resynced elsewhere before the restart, as in a data restore.
 	restarted := replica && i.MasterLinkDown < 0 && neverMaster && !hadOutsideData
 	return location{base: l.lastRecorded(in), precision: recorded, own: strayWritesIf(!restarted)}
-}
-
-// hidesOffset reports whether the offset of a replica, if it is 0 or 1, may understate its data.
-// Redis before 7.0 resets the offset when a full resync begins, and does not restore it if the
-// resync is aborted.
-func hidesOffset(v observed.View, i *detector.Info) bool {
-	if i.Role != raftfsm.RoleReplica || i.Offset > 1 {
-		return false
-	}
-	master, _ := v.Observe(v.Master.Address)
-	unwritten := master.Start != nil && master.Start.Before.ReplID == i.ReplID && master.Start.Before.Offset <= 1
-	return i.SyncInProgress || !unwritten
 }

@@ -23,14 +23,16 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),
 		InSyncSet: IsIntactMember(v, in.Addr, i),
 	}
-	switch {
-	case e.Replaced:
+	if e.Replaced {
 		e.Dropped = c.successor.Dropped
-	case c.successor.Estimated && c.successor.Keys.Total > 0:
-		e.MasterEmpty = false // The master has reloaded its keys, so clients have deleted them since.
+	}
+	reloaded, inherited := c.successor.Estimated && !e.Replaced, c.outcome.includesBase() && c.own == noWrites
+	if c.successor.Keys.Total > 0 && (reloaded || inherited) {
+		e.MasterEmpty = false // The master began with the group's keys, so clients have deleted them since.
 	}
 	o, _ := v.Observe(in.Addr)
-	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && !s.Promoted && e.Replaced &&
+	restarted := c.predecessor.RunID != i.RunID || wasReplacedByGuard(v, i.RunID)
+	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && restarted && !s.Promoted && e.Replaced &&
 		c.predecessor.Master == in.Addr {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
 	}

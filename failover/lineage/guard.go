@@ -227,6 +227,8 @@ func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info
 		return fmt.Sprintf("%d keys; %s has %d", master.Keys.Total, a, replica.Keys)
 	case master.Source == detector.SourceOffsets:
 		return fmt.Sprintf("an older RDB file; %s is ahead of it", a)
+	case master.IsOutdated():
+		return fmt.Sprintf("an outdated file; %s has newer data", a)
 	}
 	return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Loaded.Size>>10, a, replica.Size>>10)
 }

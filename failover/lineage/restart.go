@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -41,7 +42,8 @@ func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	fileWasComplete := observed.IsKnownID(in.KeptReplID) && (primary || in.KeptReplID == in.SyncedReplID)
 	fileIsCurrent := fileWasComplete && (v.Master.IsMasterReplID(in.KeptReplID) || !masterHistoryReplicated(v))
 	loadedFromAOF := i.AOF && i.Keys > 0 && !i.MasterLinkUp && !observed.IsKnownID(i.ReplID2)
-	return fileIsCurrent && (unsyncedReplica || unusedMaster) && loadedFromAOF
+	o, _ := v.Observe(in.Addr)
+	return fileIsCurrent && !o.Start.IsOutdated() && (unsyncedReplica || unusedMaster) && loadedFromAOF
 }
 
 // AOFHasWritesMissedBy reports whether the committed master has restarted with about as much data as it
@@ -106,8 +108,8 @@ func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) b
 		return false
 	}
 	wasReplica := in.RoleBefore == raftfsm.RoleReplica || wasUnrecordedReplica(v, in, i, master)
-	return wasReplica && v.Master.IsMember(a) && !CameBackEmpty(v, master) &&
-		!MasterLostMostKeys(master, i, in.SyncedReplID)
+	mayHaveLostKeys := CameBackEmpty(v, master) || MasterLostMostKeys(master, i, in.SyncedReplID)
+	return wasReplica && v.Master.IsMember(a) && (!mayHaveLostKeys || Compare(v, in, i).position(i) == discard.Behind)
 }
 
 // wasUnrecordedReplica reports whether an old master replicated from its successor, and restarted
