@@ -44,17 +44,15 @@ type writeMark struct {
 	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
 }
 
-// maxMarks limits the marks that are kept for one master. The oldest mark is dropped first, and
-// its writes then count as being as old as the next mark.
-const maxMarks = 512
+// maxMarks limits the marks that are kept for one master. See [withMark].
+const maxMarks = 128
 
 // pingSize is the number of bytes that a master's PING to its replicas adds to the offset.
 const pingSize = 14
 
 // Add returns the history of a master's writes, updated with a new INFO reading; w is not modified.
-// Marks older than both the group's failover-timeout and [minMarkRetention] are dropped.
-// If the instance is not a master, the
-// result is empty. A reading is ignored if the instance is loading or reports no replication position.
+// If the instance is not a master, the result is empty. A reading is ignored if the instance is loading or
+// reports no replication position.
 func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if i.Role != raftfsm.RoleMaster {
 		return Writes{}
@@ -86,10 +84,6 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	onlyBarriers := o.Synchronous() && i.Written == w.written && !saved
 	wrote := i.Written > w.written || !onlyBarriers && !couldBeOnlyPings(i.Offset-w.offset, elapsed)
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
-		first, keep := 0, max(o.FailoverTimeout, minMarkRetention)
-		for first < len(w.marks) && (now.Sub(w.marks[first].readAt) > keep || len(w.marks)-first >= maxMarks) {
-			first++
-		}
 		m := writeMark{
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
 		}
@@ -99,7 +93,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 				m.previousOffset = w.offset
 			}
 		}
-		w.marks = append(slices.Clip(w.marks[first:]), m)
+		w.marks = withMark(w.marks, m)
 	}
 	if saved && !w.readAt.IsZero() {
 		w.savedOffset = w.offset
@@ -108,8 +102,25 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	return w
 }
 
-// minMarkRetention keeps a short failover-timeout from making a long replication lag look short.
-const minMarkRetention = 3 * time.Minute
+// withMark returns a copy of marks that ends in m. To stay within [maxMarks], it merges the two neighbors that
+// cover the shortest period relative to their age. Their writes then all count as being as old as the first, so
+// a lag is never understated. The mark of the first reading stays, because its writes are of unknown age.
+func withMark(marks []writeMark, m writeMark) []writeMark {
+	if len(marks) < maxMarks {
+		return slices.Concat(marks, []writeMark{m})
+	}
+	best, least := 1, math.Inf(1)
+	for n := 1; n+1 < len(marks); n++ {
+		from, until := marks[n].writtenAt, marks[n+1].readAt
+		if share := float64(until.Sub(from)) / float64(m.readAt.Sub(until)); share < least {
+			best, least = n, share
+		}
+	}
+	merged := marks[best+1]
+	merged.writtenAt = marks[best].writtenAt
+	merged.previousOffset = max(merged.previousOffset, marks[best].previousOffset)
+	return slices.Concat(marks[:best], []writeMark{merged}, marks[best+2:], []writeMark{m})
+}
 
 // maxPingsWithin returns the maximum number of PINGs that a master sends to its replicas within d.
 // It sends at most one per second, and by default one every ten seconds.
@@ -142,6 +153,12 @@ func (w Writes) OldestMissingWrite(h History, read time.Time) (first time.Time, 
 		return time.Time{}, true
 	}
 	return w.divergedAt, true
+}
+
+// MayBeOlder reports whether first, a result of [Writes.OldestMissingWrite], is only the beginning of the record.
+// The master already had the write at the first reading, so the write may be of any age.
+func (w Writes) MayBeOlder(first time.Time) bool {
+	return len(w.marks) > 0 && first.Equal(w.marks[0].writtenAt)
 }
 
 // isComparable reports whether the offset of h can be compared with the master's offsets.

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-var keepForAnHour = raftfsm.Options{FailoverTimeout: time.Hour}
+var shortTimeout = raftfsm.Options{FailoverTimeout: time.Second}
 
 func TestOldestMissingWriteIsDatedFromOffsetReadings(t *testing.T) {
 	online := []ReplicaLine{{State: "online"}}
@@ -125,7 +125,7 @@ func TestOldestMissingWriteIsDatedFromOffsetReadings(t *testing.T) {
 			if r.change != nil {
 				r.change(i)
 			}
-			w = w.Add(at(r.at), i, &keepForAnHour)
+			w = w.Add(at(r.at), i, &shortTimeout)
 		}
 		h := History{ReplID: tc.id, Offset: tc.offset}
 		first, ok := w.OldestMissingWrite(h, at(cmp.Or(tc.read, 4000)))
@@ -141,20 +141,30 @@ func TestOldestMissingWriteIsDatedFromOffsetReadings(t *testing.T) {
 	}
 }
 
-// The record has a size limit, however long the master is written to.
-func TestWriteHistoryIsLimitedInSizeAndAge(t *testing.T) {
+// The record has a size limit, however long the master is written to, and still covers every lag.
+func TestLongLagIsNeverUnderstated(t *testing.T) {
+	const seconds = 24 * 3600
 	var w Writes
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for i := range 3 * maxMarks {
-		w = w.Add(now.Add(time.Duration(i)*time.Second),
-			&Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: int64(1000 * i)}, &keepForAnHour)
+	for n := range int64(seconds) {
+		now = now.Add(time.Second)
+		w = w.Add(now, &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 1000 * (n + 1)}, &shortTimeout)
 	}
 	if len(w.marks) != maxMarks {
 		t.Errorf("%d marks are kept; want %d", len(w.marks), maxMarks)
 	}
-	if w = w.Add(now.Add(3*time.Hour), &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: 1e9},
-		&keepForAnHour); len(w.marks) != 1 {
-		t.Errorf("%d marks are kept after hours; want 1", len(w.marks))
+	for lag := int64(1); lag <= seconds; lag++ {
+		first, _ := w.OldestMissingWrite(History{ReplID: "a", Offset: 1000 * (seconds - lag)}, now)
+		most := float64(lag)
+		if lag > 10 {
+			most *= 1.15
+		}
+		if got := now.Sub(first).Seconds(); got < float64(lag-1) || got > most {
+			t.Fatalf("a lag of %d s is measured as %.1f s", lag, got)
+		}
+		if got := w.MayBeOlder(first); got != (lag == seconds) {
+			t.Fatalf("MayBeOlder is %t for a lag of %d s", got, lag)
+		}
 	}
 }
 

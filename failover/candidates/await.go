@@ -23,6 +23,9 @@ const ToleratedLag = 10 * time.Second
 // MissingWrites returns the period of writes that a replica is missing: the time from the first
 // missing write to the master's last reply. It is 0 if nothing is missing. The result ok is false
 // if this node has not observed enough to know. The replica's INFO must have been read.
+//
+// If a missing write is from before this node's first reading of the master, the period is a positive lower limit.
+// It then counts as known only if it exceeds [ToleratedLag].
 func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration, ok bool) {
 	r, _ := v.Observe(replica)
 	if lineage.HasAcknowledgedWrites(v, replica, r.Info) {
@@ -40,17 +43,22 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 	if v.Predicted && r.Info.MasterLinkUp && !IsLagging(v, r) {
 		return 0, true
 	}
+	mayBeOlder := o.Writes.MayBeOlder(first)
 	// the writes from before the master's promotion went to a former master
 	if h := r.Info.History(); o.Info != nil && observed.IsKnownID(h.ReplID) && h.ReplID == o.Info.ReplID2 {
 		for _, in := range v.Replicas() {
 			former, _ := v.Observe(in.Addr)
 			if came, ok := former.Writes.OldestMissingWrite(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) &&
 				h.Offset+1 < o.Info.SecondOffset {
-				first = came
+				first, mayBeOlder = came, former.Writes.MayBeOlder(came)
 			}
 		}
 	}
-	return max(o.LastPong.Sub(first), 0), true
+	missing = max(o.LastPong.Sub(first), 0)
+	if mayBeOlder {
+		return max(missing, time.Millisecond), missing > ToleratedLag
+	}
+	return missing, true
 }
 
 // missingSinceRestart returns when the first write arrived that a replica is missing, if an AOF
@@ -127,10 +135,7 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	// The committed lag applies until the replica is known to have caught up. A new leader that lost the master
 	// early measures too little lag, or none.
 	if known && (!ok || !DropsOnlyShortTail(v, best)) {
-		missing, ok = time.Duration(m.Await.LacksMs)*time.Millisecond, true
-	}
-	if !ok {
-		return nil
+		missing = time.Duration(m.Await.LacksMs) * time.Millisecond
 	}
 	out.LacksMs = missing.Milliseconds()
 	switch {

@@ -96,7 +96,8 @@ func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Droppe
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)
-	if missing <= ToleratedLag && isUpToDate(v, replica) {
+	mayBeLong := missing > ToleratedLag || missing > 0 && !known
+	if !mayBeLong && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}
 	if !known {
