@@ -153,7 +153,7 @@ func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
 	if !first.IsZero() {
 		b.Dropped.Period = max(failedAt.Sub(first), time.Millisecond)
 	}
-	if discard.IsShortTail(b.Dropped) && MayHaveUnobservedWrites(v) {
+	if discard.IsShortTail(b.Dropped) && (MayHaveUnobservedWrites(v) || master.Writes.MayBeOlder(first)) {
 		return raftfsm.Branch{}, false
 	}
 	return b, true
