@@ -271,6 +271,7 @@ var events = []event{
 	{form("I will reject the next write through a proxy"), func(_ *cluster, w eventArgs) {
 		w.redis(0).rejectsNext = true
 	}},
+	{form("I rejects a replicated command"), func(_ *cluster, w eventArgs) { w.redis(0).errorReplies++ }},
 	{form("I receives CONFIG RESETSTAT"), func(c *cluster, w eventArgs) { c.resetStatistics(w.redis(0)) }},
 	{form("an operator forces a full resync of I"), func(_ *cluster, w eventArgs) { w.redis(0).forceFullResync() }},
 	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) {

@@ -50,7 +50,10 @@ type contender struct {
 	// aboveLossLimit is set if the master is down, and only an operator may promote the replica because of its lag.
 	aboveLossLimit bool
 
-	missingModules []string
+	// rejectedCommands is the result of [hasRejectedCommands], and olderRelease that of [olderReleaseReason].
+	rejectedCommands bool
+	olderRelease     string
+	missingModules   []string
 	// harms is only set in a switchover, in which it is the first key.
 	harms []Harm
 	// upToDate is set if it is in sync, or ahead of a replica that is.
@@ -80,12 +83,14 @@ type contender struct {
 //   - whether it exceeds max-failover-loss-milliseconds, if the master is down
 //   - failed promotions
 //   - whether it is in sync
+//   - whether it has rejected a replicated command since its last full resync
 //   - missing modules
 //   - down votes against it
 //   - how much earlier its link broke
 //   - its key count, if nothing else shows how recent its data is
 //   - replica-priority, lowest first
 //   - the highest offset within one history
+//   - whether its release has all commands of the master's
 //   - the zone: the home zone, then the master's, then any other, then a drained one
 //   - the run ID, and finally the address
 func Select(v observed.View, to raftfsm.Addr) Selection {
@@ -217,6 +222,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 		votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
 		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
 		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr), aboveLossLimit: aboveLossLimit,
+		rejectedCommands: hasRejectedCommands(v, o), olderRelease: olderReleaseReason(v, o),
 	}
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
@@ -283,6 +289,7 @@ func compareContenders(a, b contender) int {
 		compareBool(a.aboveLossLimit, b.aboveLossLimit),
 		cmp.Compare(a.failures, b.failures),
 		compareBool(b.upToDate, a.upToDate),
+		compareBool(a.rejectedCommands, b.rejectedCommands),
 		cmp.Compare(len(a.missingModules), len(b.missingModules)),
 		cmp.Compare(a.votes, b.votes),
 		cmp.Compare(a.extraDisconnected, b.extraDisconnected),
@@ -291,6 +298,7 @@ func compareContenders(a, b contender) int {
 		cmp.Compare(a.plannedZone, b.plannedZone),
 		compareBool(a.saving != "", b.saving != ""),
 		compareOffsets(a, b),
+		compareBool(a.olderRelease != "", b.olderRelease != ""),
 		cmp.Compare(a.zone, b.zone),
 		cmp.Compare(a.RunID, b.RunID),
 		a.Addr.Compare(b.Addr),
@@ -341,6 +349,8 @@ func outrankedReason(best, c contender) string {
 		return fmt.Sprintf("promoting it has failed %s", text.Count(c.failures, "time"))
 	case c.upToDate != best.upToDate:
 		return fmt.Sprintf("it is not in sync with the master, but %s is", best.Addr)
+	case c.rejectedCommands != best.rejectedCommands:
+		return "it may be missing writes, because it has rejected replicated commands"
 	case len(c.missingModules) != len(best.missingModules):
 		return "it is missing modules that the master has loaded: " + text.JoinFirstFew(c.missingModules, ", ")
 	case c.votes != best.votes:
@@ -358,6 +368,8 @@ func outrankedReason(best, c contender) string {
 		return c.saving
 	case compareOffsets(best, c) != 0:
 		return offsetReason(best, c)
+	case c.olderRelease != "" && best.olderRelease == "":
+		return c.olderRelease
 	case c.zone != best.zone:
 		return zoneReason(best, c)
 	case c.RunID != best.RunID:
