@@ -112,6 +112,10 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.SaveFailed = kept.writeFailed
 	i.Saved = kept.backgroundSave || kept.saves > 0 || kept.lastSaveIsAfterStart(i.Uptime)
+	expiries := kept.countedExpiries(i)
+	if kept.changes == expiries {
+		kept.changes = 0
+	}
 	i.Untouched = kept.hasNoWrites(i.Saved && i.Keys > 0)
 	i.LastSave, i.LoadedKeys = kept.lastSave, max(0, kept.loadedKeys)
 	fileHadKeys := kept.loadedKeys > 0 || kept.expiredKeys > 0
@@ -123,7 +127,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.aofSize >= 0 && kept.aofSize < emptyAOFSize
 	i.AOFNew = kept.aof && kept.aofBaseSize == 0 && !i.Rewriting
 	if i.AOF && (IsRedis7OrLater(i.Version) || i.Expiring > 0) { // Expiring keys also make the file grow.
-		i.Changes = max(0, kept.changes)
+		i.Changes = max(0, kept.changes-expiries)
 	}
 	switch i.Role {
 	case raftfsm.RoleMaster:

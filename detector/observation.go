@@ -248,8 +248,8 @@ type Info struct {
 	// Untouched is true if this reading alone shows that the process has received no write since it
 	// started. See [Observation.Untouched].
 	Untouched bool
-	// Changes equals Written if Untouched may be inconclusive, and is 0 otherwise. Untouched is
-	// conclusive without an AOF, and before Redis 7.0 if no keys expire.
+	// Changes equals Written, without any expiries, if Untouched may be inconclusive, and is 0 otherwise.
+	// Untouched is conclusive without an AOF, and before Redis 7.0 if no keys expire.
 	Changes int64
 	// Written counts the changes since an RDB file was last saved or loaded, including the commands
 	// loaded from an AOF. AOFEmpty is true if the AOF is enabled and contains no data.

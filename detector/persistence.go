@@ -15,6 +15,8 @@ type persistence struct {
 	// loadedKeys counts the keys that were loaded from the last RDB file; -1 if unknown. expiredKeys
 	// counts the keys in that file that were skipped because they had expired.
 	loadedKeys, expiredKeys int64
+	// expiredFields counts the hash fields that Valkey has deleted because they had expired.
+	expiredFields int64
 	// backgroundSave is true if the process has run a background save, or served a diskless resync.
 	backgroundSave bool
 	// saves counts the RDB saves, including SAVE. Redis reports it since 7.0.
@@ -48,6 +50,8 @@ func (p *persistence) setField(name, value []byte) bool {
 		p.loadedKeys = parseNumber(value, -1)
 	case "rdb_last_load_keys_expired":
 		p.expiredKeys = parseNumber(value, 0)
+	case "expired_fields":
+		p.expiredFields = parseNumber(value, 0)
 	case "rdb_saves":
 		p.saves = parseNumber(value, 0)
 	case "rdb_last_save_time":
@@ -64,6 +68,16 @@ func (p *persistence) setField(name, value []byte) bool {
 		return false
 	}
 	return true
+}
+
+// countedExpiries returns the most changes that expiry can account for in the reading i. The true number is lower if
+// a client has accessed an expired key, whose deletion is no change. Only an exact match therefore shows that there
+// was no write. After a save, the counters cover different periods and the result is 0.
+func (p *persistence) countedExpiries(i *Info) int64 {
+	if i.Saved || i.Valkey == "" || !i.Release().CountsExpiryAsChange() {
+		return 0
+	}
+	return i.Expired + p.expiredFields
 }
 
 // hasNoWrites reports whether the Redis process is known to have received no write since it

@@ -282,7 +282,7 @@ func (r *redis) flush() {
 func (r *redis) expireKeys(now time.Time) {
 	if r.up && !r.hangs && !r.loads(now) && r.role == raftfsm.RoleMaster {
 		n := r.expire(now)
-		r.offset, r.written, r.expired = r.offset+n, r.written+n, r.expired+n
+		r.offset, r.expired = r.offset+n, r.expired+n // detector.ParseInfo does not report expiry as a write.
 	}
 }
 

@@ -75,6 +75,12 @@ func (r Release) HasCommandsOf(master Release) bool {
 // Redis 6.0 omits syntax errors, such as an unknown option, and WRONGTYPE.
 func (r Release) CountsAllErrors() bool { return !r.IsOlderThan(Release{Redis: "6.2"}) }
 
+// CountsExpiryAsChange reports whether rdb_changes_since_last_save includes the expired keys and hash fields that
+// a master deletes in the background. That is the case since Valkey 9.2.
+func (r Release) CountsExpiryAsChange() bool {
+	return slices.Compare(majorMinor(r.Valkey), []int{9, 2}) >= 0
+}
+
 // HasRedis7Commands reports whether r has the commands and options that Redis 7.0 added, such as FUNCTION and
 // SHUTDOWN NOW. The result is true if the release is unknown.
 func (r Release) HasRedis7Commands() bool { return !r.IsOlderThan(Release{Redis: "7.0"}) }
