@@ -201,6 +201,9 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	} else if a := w.bestZeroPriorityReplica(); !a.IsZero() {
 		instead = overridePriorityAdvice(a) + restorePriorityAdvice(rep)
 		commands = rep.expandCommands(a, setPriorityCommand)
+	} else if a := w.zeroPriorityMaster(); !a.IsZero() {
+		instead = "promote " + a.String() + " in spite of its priority 0, which permanently loses the writes that it " +
+			"is missing: sentinelctl failover " + text.Args(w.Master.Name, "--force", "--to", a.String())
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	} else if a := w.bestReplicaOutsideFence(); !a.IsZero() {
@@ -344,6 +347,18 @@ func (w MasterView) bestZeroPriorityReplica() (best raftfsm.Addr) {
 		}
 	}
 	return best
+}
+
+// zeroPriorityMaster returns a former replica with priority 0 that is up, has keys and reports the master role, or
+// the zero Addr if there is none.
+func (w MasterView) zeroPriorityMaster() raftfsm.Addr {
+	for _, in := range w.Master.Replicas() {
+		o := w.Seen(in.Addr)
+		if in.ZeroPriority && !o.Down && o.Info != nil && o.Info.Role == raftfsm.RoleMaster && o.Info.Keys > 0 {
+			return in.Addr
+		}
+	}
+	return raftfsm.Addr{}
 }
 
 // bestReplicaOutsideFence returns the most up-to-date replica that only the fence keeps from being

@@ -90,17 +90,3 @@ func describeLoss(v observed.View, replica raftfsm.Addr) string {
 		return fmt.Sprintf("about %v of earlier writes, and %s", max(missing.Round(time.Second), time.Second), later)
 	}
 }
-
-// adoptionNeedsOperator reports whether cross-zone-failover forbids adopting the instance at a unless an
-// operator has promoted it.
-func adoptionNeedsOperator(v observed.View, a raftfsm.Addr) bool {
-	return v.Master.NeedsManualFailover(a)
-}
-
-// isRemoteRestartedAsMaster reports whether an instance that only an operator may promote has the
-// master role because of a restart.
-func isRemoteRestartedAsMaster(v observed.View, a raftfsm.Addr) bool {
-	in, _ := v.Master.Instance(a)
-	i, _ := v.Info(a)
-	return adoptionNeedsOperator(v, a) && (in.RoleBefore == raftfsm.RoleReplica || i != nil && i.Restarted(in.RunID))
-}

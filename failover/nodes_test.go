@@ -272,6 +272,10 @@ func (c *cluster) state(n *node) {
 		if id := n.synced[r.addr]; id != "" && m.IsMasterReplID(id) {
 			now.SyncedReplID = id
 		}
+		var zeroPriority *bool
+		if i.Role == raftfsm.RoleReplica && c.st.FeatureLevel() >= raftfsm.ZeroPriorityLevel {
+			now.ZeroPriority, zeroPriority = i.Priority == 0, new(i.Priority == 0)
+		}
 		switch {
 		case i.SyncInProgress || !i.AOF:
 			now.KeptReplID = ""
@@ -281,7 +285,7 @@ func (c *cluster) state(n *node) {
 		if !member || now != was || was.Unconfirmed && (listed || was.Quarantine != nil) {
 			facts.Instances = append(facts.Instances, &raftlogv1.InstanceFacts{
 				Address: r.addr.Proto(), RunId: now.RunID, Role: now.Role, ReplId: now.ReplID, ReplId2: now.ReplID2,
-				SecondOffset: now.SecondOffset,
+				SecondOffset: now.SecondOffset, ZeroPriority: zeroPriority,
 				SyncedReplId: now.SyncedReplID, KeptReplId: now.KeptReplID,
 			})
 		}

@@ -82,7 +82,7 @@ func compareRoles(v observed.View) steps.Step {
 			continue
 		}
 		// A hold would suspend the restart guard, and let the other replicas resync from an empty master.
-		if isRemoteRestartedAsMaster(v, a) && topology.EvidenceToQuarantine(v, a, o.Info, master) != nil {
+		if isUnadoptableAfterRestart(v, a) && topology.EvidenceToQuarantine(v, a, o.Info, master) != nil {
 			continue
 		}
 		// the restart of an unconfirmed instance is never committed
@@ -188,7 +188,7 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 		}
 	}
 	next, ok := lineage.PromotedSuccessor(v)
-	if !ok || v.DownByQuorum(next) || isRemoteRestartedAsMaster(v, next) {
+	if !ok || v.DownByQuorum(next) || isUnadoptableAfterRestart(v, next) {
 		return nil
 	}
 	promoted, _ := v.Info(next)
@@ -362,7 +362,7 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 // configuration files dictate, the committed master now replicates from another member that has the
 // master role. That member is adopted once the resync has finished, unless it is empty, in which
 // case the committed master is promoted again. The result is nil if this is not the situation, or if
-// cross-zone-failover leaves the adoption to an operator.
+// [adoptionNeedsOperator].
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	restartedAsReplica := v.MasterRecord().RoleBefore == raftfsm.RoleMaster

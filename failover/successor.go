@@ -16,7 +16,23 @@ import (
 func adoptableSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	successor, ok := lineage.PromotedSuccessor(v)
 	return successor, ok && !v.DownByQuorum(successor) &&
-		lineage.SyncAllowsAdoption(v, successor) && !isRemoteRestartedAsMaster(v, successor)
+		lineage.SyncAllowsAdoption(v, successor) && !isUnadoptableAfterRestart(v, successor)
+}
+
+// adoptionNeedsOperator reports whether cross-zone-failover or replica-priority forbids adopting the instance at a
+// unless an operator has promoted it.
+func adoptionNeedsOperator(v observed.View, a raftfsm.Addr) bool {
+	in, _ := v.Master.Instance(a)
+	i, _ := v.Info(a)
+	return v.Master.NeedsManualFailover(a) || candidates.PriorityOf(in, i) == 0
+}
+
+// isUnadoptableAfterRestart reports whether an instance that only an operator may promote has the
+// master role because of a restart.
+func isUnadoptableAfterRestart(v observed.View, a raftfsm.Addr) bool {
+	in, _ := v.Master.Instance(a)
+	i, _ := v.Info(a)
+	return adoptionNeedsOperator(v, a) && candidates.IsMasterByRestart(in, i)
 }
 
 // adoptAbortedCandidate returns the step that adopts the candidate of a failover that was aborted during this outage,

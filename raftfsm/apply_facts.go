@@ -413,6 +413,9 @@ func (m *Master) IsMasterReplID(id string) bool {
 func withFacts(in Instance, f *raftlogv1.InstanceFacts) Instance {
 	in.RunID, in.Role = f.GetRunId(), f.GetRole()
 	in.ReplID, in.ReplID2, in.SecondOffset = f.GetReplId(), f.GetReplId2(), f.GetSecondOffset()
+	if f != nil && f.ZeroPriority != nil {
+		in.ZeroPriority = f.GetZeroPriority()
+	}
 	if f != nil && f.ReportedZone != nil {
 		in.ReportedZone = f.GetReportedZone()
 	}

@@ -210,4 +210,6 @@ const (
 	duplicateAddressLevel = 14
 	// configRewriteLevel adds the config-rewrite option, and records the processes that ran before it was turned off.
 	configRewriteLevel = 14
+	// ZeroPriorityLevel records that a replica has replica-priority 0.
+	ZeroPriorityLevel = 14
 )

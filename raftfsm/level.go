@@ -21,6 +21,10 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	if c.GetRegisterNode().GetRepair() != nil {
 		return NodeRepairLevel, "recording the repair of a node"
 	}
+	reportsPriority := func(f *raftlogv1.InstanceFacts) bool { return f != nil && f.ZeroPriority != nil }
+	if slices.ContainsFunc(c.GetStateFacts().GetInstances(), reportsPriority) {
+		return ZeroPriorityLevel, "recording the priority of a replica"
+	}
 	if usesZones(c) {
 		return ZonesLevel, "zones"
 	}
@@ -39,7 +43,7 @@ func usesZones(c *raftlogv1.Command) bool {
 		len(c.GetRestore().GetZones()) > 0 || slices.ContainsFunc(c.GetStateFacts().GetInstances(), reportsZone)
 }
 
-// featureOfOp is like featureOf, but ignores repairs, zones and the command's precondition.
+// featureOfOp is like featureOf, but ignores repairs, priorities, zones and the command's precondition.
 func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:

@@ -383,6 +383,9 @@ func (in Instance) facts() *raftlogv1.InstanceFacts {
 		Address: in.Addr.Proto(), RunId: in.RunID, Role: in.Role, ReplId: in.ReplID, ReplId2: in.ReplID2,
 		SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
 	}
+	if in.ZeroPriority {
+		facts.ZeroPriority = new(true)
+	}
 	if in.ReportedZone != "" {
 		facts.ReportedZone = new(in.ReportedZone)
 	}

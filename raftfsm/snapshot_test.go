@@ -196,6 +196,9 @@ func scenario(l *log) {
 
 	l.ok(raise(14))
 	l.ok(set("evidence", "config-rewrite", "no"))
+	facts := l.facts("evidence", 253)
+	facts.GetStateFacts().GetInstances()[0].ZeroPriority = new(true)
+	l.ok(facts)
 }
 
 // addDataEvidence adds a group with a safe start, and with the quarantine evidence of level 13.

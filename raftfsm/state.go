@@ -191,6 +191,8 @@ type Instance struct {
 	// Replaced is set if a different process has taken over the address since the group's data was
 	// seen there, and that process has shown none of the data.
 	Replaced bool
+	// ZeroPriority is set if the instance had replica-priority 0 when it was last read as a replica.
+	ZeroPriority bool
 	// TakenAtMs holds the last two times, newest first, at which the instance was found replicating
 	// from a master outside the group and was repointed. 0 means none. The times are reset when its
 	// maintenance ends.

@@ -53,7 +53,7 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 // on the connection over which it promotes the replica.
 func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	code, detail = checkData(v, in, i)
-	exclusion := raftfsm.ExclusionOf(in.Addr, v.Master.Address, i.ReplicaPriority())
+	exclusion := raftfsm.ExclusionOf(in.Addr, v.Master.Address, PriorityOf(in, i))
 	switch {
 	case code != "" && lineage.FallbackRelation(v, in, i) == lineage.None:
 		return code, detail
@@ -80,6 +80,8 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	switch {
 	case i.Role == raftfsm.RoleMaster && lineage.SyncRejectsSuccessor(v, in.Addr):
 		return RejectRole, "it reports that it is a master, and is not adopted because it may be missing acknowledged writes"
+	case i.Role == raftfsm.RoleMaster && PriorityOf(in, i) == 0:
+		return RejectRole, "it has restarted as a master, and is not adopted because its replica-priority was 0"
 	case i.Role != raftfsm.RoleReplica:
 		return RejectRole, "it reports that it is a " + raftfsm.RoleName(i.Role) + ", not a replica"
 	case i.Loading || i.AsyncLoading:

@@ -3631,7 +3631,9 @@ type InstanceFacts struct {
 	// Level 12. availability_zone of INFO server. If it is absent, the recorded value stays.
 	ReportedZone *string `protobuf:"bytes,9,opt,name=reported_zone,json=reportedZone,proto3,oneof" json:"reported_zone,omitempty"`
 	// Level 13. The proposer saw this process start as a replica of the unused address.
-	SafeStart     bool `protobuf:"varint,10,opt,name=safe_start,json=safeStart,proto3" json:"safe_start,omitempty"`
+	SafeStart bool `protobuf:"varint,10,opt,name=safe_start,json=safeStart,proto3" json:"safe_start,omitempty"`
+	// Level 14. The instance reports replica-priority 0. If it is absent, the recorded value stays.
+	ZeroPriority  *bool `protobuf:"varint,11,opt,name=zero_priority,json=zeroPriority,proto3,oneof" json:"zero_priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3732,6 +3734,13 @@ func (x *InstanceFacts) GetReportedZone() string {
 func (x *InstanceFacts) GetSafeStart() bool {
 	if x != nil {
 		return x.SafeStart
+	}
+	return false
+}
+
+func (x *InstanceFacts) GetZeroPriority() bool {
+	if x != nil && x.ZeroPriority != nil {
+		return *x.ZeroPriority
 	}
 	return false
 }
@@ -8628,7 +8637,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02up\x18\x04 \x03(\v2\x13.raftlog.v1.VerdictR\x02up\"7\n" +
 	"\rExpireReports\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04base\x18\x02 \x01(\x04R\x04base\"\xff\x02\n" +
+	"\x04base\x18\x02 \x01(\x04R\x04base\"\xbb\x03\n" +
 	"\rInstanceFacts\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x15\n" +
 	"\x06run_id\x18\x02 \x01(\tR\x05runId\x12,\n" +
@@ -8642,8 +8651,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\rreported_zone\x18\t \x01(\tH\x00R\freportedZone\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"safe_start\x18\n" +
-	" \x01(\bR\tsafeStartB\x10\n" +
-	"\x0e_reported_zone\"\xd2\x01\n" +
+	" \x01(\bR\tsafeStart\x12(\n" +
+	"\rzero_priority\x18\v \x01(\bH\x01R\fzeroPriority\x88\x01\x01B\x10\n" +
+	"\x0e_reported_zoneB\x10\n" +
+	"\x0e_zero_priority\"\xd2\x01\n" +
 	"\n" +
 	"StateFacts\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
