@@ -249,6 +249,9 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 			if reported.ReportedZone != in.ReportedZone {
 				facts.ReportedZone = new(reported.ReportedZone)
 			}
+			if reported.ZeroPriority != in.ZeroPriority {
+				facts.ZeroPriority = new(reported.ZeroPriority)
+			}
 			facts.SafeStart = reported.SafeStartRunID != in.SafeStartRunID
 			out.Instances = append(out.Instances, facts)
 		case in.Unconfirmed:
@@ -375,6 +378,9 @@ func (s *snapshot) facts() raftfsm.Instance {
 	}
 	if s.plan.recordsZone {
 		in.ReportedZone = info.Zone
+	}
+	if s.plan.recordsPriority && info.Role == raftfsm.RoleReplica {
+		in.ZeroPriority = info.Priority == 0
 	}
 	if s.plan.recordsSafeStart && s.startedSafely {
 		in.SafeStartRunID = info.RunID

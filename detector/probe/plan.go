@@ -37,6 +37,8 @@ type plan struct {
 	recordsZone bool
 	// recordsSafeStart is true if the feature level lets the state record how a process started.
 	recordsSafeStart bool
+	// recordsPriority is true if the feature level lets the state record that a replica has priority 0.
+	recordsPriority bool
 	// restartGuarded is true if the instance is the master and the restart guard would replace it
 	// after a restart without data.
 	restartGuarded bool
@@ -55,6 +57,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
 		recordsZone:       f.featureLevel >= raftfsm.ZonesLevel,
 		recordsSafeStart:  f.featureLevel >= raftfsm.SafeStartLevel,
+		recordsPriority:   f.featureLevel >= raftfsm.ZeroPriorityLevel,
 	}
 	// Both exist, because only members of a group are probed.
 	p.record, p.masterRecord = m.InstanceRef(a), m.InstanceRef(m.Address)
