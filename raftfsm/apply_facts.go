@@ -215,6 +215,9 @@ func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.Instance
 	}
 	if before.RunID != "" && before.RunID != after.RunID {
 		d.emitOn(m, EventReboot, before.Addr, Event{})
+		if after.Role == RoleMaster {
+			d.reopenLoss(m, after.Addr)
+		}
 	}
 	if before.Role != RoleUnknown && before.Role != after.Role {
 		e := Event{Detail: frozen.RoleChange(RoleName(after.Role))}
@@ -484,6 +487,9 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 	if c.GetEpoch() != 0 {
 		d.amendFailoverLoss(d.edit(m.Name), c.GetEpoch(), a, loss, truncateText(c.GetKept()),
 			keptFilesOf(c.GetKeptFiles()))
+		if loss.isValid() && loss.Kind != LossExact {
+			d.reopenLoss(d.edit(m.Name), a)
+		}
 	}
 	// Saving the lost writes of the open failover is a step, which already has its own event.
 	if f := m.Failover; f == nil || f.Epoch != c.GetEpoch() || c.GetKept() == "" {

@@ -212,4 +212,6 @@ const (
 	configRewriteLevel = 14
 	// ZeroPriorityLevel records that a replica has replica-priority 0.
 	ZeroPriorityLevel = 14
+	// reopenedLossLevel turns the exact loss of a failover into a lower bound if its old master is a master again.
+	reopenedLossLevel = 14
 )

@@ -84,6 +84,38 @@ func (f *Failover) isLossImprovedBy(reported Loss) bool {
 	return f.Loss == Loss{Kind: LossExact} && f.HandedOver() && !f.hasStepOnOldMaster(StepRepoint)
 }
 
+// reopenLoss turns the exact loss of the last failover from the instance at a into a lower bound, because that
+// instance has had the master role again, and may have accepted more writes. The zero loss of a handover stays
+// once the old master has been repointed. m must be an edited master.
+func (d *draft) reopenLoss(m *Master, a Addr) {
+	f := m.LastSwitchFrom(a)
+	if d.s.level < reopenedLossLevel || a == m.Address || f == nil || f.Loss.Kind != LossExact ||
+		f.Loss.Bytes == 0 && f.HandedOver() && f.hasStepOnOldMaster(StepRepoint) {
+		return
+	}
+	reopened := *f
+	reopened.Loss.Kind = LossLowerBound
+	if f == m.Failover {
+		m.Failover = &reopened
+		return
+	}
+	m.History = slices.Clone(m.History)
+	m.History[slices.Index(m.History, f)] = &reopened
+}
+
+// LastSwitchFrom returns the newest failover that replaced the instance at a as the master, or nil.
+func (m *Master) LastSwitchFrom(a Addr) *Failover {
+	if f := m.Failover; f != nil && f.Switched && f.From == a {
+		return f
+	}
+	for _, f := range slices.Backward(m.History) {
+		if f.Switched && f.From == a {
+			return f
+		}
+	}
+	return nil
+}
+
 // setLoss records the loss of a failover. In synchronous mode, a difference between offsets also
 // counts barrier traffic and writes that were never acknowledged, so it is recorded as unknown.
 func (f *Failover) setLoss(l Loss) {

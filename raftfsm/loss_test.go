@@ -199,3 +199,35 @@ func TestReportedLossReplacesOnlyALessPreciseOne(t *testing.T) {
 		l.refused(raftfsm.InvalidArgument, l.correctLoss("m", 2, 1, reported.Kind, reported.Bytes))
 	}
 }
+
+func TestExactLossBecomesALowerBoundIfTheOldMasterReturns(t *testing.T) {
+	start := func(l *log, runID string, role raftfsm.Role) {
+		c := l.facts("m", 1)
+		f := c.GetStateFacts().GetInstances()[0]
+		f.RunId, f.Role = runID, role
+		l.ok(c)
+	}
+	for name, returns := range map[string]func(*log, uint64){
+		"restart":         func(l *log, _ uint64) { start(l, "third", raftfsm.RoleMaster) },
+		"second demotion": func(l *log, epoch uint64) { l.ok(l.correctLoss("m", 1, epoch, raftfsm.LossUnknown, 0)) },
+	} {
+		for level, want := range map[uint32]raftlogv1.LossKind{13: raftfsm.LossExact, 14: raftfsm.LossLowerBound} {
+			l := level3(t)
+			l.ok(raise(level))
+			start(l, "first", raftfsm.RoleMaster)
+			e := l.ok(l.begin("m", 2, forced(99))).Epoch
+			l.ok(switchTo("m", e, 1, 2))
+			l.ok(end("m", e, raftfsm.OutcomeCompleted))
+			l.ok(l.correctLoss("m", 1, e, raftfsm.LossExact, 34))
+			start(l, "second", raftfsm.RoleReplica)
+			before := l.master("m")
+			returns(l, e)
+			if got := before.History[0].Loss; got.Kind != raftfsm.LossExact {
+				t.Errorf("before the %s at level %d: got %+v, want an exact loss", name, level, got)
+			}
+			if got := l.master("m").History[0].Loss; got != (raftfsm.Loss{Kind: want, Bytes: 34}) {
+				t.Errorf("after the %s at level %d: got %+v, want %v", name, level, got, want)
+			}
+		}
+	}
+}

@@ -45,7 +45,14 @@ func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 		return f.Loss
 	}
 	promoted, _ := v.Master.Instance(f.To)
-	return Loss(f, promoted, v.Memory.Follow.OldMaster)
+	demoted := v.Memory.Follow.OldMaster
+	loss := Loss(f, promoted, demoted)
+	old, _ := v.Master.Instance(f.From)
+	restartedAsMaster := demoted != nil && old.Role == raftfsm.RoleMaster && demoted.Restarted(old.RunID)
+	if restartedAsMaster && loss.Kind == raftfsm.LossExact {
+		loss.Kind = raftfsm.LossLowerBound
+	}
+	return loss
 }
 
 // LostWritesOffset returns the offset in an old master's replication stream at which the writes

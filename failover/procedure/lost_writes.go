@@ -64,7 +64,7 @@ func (x *execution) keepWrites(
 ) *keepTask {
 	ctx, cancel := x.clock.WithTimeout(ctx, keepTimeout)
 	k := &keepTask{done: make(chan struct{})}
-	f := lastSwitchFrom(m, a)
+	f := m.LastSwitchFrom(a)
 	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master)
 	var stopErr error
 	if known {
@@ -196,7 +196,7 @@ func (x *execution) saveWrites(
 	p redisconn.StreamPosition,
 ) (l lostWrites) {
 	epoch := m.Epoch
-	if f := lastSwitchFrom(m, a); f != nil {
+	if f := m.LastSwitchFrom(a); f != nil {
 		epoch = f.Epoch
 	}
 	c, err := x.Dial(ctx, m, a)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -266,9 +265,9 @@ func (x *execution) masterInfo(ctx context.Context, m *raftfsm.Master, ask bool)
 // recordDemotion commits the demotion of a second master. For the old master of a failover it
 // includes the loss, as a step of that failover if it is still open, and otherwise as a correction
 // of its record. The state machine accepts an exact loss if the old master's process survived. From
-// a restarted process, it only concludes that an exact loss of 0 is doubtful.
+// a restarted process, it only concludes that an earlier exact loss is doubtful.
 func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, o repointResult) error {
-	f := lastSwitchFrom(m, a)
+	f := m.LastSwitchFrom(a)
 	if f == nil {
 		x.recordCorrection(ctx, m, a,
 			&raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
@@ -298,19 +297,6 @@ func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raf
 	}
 	x.recordCorrection(ctx, m, a, c)
 	return stepErr
-}
-
-// lastSwitchFrom returns the newest failover that replaced the instance as the master, or nil.
-func lastSwitchFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
-	if f := m.Failover; f != nil && f.Switched && f.From == a {
-		return f
-	}
-	for _, f := range slices.Backward(m.History) {
-		if f.Switched && f.From == a {
-			return f
-		}
-	}
-	return nil
 }
 
 // describeLoss formats a loss for a message, for example "12 bytes or more".

@@ -29,7 +29,7 @@ func TestHistoryReportsLostBytes(t *testing.T) {
 }
 
 // checkLossInPartition partitions a master together with an application until a replica takes over.
-// The recorded loss must be exact.
+// The recorded loss must be exact, until the old master can accept writes again.
 func (l *testLab) checkLossInPartition(name string) {
 	var p *faultProxy
 	s := l.newGroup(name, groupOptions{config: withoutReplPings(), proxied: func(addr string) string {
@@ -63,6 +63,13 @@ func (l *testLab) checkLossInPartition(name string) {
 		l.t.Errorf("history reports %d lost bytes; %s is missing %d: %v", recorded.GetLossBytes(), to.Name(),
 			want, recorded)
 	}
+	s.restartAsMaster(master)
+	s.eventually("the loss is a lower bound after a restart as a master", waitLimit, func(context.Context) error {
+		if f := s.failovers()[0]; f.GetLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND {
+			return fmt.Errorf("%v", f)
+		}
+		return nil
+	})
 }
 
 // checkLossInCrash kills a master under writes and restarts it. The recorded loss must be unknown
