@@ -54,14 +54,17 @@ func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
 // instance is a crashed master, a failed attempt may also request INFO from its replicas. It
 // returns nil if ctx is canceled first.
 func (w *watch) connect(ctx context.Context) *redisconn.Conn {
+	var lastDial time.Duration
 	for ctx.Err() == nil {
-		w.backOff(ctx)
+		w.backOff(ctx, lastDial)
 		if !w.acquireDialSlot(ctx) {
 			break
 		}
+		began := time.Now()
 		if conn := w.dialOnce(ctx); conn != nil {
 			return conn
 		}
+		lastDial = time.Since(began)
 		w.refreshReplicasAfterCrash()
 	}
 	return nil
@@ -70,8 +73,8 @@ func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 // backOff waits until the next connection attempt is due, and updates the down state if a deadline
 // passes meanwhile. A refresh shortens the wait as far as the redial rate limit allows, because a
 // restarted instance may be back and a command is waiting for its INFO.
-func (w *watch) backOff(ctx context.Context) {
-	began, delay := time.Now(), w.retryDelay()
+func (w *watch) backOff(ctx context.Context, lastDial time.Duration) {
+	began, delay := time.Now(), w.retryDelay(lastDial)
 	for ctx.Err() == nil {
 		if w.redialRequested.Load() {
 			delay = min(delay, redialPeriod(crashRedialPeriod, w.f.unreachable.Load()))
@@ -89,12 +92,15 @@ func (w *watch) backOff(ctx context.Context) {
 // unreachable, with jitter because many connections may have broken at once. One extra attempt
 // comes just before the SDOWN deadline, to find a process that is back within down-after.
 //
+// During a silence, the period is at most [silentRedialPeriod], which includes lastDial, the duration of
+// the previous attempt.
+//
 // A master whose process has exited is redialed much more often in two cases. With the restart
 // guard, the leader does so because it has little time to react if the master returns without its
 // data. With crash-after, every node does so, and also dials at the moment when crash-after
 // expires, regardless of the rate limit, because a crash counts only if the port still refuses
 // connections.
-func (w *watch) retryDelay() time.Duration {
+func (w *watch) retryDelay(lastDial time.Duration) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.dialAttempts == 0 {
@@ -104,10 +110,14 @@ func (w *watch) retryDelay() time.Duration {
 	if w.replacedDuringCrash() {
 		crashAfter = w.plan.group.Options.CrashAfter
 	}
-	pause := redialPeriod(period, w.f.unreachable.Load())
-	if w.processGone && (crashAfter > 0 || w.plan.restartGuarded && w.f.opts.Cluster.Leading()) {
-		pause = redialPeriod(crashRedialPeriod, w.f.unreachable.Load())
+	pause := period
+	if _, silent := w.track.SilenceSince(); silent {
+		pause = min(period, max(silentRedialPeriod-lastDial, gridStep))
 	}
+	if w.processGone && (crashAfter > 0 || w.plan.restartGuarded && w.f.opts.Cluster.Leading()) {
+		pause = crashRedialPeriod
+	}
+	pause = redialPeriod(pause, w.f.unreachable.Load())
 	delay := pause*3/4 + rand.N(pause/2)
 	if since, gone := w.track.RefusingSince(); gone && crashAfter > 0 {
 		if left := time.Until(since.Add(crashAfter)); left > 0 {
@@ -185,17 +195,26 @@ func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	return w.f.opts.Dialer.Dial(ctx, p.target, clientName)
 }
 
+// secondConnDue reports whether to try a second connection now, for an overdue probe that was sent at the given
+// time. The attempt at half of down-after is exempt from the rate limit, because it can prevent a false SDOWN.
+// The caller holds mu.
+func (w *watch) secondConnDue(now, sent time.Time) bool {
+	if w.secondConnPending || w.spare != nil {
+		return false
+	}
+	if half := w.halfwayToDown(); w.secondConnAt.Before(half) && !now.Before(half) {
+		return true
+	}
+	period := w.f.secondConnPeriod(min(w.plan.dialTimeout(), silentRedialPeriod))
+	return min(now.Sub(sent), now.Sub(w.secondConnAt)) >= period
+}
+
 // startSecondConn tries a PING over a second connection in the background while the first is
-// unresponsive, because a firewall may have dropped the established flow. A reply on either
-// connection counts. The second connection replaces the first only after an acceptable reply,
-// because at maxclients no other can be opened. The call does nothing if an attempt is pending or
-// the redial rate limit forbids one. The caller holds mu.
+// unresponsive, because a firewall may have dropped the established flow, or the host may have been
+// reset. A reply on either connection counts. The second connection replaces the first only after an
+// acceptable reply, because at maxclients no other can be opened. The caller holds mu.
 func (w *watch) startSecondConn(ctx context.Context) {
 	now := time.Now()
-	if w.secondConnPending || w.spare != nil ||
-		now.Before(w.secondConnAt.Add(redialPeriod(0, w.f.unreachable.Load()))) {
-		return
-	}
 	w.secondConnPending, w.secondConnAt = true, now
 	w.track.RecordSent(now)
 	p, until := w.plan, now.Add(w.plan.dialTimeout())

@@ -67,6 +67,8 @@ type Fleet struct {
 	stretch atomic.Int64
 	// unreachable counts the instances that are unreachable or are loading as a master.
 	unreachable atomic.Int64
+	// overdue counts the watches that are waiting for an overdue reply.
+	overdue     atomic.Int64
 	downMasters downMasters
 	routine     routineQueue
 

@@ -19,6 +19,10 @@ const (
 	// loss of a rack does not delay the failovers. Each instance is still dialed once per
 	// [maxProbeInterval].
 	redialsPerSecond = 100
+	// silentRedialPeriod is the longest interval between attempts to connect to an unresponsive instance,
+	// unless [redialsPerSecond] requires more. A restart must be noticed well before a replica's resync,
+	// which begins after 5 s by default.
+	silentRedialPeriod = time.Second
 	// crashRedialPeriod is the redial interval for a master whose process has exited.
 	crashRedialPeriod = 20 * time.Millisecond
 )
@@ -62,6 +66,12 @@ func (w *watch) period() time.Duration {
 // instances. It is period, or longer if [redialsPerSecond] requires that.
 func redialPeriod(period time.Duration, lost int64) time.Duration {
 	return max(period, min(time.Duration(lost)*time.Second/redialsPerSecond, maxProbeInterval))
+}
+
+// secondConnPeriod is [redialPeriod] for second connections. Instances with an overdue reply count toward
+// this limit only, so that they do not delay the dials to a crashed master before they are down.
+func (f *Fleet) secondConnPeriod(period time.Duration) time.Duration {
+	return redialPeriod(period, max(f.unreachable.Load(), f.overdue.Load()))
 }
 
 // gridPhase returns the offset of this node's probe grid. The voters' grids are spread evenly over

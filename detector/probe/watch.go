@@ -230,6 +230,10 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	until := w.replyDeadline(sent)
 	w.mu.Unlock()
 	r := w.exchange(deadlineContext{ctx, until}, conn, kind, false)
+	if isTimeout(r.err) {
+		w.f.overdue.Add(1)
+		defer w.f.overdue.Add(-1)
+	}
 	for isTimeout(r.err) && ctx.Err() == nil {
 		// The reply may have arrived while this process was paused, so check the socket once more
 		// before treating it as overdue.
@@ -240,7 +244,9 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 		w.mu.Lock()
 		w.updateDownState(now, until.Add(lateReadTimeout))
 		w.publish()
-		w.startSecondConn(ctx)
+		if w.secondConnDue(now, sent) {
+			w.startSecondConn(ctx)
+		}
 		until = w.replyDeadline(now)
 		w.mu.Unlock()
 		r = w.exchange(deadlineContext{ctx, until}, conn, kind, true)
@@ -300,23 +306,27 @@ func (deadlineContext) Done() <-chan struct{} { return nil }
 // lateReadTimeout is the timeout for reading a reply that may already be in the socket.
 const lateReadTimeout = time.Millisecond
 
-// replyDeadline returns when the wait for a reply should be interrupted. The first wait ends at
-// half of down-after, when a second connection is tried, and the next at the SDOWN deadline. After
-// that, each wait lasts one dial timeout. The caller holds mu.
+// replyDeadline returns when the wait for a reply should be interrupted, to update the down state and to
+// check [watch.secondConnDue]. That happens at regular intervals, at half of down-after, and at the SDOWN
+// deadline. The caller holds mu.
 func (w *watch) replyDeadline(now time.Time) time.Time {
-	later := now.Add(w.plan.dialTimeout())
-	since, silent := w.track.SilenceSince()
-	deadline, ok := w.track.Deadline(w.limits())
-	if !ok {
-		return later
+	until := now.Add(min(w.plan.dialTimeout(), w.f.secondConnPeriod(silentRedialPeriod/2)))
+	if half := w.halfwayToDown(); now.Before(half) && half.Before(until) {
+		until = half
 	}
-	if half := since.Add(w.plan.limits.DownAfter / 2); silent && now.Before(half) && half.Before(deadline) {
-		return half
-	}
-	if now.Before(deadline) {
+	if deadline := w.capAtDownDeadline(until); now.Before(deadline) {
 		return deadline
 	}
-	return later
+	return until
+}
+
+// halfwayToDown returns when the current silence has lasted for half of down-after, or zero if there is no
+// silence. The caller holds mu.
+func (w *watch) halfwayToDown() time.Time {
+	if since, silent := w.track.SilenceSince(); silent {
+		return since.Add(w.plan.limits.DownAfter / 2)
+	}
+	return time.Time{}
 }
 
 // recordResult records and publishes the result of a probe. sent is when the probe was sent, and
