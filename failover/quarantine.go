@@ -53,16 +53,17 @@ func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
 
 // quarantineUnpromotable returns the step that quarantines a replica that has the data which a
 // restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless
-// a [raftfsm.Exclusion] or cross-zone-failover rules out all that have the data. It returns nil if
-// there is nothing to do yet.
+// a [raftfsm.Exclusion] or cross-zone-failover rules out all reachable replicas that have the data.
+// It returns nil if there is nothing to do yet.
 func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Step {
 	if lost.RunID == "" {
 		return nil
 	}
 	sel := candidates.Select(v, raftfsm.Addr{})
+	reachable := func(a raftfsm.Addr) bool { return !lineage.MayHaveDied(v, a) }
 	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a)
-		return v.Master.MayEverPromote(a, i.ReplicaPriority()) && !v.Master.NeedsManualFailover(a) &&
+		return reachable(a) && v.Master.MayEverPromote(a, i.ReplicaPriority()) && !v.Master.NeedsManualFailover(a) &&
 			!slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
 				return c.Addr == a && c.Rejection == candidates.RejectBehindRemote
 			})
@@ -74,7 +75,7 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 			return hasJustReturned(v, a) && !i.SyncInProgress
 		})
 	recent := v.Now.Sub(lost.At) < quarantineAfter || awaitsLateReplica
-	if (promotable || len(lost.Stale) > 0) && recent {
+	if (promotable || slices.ContainsFunc(lost.Stale, reachable)) && recent {
 		return nil
 	}
 	if sel.OK && len(lost.Stale) == 0 {

@@ -45,6 +45,8 @@ type redis struct {
 	lastIO      time.Time    // when the last byte came from the master
 	linkRefused bool         // the master does not accept it
 	stalled     bool         // what the master sends is dropped
+	// halfOpenUntil is when it notices that its link leads to a host that has been reset.
+	halfOpenUntil time.Time
 	// severed is set while the network link to its master is broken.
 	severed bool
 	// beyondBacklog is set if the backlog of its master no longer has the writes that it is missing.
@@ -121,6 +123,8 @@ const replTimeout = time.Minute
 func (r *redis) responds() bool { return r.up && !r.hangs && !r.cut }
 
 func (r *redis) loads(now time.Time) bool { return now.Before(r.loaded) }
+
+func (r *redis) isHalfOpen(now time.Time) bool { return r.link && now.Before(r.halfOpenUntil) }
 
 func (r *redis) isPaused(now time.Time) bool { return now.Before(r.pausedUntil) }
 
@@ -352,7 +356,7 @@ func (r *redis) rewrite() {
 
 // noticeDisconnect lets a replica notice that its master has closed the connection.
 func (r *redis) noticeDisconnect(m *redis, now time.Time) {
-	if m != nil && m.turns != r.turn {
+	if m != nil && m.turns != r.turn && !r.isHalfOpen(now) {
 		r.unlink(now)
 		r.turn, r.resyncUntil = m.turns, time.Time{}
 	}
@@ -361,7 +365,7 @@ func (r *redis) noticeDisconnect(m *redis, now time.Time) {
 // replicate brings a replica up to date with its master m, which is nil if no server has that
 // address.
 func (r *redis) replicate(m *redis, now time.Time) {
-	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica {
+	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica || r.isHalfOpen(now) {
 		return
 	}
 	serves := m != nil && m.responds() && !m.loads(now) && !r.cut && !r.severed && !r.linkRefused && !r.stalled &&
@@ -472,7 +476,8 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		}
 	}
 	for _, o := range all {
-		if o.up && o.role == raftfsm.RoleReplica && o.of == r.addr && (o.link || !o.resyncUntil.IsZero()) {
+		if o.up && o.role == raftfsm.RoleReplica && o.of == r.addr && (o.link || !o.resyncUntil.IsZero()) &&
+			!o.isHalfOpen(now) {
 			line := detector.ReplicaLine{
 				Addr: o.addr, State: "online", Offset: o.offset, Lag: now.Sub(o.lastIO).Truncate(time.Second),
 			}

@@ -165,6 +165,9 @@ var events = []event{
 	{form("I stops hanging"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = false }},
 	{form("replication to I stalls"), func(_ *cluster, w eventArgs) { w.redis(0).stalled = true }},
 	{form("replication to I resumes"), func(_ *cluster, w eventArgs) { w.redis(0).stalled = false }},
+	{form("I will not notice a closed link for T"), func(c *cluster, w eventArgs) {
+		w.redis(0).halfOpenUntil = c.now.Add(w.duration(1))
+	}},
 	{form("I is partitioned"), func(_ *cluster, w eventArgs) { w.redis(0).cut = true }},
 	{form("I is no longer partitioned"), func(_ *cluster, w eventArgs) { w.redis(0).cut = false }},
 	{form("I starts"), func(c *cluster, w eventArgs) { w.redis(0).start(c.now) }},
@@ -238,6 +241,7 @@ var events = []event{
 	}},
 	{form("full resyncs take T"), func(c *cluster, w eventArgs) { c.setResyncTime(w.duration(0)) }},
 	{form("a full resync of I takes T"), func(_ *cluster, w eventArgs) { w.redis(0).resyncTime = w.duration(1) }},
+	{form("the full resync of I finishes"), func(c *cluster, w eventArgs) { w.redis(0).resyncUntil = c.now }},
 	{form("full resyncs never finish"), func(c *cluster, _ eventArgs) { c.setResyncTime(-1) }},
 
 	{form("I is manually promoted"), func(_ *cluster, w eventArgs) { w.redis(0).promote(); w.redis(0).rewrite() }},

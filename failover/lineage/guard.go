@@ -142,7 +142,7 @@ func WasRestarted(v observed.View) bool {
 func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
 	bothEmpty := !i.HasData() && master.Start.Keys.Total == 0
-	if i.Loading || bothEmpty || in.Waiver == raftfsm.WaiverDiscarded || hasResynced(v, i) {
+	if i.Loading || bothEmpty || in.Waiver == raftfsm.WaiverDiscarded || HasResynced(v, i) {
 		return false
 	}
 	if master.Info.Role != raftfsm.RoleMaster {
@@ -159,12 +159,14 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)
 }
 
-// hasResynced reports whether a replica has the data of the master's new process. Redis changes its
+// HasResynced reports whether a replica has the data of the master's new process. Redis changes its
 // replication ID for the first replica, so the replica may show an ID that this node has not read
 // from the master yet.
-func hasResynced(v observed.View, i *detector.Info) bool {
+func HasResynced(v observed.View, i *detector.Info) bool {
 	master, _ := v.Observe(v.Master.Address)
-	committed := v.MasterRecord().RunID == master.Info.RunID && v.MasterRecord().ReplID == i.ReplID
+	// A master that has restarted as a replica has the ID of its RDB file, however old that file is.
+	record := v.MasterRecord()
+	committed := record.RunID == master.Info.RunID && record.Role == raftfsm.RoleMaster && record.ReplID == i.ReplID
 	unknown := i.MasterLinkUp && !masterBranches(v).includesID(i.ReplID) && i.ReplID != master.Start.Before.ReplID
 	return i.History().Continues(master.Info.ReplID) || committed || unknown
 }
@@ -203,6 +205,13 @@ func replyOverdue(v observed.View, o detector.Observation) bool {
 	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTimeout
 }
 
+// MayHaveDied reports whether the instance at a has no fresh INFO from after the master's start, and is
+// disconnected or slow to respond. The protection of other replicas must not wait for it.
+func MayHaveDied(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	return replyOverdue(v, o) && !readSinceRestart(v, a)
+}
+
 // skippedReplicas returns the replicas that have not responded since the restart, and that the
 // guard does not wait for. Such a replica may have died with the master, and by the time it is
 // considered down, the others have resynced. The guard does wait for a replica that was seen to be
@@ -214,7 +223,7 @@ func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 			return true
 		}
 		worthWaitingFor := !ready.SyncInProgress && o.Info.ReplID == ready.ReplID && o.Info.Offset > ready.Offset
-		return readSinceRestart(v, a) || !replyOverdue(v, o) || worthWaitingFor
+		return !MayHaveDied(v, a) || worthWaitingFor
 	})
 }
 

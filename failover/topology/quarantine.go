@@ -56,7 +56,7 @@ func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) b
 	if !QuarantineEnabled(v) || IsSuspended(m) || master == nil {
 		return nil
 	}
-	for _, in := range v.Replicas() {
+	for _, in := range reachableFirst(v) {
 		i, fresh := v.Info(in.Addr)
 		if i == nil || !among(in.Addr, i) || !canQuarantine(v, in.Addr) {
 			continue
@@ -77,6 +77,19 @@ func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) b
 		}
 	}
 	return nil
+}
+
+// reachableFirst returns the replicas, with those that may have died at the end.
+func reachableFirst(v observed.View) []raftfsm.Instance {
+	var first, last []raftfsm.Instance
+	for _, in := range v.Replicas() {
+		if lineage.MayHaveDied(v, in.Addr) {
+			last = append(last, in)
+		} else {
+			first = append(first, in)
+		}
+	}
+	return append(first, last...)
 }
 
 // canQuarantine reports whether neither a failed command nor an open failover delays a quarantine.
@@ -100,7 +113,7 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 	q := dataToKeep(v, in, i, master)
 	goesFirst := func(other raftfsm.Instance) bool {
 		o, fresh := v.Info(other.Addr)
-		return other.Addr != a && fresh && canQuarantine(v, other.Addr) &&
+		return other.Addr != a && fresh && canQuarantine(v, other.Addr) && !lineage.MayHaveDied(v, other.Addr) &&
 			dataToKeep(v, other, o, master) != nil && replacesCopy(v, other, o, in, i) &&
 			(other.Addr.Compare(a) < 0 || !replacesCopy(v, in, i, other, o))
 	}
@@ -137,13 +150,21 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 	case in.Quarantine != nil || i.Loading || i.History().SameHistory(master.History()):
 		return false
 	case lineage.TargetsMaster(v.Master, i):
-		// If it is connected, it has resynced already, or has not noticed yet that the master restarted.
-		return !i.MasterLinkUp && !(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
+		return !isConnected(v, in.Addr, i, master) &&
+			!(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
 	}
 	// Maintenance mode only stops the cluster from repointing an instance.
 	detached := i.ReplicatesFromUnusedAddr() && v.State.MayBeDetached(v.Master, in.Addr)
 	reconnects := detached || resyncsAutomatically(v, in.Addr, i)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
+}
+
+// isConnected reports whether the replica at a has a link to the master's current process. The replica's own
+// report is not enough: a host that is reset closes no connection, so the old link stays up until TCP notices.
+func isConnected(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
+	line, _ := observed.ReplicaLine(master, a)
+	return i.MasterLinkUp &&
+		(line.State == observed.Online || lineage.HasResynced(lineage.WithMasterInfo(v, master), i))
 }
 
 // resyncsAutomatically reports whether the replica at a connects to the master without a command, directly or
@@ -191,7 +212,9 @@ func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info)
 		return raftfsm.EndDataGone, true
 	case !fresh || master.Role != raftfsm.RoleMaster || master.Loading:
 		return 0, false
-	case Follows(v, in.Addr, i, master):
+	case i.History().SameHistory(master.History()) && master.ReplID == v.MasterRecord().ReplID:
+		// It has resynced, even if it was isolated just afterwards. The record rules out an INFO of the master's
+		// previous process.
 		return raftfsm.EndDataGone, true
 	}
 	// This end grants no waiver, so the instance would be quarantined again unless the decision agrees.
