@@ -275,7 +275,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if v.MasterRecord().Role != raftfsm.RoleReplica {
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
-	if successor, ok := adoptableSuccessor(v); ok {
+	if successor, ok := adoptableSuccessor(v); ok && !operatorDecidedAgainst(m, successor) {
 		return steps.Adopt{
 			Address: successor,
 			Reason:  fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address),
@@ -334,6 +334,13 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
+}
+
+// operatorDecidedAgainst reports whether an operator has just ended a hold in favor of the committed master, and so
+// accepted a resync of the instance at a.
+func operatorDecidedAgainst(m *raftfsm.Master, a raftfsm.Addr) bool {
+	in, _ := m.Instance(a)
+	return m.Enforce && in.Waiver == raftfsm.WaiverMasterChosen
 }
 
 // describeUnadopted names the other instances that report the master role, and the reason why none is adopted.
