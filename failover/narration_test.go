@@ -110,9 +110,12 @@ func (c *cluster) narrateReplicaOf(step steps.Step, a, to raftfsm.Addr) {
 			c.logf("%s is parked on the unused address", a)
 		}
 	case steps.Isolate:
-		if c.master().Quarantined(a) {
+		switch m := c.master(); {
+		case m.Quarantined(a):
 			c.logf("%s is isolated again", a)
-		} else {
+		case m.Hold != nil:
+			c.logf("%s is detached until the hold ends", a)
+		default:
 			c.logf("%s is detached from the failed master", a)
 		}
 	}

@@ -53,11 +53,14 @@ func MaintainIsolation(v observed.View) steps.Step {
 	return steps.Repoint{Actions: reattach}
 }
 
-// NeedsIsolation reports whether the instance at a is quarantined or detached, and must be sent the
-// REPLICAOF now. The step calls it immediately before it sends the command.
+// NeedsIsolation reports whether the instance at a is quarantined, detached or the master of a held group,
+// and must be sent the REPLICAOF now. The step calls it immediately before it sends the command.
 func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
 	if _, isDuplicate := v.DuplicateOf(a); isDuplicate {
 		return false
+	}
+	if losesDataDuringHold(v, a) {
+		return a == v.Master.Address || v.Master.Isolated(a)
 	}
 	if !v.Master.Quarantined(a) {
 		return v.State.MayBeDetached(v.Master, a) && AwaitsFailedMaster(v, a)
@@ -75,10 +78,12 @@ func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 	if !m.IsODown() || m.PausedOrHeld() || !fresh {
 		return false
 	}
-	disconnected := !i.MasterLinkUp || i.IsLinkSilent()
-	return disconnected && i.Role == raftfsm.RoleReplica && i.HasData() && !i.Loading && !i.SyncInProgress &&
+	return isLinkBroken(i) && i.Role == raftfsm.RoleReplica && i.HasData() && !i.Loading && !i.SyncInProgress &&
 		m.IsMember(a) && lineage.NamesMaster(v, i)
 }
+
+// isLinkBroken reports whether a replica's link is down, or has carried nothing for too long.
+func isLinkBroken(i *detector.Info) bool { return !i.MasterLinkUp || i.IsLinkSilent() }
 
 // ReattachReason returns why the isolated instance at a may replicate from the master again without
 // waiting for [Reconcile], or "" if it may not. During a failover, the result is always "".
