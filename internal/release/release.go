@@ -92,10 +92,16 @@ func (r Release) CanPauseWrites() bool { return !r.IsKnown() || r.IsAtLeast(6, 2
 func (r Release) WaitNeedsOwnWrite() bool { return r.IsAtLeast(7, 2) }
 
 // majorMinor returns the first two numbers of a version. A missing number is 0.
+// It is small enough to be inlined, so that the result needs no allocation.
 func majorMinor(version string) []int {
+	numbers := parseMajorMinor(version)
+	return numbers[:]
+}
+
+func parseMajorMinor(version string) [2]int {
 	major, rest := cutNumber(version)
 	minor, _ := cutNumber(strings.TrimPrefix(rest, "."))
-	return []int{major, minor}
+	return [2]int{major, minor}
 }
 
 // cutNumber returns the number at the start of s, or 0, and the text after it.
