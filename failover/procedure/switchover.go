@@ -91,16 +91,12 @@ func (x *execution) switchOver(ctx context.Context, m *raftfsm.Master, f *raftfs
 		return x.rollBack(ctx, m, f, h, err.Error())
 	}
 	began := x.clock.Now()
-	var switched bool
-	x.o.Workers.All(
-		func() { switched, err = x.switchMaster(ctx, f, promoted, h.t) },
-		func() { h.attachOldMaster(ctx) },
-	)
-	if !switched || err != nil {
+	if switched, err := x.switchMaster(ctx, f, promoted, h.t); !switched || err != nil {
 		return err
 	}
 	step := h.t.newStep(raftfsm.StepSwitch, f.To, began, "")
 	h.unpause(ctx)
+	h.attachOldMaster(ctx)
 	return x.recordStep(ctx, f, step)
 }
 
