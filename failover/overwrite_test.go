@@ -122,9 +122,10 @@ func (c *cluster) couldIsolate(r, head *redis) bool {
 	m := c.master()
 	in, _ := m.Instance(r.addr)
 	readable := func(r *redis) bool { return c.reaches(c.leader, r) && !r.loads(c.now) }
+	suspended := m.Pause != nil || m.Hold != nil && c.st.FeatureLevel() < raftfsm.DetachLevel
 	isCandidate := m.Failover != nil && !m.Failover.Switched && m.Failover.To == r.addr
 	return r.role == raftfsm.RoleReplica && r.of == head.addr && !isCandidate && c.isKnownMember(in) && c.hasLeader() &&
-		!c.churning && !m.PausedOrHeld() && !m.Unverified && readable(r) && readable(head)
+		!c.churning && !suspended && !m.Unverified && readable(r) && readable(head)
 }
 
 // checkResyncs checks the full resyncs that have just finished, if the leader could have prevented them.
