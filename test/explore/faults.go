@@ -54,7 +54,7 @@ var faults = []*fault{
 	{what: "shuts down in a reboot of all hosts", inject: []action{shutDown}, repair: starts, hitsAll: true},
 	{what: "loses power with all hosts", inject: reset, repair: boots, hitsAll: true},
 	{what: "turns its AOF on or off at run time", inject: []action{(*instance).toggleAOF}, leavesServing: true},
-	{what: "is in a group that gets a switchover", inject: []action{(*instance).requestSwitchover}, leavesServing: true},
+	{what: "is in a group with a switchover", inject: []action{(*instance).requestSwitchover}, leavesServing: true},
 	{what: "receives FLUSHALL", inject: []action{(*instance).flush}, leavesServing: true},
 }
 

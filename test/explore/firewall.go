@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 )
 
 // Every instance has its own loopback address in the run's network namespace, and the nodes connect from 127.0.0.1.
@@ -27,13 +28,14 @@ func setUpFirewall(ctx context.Context) error {
 
 // setLinks drops or delivers the packets between a host and the others, in both directions. It is idempotent.
 func setLinks(ctx context.Context, up bool, host string, others []string) error {
-	elements := ""
+	var pairs []string
 	for _, other := range others {
-		elements += fmt.Sprintf("%[1]s . %[2]s, %[2]s . %[1]s, ", host, other)
+		pairs = append(pairs, host+" . "+other, other+" . "+host)
 	}
-	script := "add element ip explore broken { " + elements + "}"
+	elements := strings.Join(pairs, ", ")
+	script := "add element ip explore broken { " + elements + " }"
 	if up {
-		script += "; delete element ip explore broken { " + elements + "}"
+		script += "; delete element ip explore broken { " + elements + " }"
 	}
 	return command(ctx, "nft", script)
 }

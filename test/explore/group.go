@@ -80,7 +80,8 @@ func (g *group) setUp(ctx context.Context) (err error) {
 		}
 	}
 	if err := lab.Poll.Until(ctx, func(ctx context.Context) error {
-		if g.inspect(ctx); slices.ContainsFunc(g.master.peers(), func(in *instance) bool { return !in.followsMaster() }) {
+		g.inspect(ctx)
+		if slices.ContainsFunc(g.master.peers(), func(in *instance) bool { return !in.followsMaster() }) {
 			return errors.New("a link is down")
 		}
 		return nil

@@ -124,7 +124,8 @@ func (m *monitor) logDecisions(ctx context.Context, g *group) {
 	}
 	for _, e := range events {
 		if kind := e.GetKind(); e.GetAt().AsTime().After(g.began) && !strings.Contains(kind, "sdown") {
-			g.logAt(e.GetAt().AsTime(), fmt.Sprintf("  cluster: %s %s %s", kind, e.GetInstance().GetHost(), e.GetDetail()))
+			line := fmt.Sprintf("  cluster: %s %s %s", kind, e.GetInstance().GetHost(), e.GetDetail())
+			g.logAt(e.GetAt().AsTime(), line)
 		}
 	}
 }

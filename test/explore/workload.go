@@ -65,7 +65,7 @@ func (kind workload) write(ctx context.Context, c *redis.Client, l *ledger) (*wr
 
 // update overwrites a fixed key, and retires only the value that this server had.
 func update(ctx context.Context, c *redis.Client, l *ledger, id int) error {
-	replaced, err := c.GetSet(ctx, fmt.Sprint("key:", id%initialWrites), id).Int()
+	replaced, err := c.Do(ctx, "GETSET", fmt.Sprint("key:", id%initialWrites), id).Int() // Redis 6.0 has no SET GET.
 	switch {
 	case errors.Is(err, redis.Nil):
 		return nil
