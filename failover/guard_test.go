@@ -174,6 +174,13 @@ func TestRestartGuardReplacesAMasterThatLostData(t *testing.T) {
 			for n := 1; n <= 3; n++ {
 				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys, o.Info.Uptime = 1000, time.Hour })
 			}
+			restarted := &detector.Info{
+				RunID: "run-9", Role: raftfsm.RoleMaster, ReplID: own, SecondOffset: -1, Untouched: true,
+			}
+			if c.master != nil {
+				c.master(restarted)
+			}
+			s.see(addr(1), func(o *detector.Observation) { o.Info.AOF = restarted.AOF })
 			s.next()
 			s.pass(time.Second)
 			if c.newNode {
@@ -187,14 +194,7 @@ func TestRestartGuardReplacesAMasterThatLostData(t *testing.T) {
 				}
 			}
 			s.now = s.now.Add(time.Millisecond)
-			s.see(addr(1), func(o *detector.Observation) {
-				o.Info = &detector.Info{
-					RunID: "run-9", Role: raftfsm.RoleMaster, ReplID: own, SecondOffset: -1, Untouched: true,
-				}
-				if c.master != nil {
-					c.master(o.Info)
-				}
-			})
+			s.see(addr(1), func(o *detector.Observation) { o.Info = restarted })
 			for n := 2; n <= 3; n++ {
 				s.see(addr(n), func(o *detector.Observation) {
 					o.Info.MasterLinkUp = false
