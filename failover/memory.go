@@ -16,6 +16,7 @@ func Remember(v observed.View) observed.Memory {
 		Master:       master,
 		Open:         rememberOpenFailover(v),
 		Reach:        v.Memory.Reach,
+		UnreachedAt:  rememberUnreached(v),
 		Counts:       v.Memory.Counts,
 		Search:       v.Memory.Search,
 		Attempts:     rememberAttempts(v),

@@ -89,10 +89,25 @@ func transferIfReached(v observed.View, a raftfsm.Addr, wait time.Duration, suit
 		return steps.CheckReach{Instance: a}
 	}
 	successors = slices.DeleteFunc(successors, func(id string) bool { return !slices.Contains(reach.Voters, id) })
-	if len(successors) == 0 || reach.At.Sub(reach.Since) < wait {
+	justReturned := v.Now.Sub(v.Memory.UnreachedAt[a]) < reconnectTime // This node may only be the last to notice.
+	if len(successors) == 0 || justReturned || reach.At.Sub(reach.Since) < wait {
 		return nil
 	}
 	return newTransfer(v, bestConnected(v, successors), a)
+}
+
+// rememberUnreached returns the updated [observed.Memory.UnreachedAt].
+func rememberUnreached(v observed.View) map[raftfsm.Addr]time.Time {
+	mem := observed.WithoutRemoved(v.Master, v.Memory.UnreachedAt)
+	for _, in := range v.Master.Instances {
+		switch reach := v.Memory.Reach[in.Addr]; {
+		case v.State.DownVotes(v.Master, in.Addr) == v.State.Voters():
+			mem = observed.With(mem, in.Addr, v.Now)
+		case len(reach.Voters) == 0 && reach.At.After(mem[in.Addr]):
+			mem = observed.With(mem, in.Addr, reach.At)
+		}
+	}
+	return mem
 }
 
 // transferIfBothReached is [transferIfReached] for a successor that must also get replies from a second instance.

@@ -19,6 +19,8 @@ type Memory struct {
 	Open   OpenFailover
 	// Reach holds the last reachability check of each instance.
 	Reach map[raftfsm.Addr]Reach
+	// UnreachedAt holds the last time at which no voter was known to reach an instance.
+	UnreachedAt map[raftfsm.Addr]time.Time
 	// Counts holds the last count of each quarantined instance's live keys. The executor records it.
 	Counts map[raftfsm.Addr]Count
 
