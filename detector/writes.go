@@ -37,6 +37,8 @@ type writeMark struct {
 	readAt time.Time
 	// writtenAt estimates when the first of the writes arrived: halfway since the previous reading.
 	writtenAt time.Time
+	// interval is the time since the previous reading.
+	interval time.Duration
 	// previousOffset is the offset of the previous reading, or -1. Data that ends there is missing
 	// a write.
 	previousOffset int64
@@ -88,7 +90,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
 		}
 		if !w.readAt.IsZero() {
-			m.writtenAt = w.readAt.Add(elapsed / 2)
+			m.writtenAt, m.interval = w.readAt.Add(elapsed/2), elapsed
 			if wrote {
 				m.previousOffset = w.offset
 			}
@@ -117,7 +119,7 @@ func withMark(marks []writeMark, m writeMark) []writeMark {
 		}
 	}
 	merged := marks[best+1]
-	merged.writtenAt = marks[best].writtenAt
+	merged.writtenAt, merged.interval = marks[best].writtenAt, marks[best].interval
 	merged.previousOffset = max(merged.previousOffset, marks[best].previousOffset)
 	return slices.Concat(marks[:best], []writeMark{merged}, marks[best+2:], []writeMark{m})
 }
@@ -153,6 +155,29 @@ func (w Writes) OldestMissingWrite(h History, read time.Time) (first time.Time, 
 		return time.Time{}, true
 	}
 	return w.divergedAt, true
+}
+
+// Understatement returns by how much the oldest missing write would be older than [Writes.OldestMissingWrite]
+// estimates, if the writes between two readings had arrived at a steady rate.
+func (w Writes) Understatement(h History, read time.Time) time.Duration {
+	first, _ := w.OldestMissingWrite(h, read)
+	for _, m := range w.marks {
+		if m.writtenAt.Equal(first) {
+			received := float64(max(h.Offset-m.previousOffset, 0)) / float64(max(m.offset-m.previousOffset, 1))
+			return time.Duration(max(0.5-received, 0) * float64(m.interval))
+		}
+	}
+	return 0
+}
+
+// FirstWrite returns when the first write arrived that the record shows, or zero if the master has been idle.
+func (w Writes) FirstWrite() time.Time {
+	for _, m := range w.marks {
+		if m.previousOffset >= 0 {
+			return m.writtenAt
+		}
+	}
+	return time.Time{}
 }
 
 // MayBeOlder reports whether first, a result of [Writes.OldestMissingWrite], is only the beginning of the record.

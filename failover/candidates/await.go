@@ -36,6 +36,9 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 	if !ok {
 		first, ok = missingSinceRestart(o, r)
 	}
+	if !ok && lineage.ReplacedAsMaster(v, replica) {
+		return atLeastSince(o, o.Writes.FirstWrite())
+	}
 	if !ok || first.IsZero() {
 		return 0, ok
 	}
@@ -54,11 +57,20 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 			}
 		}
 	}
-	missing = max(o.LastPong.Sub(first), 0)
 	if mayBeOlder {
-		return max(missing, time.Millisecond), missing > ToleratedLag
+		return atLeastSince(o, first)
 	}
-	return missing, true
+	return max(o.LastPong.Sub(first), 0), true
+}
+
+// atLeastSince is [MissingWrites] for a replica that is missing the master's write at the time first, and perhaps
+// older ones. first is zero if no such write is known.
+func atLeastSince(master detector.Observation, first time.Time) (missing time.Duration, ok bool) {
+	if first.IsZero() {
+		return 0, false
+	}
+	missing = max(master.LastPong.Sub(first), time.Millisecond)
+	return missing, missing > ToleratedLag
 }
 
 // missingSinceRestart returns when the first write arrived that a replica is missing, if an AOF
@@ -217,8 +229,8 @@ func LastResortWait(
 // A replica with the master's history or with every acknowledged write never waits. A replica that loaded
 // its data from an AOF waits until every other replica responds, because the best copy may be the last to
 // start. A former master is missing the writes made since it was replaced, so it waits for its
-// successor. If the successor has come back empty, the former master waits only for instances that may
-// return with those writes.
+// successor. If the successor has come back without those writes, the former master waits only for instances
+// that may return with them.
 func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why string) {
 	deadline := v.NoMasterSince().Add(observed.FailoverTimeout(v.Master.Options))
 	if !sel.OK || v.NoMasterSince().IsZero() || !v.Now.Before(deadline) {
@@ -241,7 +253,8 @@ func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why str
 	}
 	switch relation {
 	case lineage.Superseded:
-		if lineage.CameBackEmpty(v, master) {
+		restartedSafely := master != nil && master.ReplicatesFromUnusedAddr() && master.MasterLinkDown < 0
+		if restartedSafely || lineage.CameBackEmpty(v, master) {
 			return LastResortWait(v, sel.Best, relation, deadline)
 		}
 		return deadline,

@@ -92,10 +92,12 @@ func DropsOnlyShortTail(v observed.View, replica raftfsm.Addr) bool {
 
 // observedDroppedWrites is [DroppedWrites] on the assumption that the master failed when this node lost it.
 func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
-	if o, _ := v.Observe(replica); o.Info == nil {
+	o, _ := v.Observe(replica)
+	if o.Info == nil {
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)
+	missing = lineage.CautiousLag(v, missing, o.Info.History(), o.InfoAt)
 	mayBeLong := missing > ToleratedLag || missing > 0 && !known
 	if !mayBeLong && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}

@@ -139,8 +139,8 @@ func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(a)
 	master, _ := v.Observe(v.Master.Address)
 	b, ok := o.Branch(v.Master.Lineage)
-	first, known := master.Writes.OldestMissingWrite(
-		detector.History{ReplID: b.Parent.ReplID, Offset: b.Parent.Offset}, v.Now)
+	parent := detector.History{ReplID: b.Parent.ReplID, Offset: b.Parent.Offset}
+	first, known := master.Writes.OldestMissingWrite(parent, v.Now)
 	if !ok || !known {
 		return raftfsm.Branch{}, false
 	}
@@ -151,7 +151,7 @@ func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
 	// The master may have taken writes after it was last read, so the period is never 0.
 	b.Dropped = raftfsm.Dropped{Known: true, Period: time.Millisecond}
 	if !first.IsZero() {
-		b.Dropped.Period = max(failedAt.Sub(first), time.Millisecond)
+		b.Dropped.Period = CautiousLag(v, max(failedAt.Sub(first), time.Millisecond), parent, v.Now)
 	}
 	if discard.IsShortTail(b.Dropped) && (MayHaveUnobservedWrites(v) || master.Writes.MayBeOlder(first)) {
 		return raftfsm.Branch{}, false

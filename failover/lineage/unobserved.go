@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -22,6 +23,16 @@ func MayHaveUnobservedWrites(v observed.View) bool {
 		detectionTime = min(detectionTime, m.Options.CrashAfter)
 	}
 	return detectedAt(v).Sub(master.LastReply) > detectionTime+discard.LongestTail
+}
+
+// CautiousLag corrects the estimated lag of the position h, which was read at the given time, before the lag decides
+// whether writes may be discarded. The master is read only every 10 s, so the estimate can be 5 s too low.
+func CautiousLag(v observed.View, estimate time.Duration, h detector.History, read time.Time) time.Duration {
+	if estimate == 0 || estimate > discard.LongestTail {
+		return estimate
+	}
+	master, _ := v.Observe(v.Master.Address)
+	return estimate + master.Writes.Understatement(h, read)
 }
 
 // detectedAt returns when the master became objectively down, or the current time if it is not down. The leader's own
