@@ -136,7 +136,7 @@ func (s *group) failOverToFrozen(master, target *server) {
 	version, err := master.Info(s.t.Context(), "server", "redis_version")
 	s.must(err)
 	if strings.HasPrefix(version, "6.0.") {
-		s.t.Skip("NOT HERE: Redis 6.0 has no FAILOVER command")
+		s.t.Skip("NOT HERE: Redis 6.0 cannot run the FAILOVER command")
 	}
 	host, port, err := net.SplitHostPort(target.At)
 	s.must(err)

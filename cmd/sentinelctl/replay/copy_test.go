@@ -95,7 +95,7 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	t.Helper()
 	if _, err := harness.FindRedis(t.TempDir()); err != nil {
-		t.Skip(err)
+		t.Skipf("%v; make test installs a Redis server", err)
 	}
 	stage, err := harness.New(t.TempDir())
 	r := &rig{t, stage}

@@ -12,7 +12,7 @@ import (
 
 func TestChangeWithoutAReplyHasAnUnknownOutcome(t *testing.T) {
 	if _, err := harness.FindRedis(t.TempDir()); err != nil {
-		t.Skip(err)
+		t.Skipf("%v; make test installs a Redis server", err)
 	}
 	must := func(err error) {
 		t.Helper()
