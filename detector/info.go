@@ -161,13 +161,14 @@ func (i *Info) Differs(j *Info) bool {
 		!slices.EqualFunc(i.Replicas, j.Replicas, sameReplica)
 }
 
-// HasLaggingReplica reports whether a master lists an online replica that has not acknowledged
-// anything for more than two seconds. Replicas normally acknowledge every second.
+// HasLaggingReplica reports whether [ReplicaLine.IsLagging] is true of any replica that a master lists.
 func (i *Info) HasLaggingReplica() bool {
-	return slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool {
-		return r.State == "online" && r.Lag > 2*time.Second
-	})
+	return slices.ContainsFunc(i.Replicas, ReplicaLine.IsLagging)
 }
+
+// IsLagging reports whether the replica is online, but has not acknowledged anything for more than 2 s. A healthy
+// replica acknowledges every second.
+func (r ReplicaLine) IsLagging() bool { return r.State == "online" && r.Lag > 2*time.Second }
 
 // setField stores one INFO field in i. Unknown fields are ignored.
 func (i *Info) setField(name, value []byte) {

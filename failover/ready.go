@@ -388,6 +388,8 @@ func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Bloc
 	switch cut := disconnectedFor(v, a, o); {
 	case o.Down:
 		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.DownReason())}, true
+	case cut > linkTimeout && o.CannotSave():
+		return Blocker{BlockReplication, fmt.Sprintf("replica %s does not replicate until it can save", a)}, true
 	case cut > linkTimeout && !v.Master.Isolated(a):
 		return Blocker{
 			BlockReplication,

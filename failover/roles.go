@@ -73,7 +73,9 @@ func compareRoles(v observed.View) steps.Step {
 	for _, a := range masters {
 		in, _ := m.Instance(a)
 		o, _ := v.Observe(a)
-		nothingToLose := (o.Info.Keys == 0 || in.Unconfirmed) && v.NoWritesSinceStart(a, o.Info)
+		unused := (o.Info.Keys == 0 || in.Unconfirmed) && v.NoWritesSinceStart(a, o.Info)
+		// With an AOF, the expiry of the loaded keys looks like writes.
+		nothingToLose := unused || !o.Info.HasData() && in.RoleBefore == raftfsm.RoleReplica
 		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || nothingToLose {
 			continue
 		}

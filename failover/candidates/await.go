@@ -32,10 +32,7 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 		return 0, true
 	}
 	o, _ := v.Observe(v.Master.Address)
-	first, ok := o.Writes.OldestMissingWrite(r.Info.History(), r.InfoAt)
-	if !ok {
-		first, ok = missingSinceRestart(o, r)
-	}
+	first, ok := oldestMissingWrite(o, r)
 	if !ok && lineage.ReplacedAsMaster(v, replica) {
 		return atLeastSince(o, o.Writes.FirstWrite())
 	}
@@ -73,19 +70,34 @@ func atLeastSince(master detector.Observation, first time.Time) (missing time.Du
 	return missing, missing > ToleratedLag
 }
 
-// missingSinceRestart returns when the first write arrived that a replica is missing, if an AOF
-// restart has erased its replication ID. It uses the last position that was read before the
-// restart. A replica that was connected then is assumed to have received everything until it
-// exited.
-func missingSinceRestart(master, replica detector.Observation) (first time.Time, ok bool) {
+// lastPosition returns the replication position of a replica. If a restart from its AOF has erased that position, the
+// result is the last one that was read before, and restarted is true.
+func lastPosition(replica detector.Observation) (h detector.History, restarted bool) {
 	s := replica.Start
 	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != replica.Info.ReplID {
-		return time.Time{}, false
+		return replica.Info.History(), false
 	}
-	first, ok = master.Writes.OldestMissingWrite(detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset},
-		replica.InfoAt)
-	if !first.IsZero() && s.Before.Linked && first.Before(s.Exited) {
-		first = s.Exited
+	return detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, true
+}
+
+// oldestMissingWrite returns when the first write arrived that a replica is missing. A restarted replica is assumed to
+// have received everything until it exited, unless a reading shows that its link had broken or stalled before.
+func oldestMissingWrite(master, replica detector.Observation) (first time.Time, ok bool) {
+	h, restarted := lastPosition(replica)
+	first, ok = master.Writes.OldestMissingWrite(h, replica.InfoAt)
+	if !restarted || first.IsZero() {
+		return first, ok
+	}
+	s := replica.Start
+	if lag, _ := master.Writes.OldestMissingWrite(h, s.BeforeAt.Add(-time.Second)); !lag.IsZero() || !s.Before.Linked {
+		return first, ok
+	}
+	linkedUntil := s.Exited
+	if line, _ := observed.ReplicaLine(master.Info, replica.Addr); line.IsLagging() {
+		linkedUntil = earlier(linkedUntil, master.InfoAt.Add(-line.Lag))
+	}
+	if first.Before(linkedUntil) {
+		first = linkedUntil
 	}
 	return first, ok
 }

@@ -97,7 +97,8 @@ func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Droppe
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)
-	missing = lineage.CautiousLag(v, missing, o.Info.History(), o.InfoAt)
+	position, _ := lastPosition(o)
+	missing = lineage.CautiousLag(v, missing, position, o.InfoAt)
 	mayBeLong := missing > ToleratedLag || missing > 0 && !known
 	if !mayBeLong && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}

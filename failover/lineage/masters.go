@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -216,8 +217,8 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 		return false
 	}
 	for _, in := range v.Replicas() {
-		if o, _ := v.Observe(in.Addr); !v.Responds(in.Addr) {
-			if o.Info != nil && o.Info.History().SameHistory(own) && o.Info.Offset > own.Offset {
+		if !v.Responds(in.Addr) {
+			if wasLastSeenAhead(v, in, master) {
 				return false
 			}
 			continue
@@ -233,6 +234,20 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 		}
 	}
 	return true
+}
+
+// wasLastSeenAhead reports whether the last INFO of an unresponsive instance shows writes that the committed master,
+// which has become a replica, no longer has.
+func wasLastSeenAhead(v observed.View, in raftfsm.Instance, master *detector.Info) bool {
+	o, _ := v.Observe(in.Addr)
+	switch {
+	case o.Info == nil:
+		return false
+	case o.Info.History().SameHistory(master.History()):
+		return o.Info.Offset > master.Offset
+	}
+	e := EvidenceOf(AfterPromotion(v, v.Master.Address, raftfsm.Dropped{}), in, o.Info)
+	return e.Position == discard.Ahead && !e.Replaced
 }
 
 // OnlyOtherMasterWithData returns the only other member that reports the master role and has keys.

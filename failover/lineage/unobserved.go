@@ -28,7 +28,7 @@ func MayHaveUnobservedWrites(v observed.View) bool {
 // CautiousLag corrects the estimated lag of the position h, which was read at the given time, before the lag decides
 // whether writes may be discarded. The master is read only every 10 s, so the estimate can be 5 s too low.
 func CautiousLag(v observed.View, estimate time.Duration, h detector.History, read time.Time) time.Duration {
-	if estimate == 0 || estimate > discard.LongestTail {
+	if estimate == 0 || estimate.Truncate(time.Millisecond) > discard.LongestTail { // The log stores milliseconds.
 		return estimate
 	}
 	master, _ := v.Observe(v.Master.Address)
