@@ -96,7 +96,11 @@ func (g *group) setUp(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	err = lab.Each(g.instances, func(in *instance) error { return in.snapshotDisk(ctx) })
+	// Equal snapshots would hide a resync from the older of two rolled-back disks.
+	for _, i := range g.story.events[0].order {
+		g.pass(ctx, 2*writeInterval)
+		err = errors.Join(err, g.instances[i].snapshotDisk(ctx))
+	}
 	g.pass(ctx, leadIn)
 	g.began, g.log = time.Now(), nil
 	return err
