@@ -56,3 +56,18 @@ func TestAbandonedCandidatePromotedFromNewMasterIsDemoted(t *testing.T) {
 	_, step = decide(30)
 	is[steps.Hold](t, step)
 }
+
+// The down votes can be withdrawn before the state shows that the master has returned as a replica.
+func TestAbandonedCandidateIsAdoptedAfterASafeRestart(t *testing.T) {
+	s := newScene(t, 1)
+	s.down(addr(1), "a", "b")
+	f := s.begin()
+	s.promoted(f.To, 1001)
+	s.see(f.To, func(o *detector.Observation) { o.Info.ReplID2 = foreignID }) // It had loaded an old file.
+	s.up(addr(1), "a", "b")
+	s.end()
+	s.restarted(1, raftfsm.RoleReplica, func(*detector.Info) {})
+	if got := is[steps.Adopt](t, s.next()).Address; got != f.To {
+		t.Errorf("got %s adopted; want %s", got, f.To)
+	}
+}

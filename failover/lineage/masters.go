@@ -56,7 +56,11 @@ func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) b
 		// it was promoted after a restart had given it a history of its own, or it is the candidate
 		return true
 	}
-	if f != nil && f.To == in.Addr && promotedAsChosen(f, i) {
+	chosenBy := f
+	if f == nil && v.MasterIsReplica() { // The master's return from a safe restart can abort a failover.
+		chosenBy = LastAbortedFailover(v)
+	}
+	if chosenBy != nil && chosenBy.To == in.Addr && promotedAsChosen(chosenBy, i) {
 		return true // the state does not record the history of an unconfirmed instance
 	}
 	masterJoinedIt := second == master.ReplID2 && id == master.ReplID
@@ -246,8 +250,8 @@ func wasLastSeenAhead(v observed.View, in raftfsm.Instance, master *detector.Inf
 	case o.Info.History().SameHistory(master.History()):
 		return o.Info.Offset > master.Offset
 	}
-	e := EvidenceOf(AfterPromotion(v, v.Master.Address, raftfsm.Dropped{}), in, o.Info)
-	return e.Position == discard.Ahead && !e.Replaced
+	c := Compare(AfterPromotion(v, v.Master.Address, raftfsm.Dropped{}), in, o.Info)
+	return c.position(o.Info) == discard.Ahead && c.successor.RunID == master.RunID && !c.wasReplaced()
 }
 
 // OnlyOtherMasterWithData returns the only other member that reports the master role and has keys.
