@@ -90,13 +90,18 @@ func (x *execution) switchOver(ctx context.Context, m *raftfsm.Master, f *raftfs
 		h.unpauseIfMaster(ctx)
 		return x.rollBack(ctx, m, f, h, err.Error())
 	}
+	if promoted.LimitsWrites { // Clients would get NOREPLICAS, which is worse than a longer pause.
+		h.attachOldMaster(ctx)
+	}
 	began := x.clock.Now()
 	if switched, err := x.switchMaster(ctx, f, promoted, h.t); !switched || err != nil {
 		return err
 	}
 	step := h.t.newStep(raftfsm.StepSwitch, f.To, began, "")
 	h.unpause(ctx)
-	h.attachOldMaster(ctx)
+	if !promoted.LimitsWrites {
+		h.attachOldMaster(ctx)
+	}
 	return x.recordStep(ctx, f, step)
 }
 
