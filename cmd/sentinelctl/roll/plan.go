@@ -272,7 +272,8 @@ func (p *planner) planReturn(g *group) {
 func (p *planner) rankSuccessors(g *group, eligible []*instance, index int) ([]*instance, error) {
 	if len(eligible) == 0 {
 		return nil,
-			fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
+			fmt.Errorf("no replica of %s can take over while the command runs for %s; "+
+				"a promotable replica must not restart in the same step; see sentinelctl explain %s",
 				g.GetName(), g.master.Member.Address, text.Args(g.GetName()))
 	}
 	inService := eligible
