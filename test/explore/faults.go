@@ -54,6 +54,7 @@ var faults = []*fault{
 	{what: "shuts down in a reboot of all hosts", inject: []action{shutDown}, repair: starts, hitsAll: true},
 	{what: "loses power with all hosts", inject: reset, repair: boots, hitsAll: true},
 	{what: "turns its AOF on or off at run time", inject: []action{(*instance).toggleAOF}, leavesServing: true},
+	{what: "rewrites its AOF, or saves", inject: []action{(*instance).compact}, leavesServing: true},
 	{what: "is in a group with a switchover", inject: []action{(*instance).requestSwitchover}, leavesServing: true},
 	{what: "receives FLUSHALL", inject: []action{(*instance).flush}, leavesServing: true},
 }
@@ -184,6 +185,17 @@ func (in *instance) toggleAOF(ctx context.Context) error {
 			value = "no"
 		}
 		in.group.logf("%v", in.client.ConfigSet(ctx, "appendonly", value))
+	}
+	return nil
+}
+
+func (in *instance) compact(ctx context.Context) error {
+	if in.responds() {
+		command := "SAVE"
+		if in.client.ConfigGet(ctx, "appendonly").Val()["appendonly"] == "yes" {
+			command = "BGREWRITEAOF"
+		}
+		in.group.logf("%v", in.client.Do(ctx, command))
 	}
 	return nil
 }
