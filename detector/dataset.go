@@ -18,9 +18,9 @@ type Dataset struct {
 	Master, Linked bool
 	// Unsaved is set if the data had changed since the last RDB save.
 	Unsaved bool
-	// AOF and AOFSize are as in [Info].
-	AOF     bool
-	AOFSize int64
+	// AOF, AOFSize and AOFBaseSize are as in [Info].
+	AOF                  bool
+	AOFSize, AOFBaseSize int64
 }
 
 // Dataset returns the replication position, key counts and memory use of the reading, as a summary
@@ -30,7 +30,7 @@ func (i *Info) Dataset() Dataset {
 		Position: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset},
 		Keys:     i.Keys, Expiring: i.Expiring, Size: i.Size, Libraries: i.Libraries,
 		Backlog: i.BacklogFrom > 0, Master: i.Role == raftfsm.RoleMaster, Linked: i.MasterLinkUp,
-		Unsaved: i.Written > 0, AOF: i.AOF, AOFSize: i.AOFSize,
+		Unsaved: i.Written > 0, AOF: i.AOF, AOFSize: i.AOFSize, AOFBaseSize: i.AOFBaseSize,
 	}
 }
 

@@ -49,3 +49,23 @@ func TestSizeExcludesLatencyHistograms(t *testing.T) {
 		}
 	}
 }
+
+func TestAOFHasShrunk(t *testing.T) {
+	for name, c := range map[string]struct {
+		size, base int64
+		want       bool
+	}{
+		"appended":            {9500, 2000, false},
+		"rolled back":         {5000, 2000, true},
+		"rewritten":           {3000, 3000, false},
+		"from an older base":  {5000, 1000, true},
+		"still being written": {0, 0, false},
+	} {
+		s := Start{
+			Before: Dataset{AOFSize: 9000, AOFBaseSize: 2000}, Loaded: Dataset{AOFSize: c.size, AOFBaseSize: c.base},
+		}
+		if got := s.AOFHasShrunk(); got != c.want {
+			t.Errorf("%s: got %t; want %t", name, got, c.want)
+		}
+	}
+}

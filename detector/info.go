@@ -109,6 +109,9 @@ func ParseInfo(text []byte) (*Info, error) {
 	i.AOF, i.AOFComplete = kept.aof, kept.aof && !i.Rewriting && !kept.aofFailed
 	if i.AOFComplete {
 		i.AOFSize = max(0, kept.aofSize)
+		if IsRedis7OrLater(i.Version) {
+			i.AOFBaseSize = max(0, kept.aofBaseSize)
+		}
 	}
 	i.SaveFailed = kept.writeFailed
 	i.Saved = kept.backgroundSave || kept.saves > 0 || kept.lastSaveIsAfterStart(i.Uptime)

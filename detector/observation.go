@@ -245,6 +245,9 @@ type Info struct {
 	AOFComplete bool
 	// AOFSize is the size of a complete AOF in bytes, and otherwise 0. It only shrinks in a rewrite.
 	AOFSize int64
+	// AOFBaseSize is the part of AOFSize that the last rewrite has written. It is 0 before Redis 7.0, which does
+	// not remember that after a restart.
+	AOFBaseSize int64
 	// Untouched is true if this reading alone shows that the process has received no write since it
 	// started. See [Observation.Untouched].
 	Untouched bool

@@ -173,7 +173,7 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 
 // fileIsOutdated reports whether the process has loaded a file that its predecessor did not keep up to date, or
 // an AOF that has shrunk. Unlike key counts, this also reveals lost updates. A manual save or a rewrite after the
-// last reading makes the result wrong, which can only cause a needless failover or quarantine.
+// last reading can make the result wrong. That can cause a needless failover or quarantine, but overwrites nothing.
 func (s *Start) fileIsOutdated() bool {
 	switch {
 	case s.Source == SourceNothing:
@@ -181,9 +181,16 @@ func (s *Start) fileIsOutdated() bool {
 	case s.Loaded.AOF != s.Before.AOF:
 		return true
 	case s.Loaded.AOF:
-		return s.Loaded.AOFSize > 0 && s.Loaded.AOFSize < s.Before.AOFSize
+		return s.AOFHasShrunk()
 	}
 	return s.Volatile && s.Before.Unsaved
+}
+
+// AOFHasShrunk reports whether the process has loaded a smaller AOF than its predecessor last had, and no larger
+// base file shows that a rewrite is the reason.
+func (s *Start) AOFHasShrunk() bool {
+	rewritten := s.Loaded.AOFBaseSize > max(s.Before.AOFBaseSize, emptyAOFSize)
+	return s.Loaded.AOFSize > 0 && s.Loaded.AOFSize < s.Before.AOFSize && !rewritten
 }
 
 // IsOutdated reports whether the instance is known to have begun with older data than its previous process had,
@@ -247,6 +254,16 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 		next.Parent, next.Estimated = s.Parent, s.Estimated
 	}
 	return next
+}
+
+// LastPosition returns the replication position of a replica. If a restart from its AOF has erased that position, the
+// result is the last one that was read before, and restarted is true.
+func (o *Observation) LastPosition() (h History, restarted bool) {
+	s := o.Start
+	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != o.Info.ReplID {
+		return o.Info.History(), false
+	}
+	return History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, true
 }
 
 // parentPosition returns the position at which the instance left its previous history, or zero.

@@ -148,6 +148,11 @@ func TestRestartGuardReplacesAMasterThatLostData(t *testing.T) {
 		},
 		{
 			name: "the keys of its AOF have expired", master: func(i *detector.Info) { i.AOF, i.Expired = true, 1000 },
+			replicas: func(i *detector.Info) { i.Expiring = 1000 }, replaced: true,
+		},
+		{
+			name:     "half of the keys of its AOF have expired",
+			master:   func(i *detector.Info) { i.AOF, i.Keys, i.Expiring, i.Expired = true, 500, 500, 500 },
 			replicas: func(i *detector.Info) { i.Expiring = 1000 },
 		},
 		{

@@ -70,20 +70,10 @@ func atLeastSince(master detector.Observation, first time.Time) (missing time.Du
 	return missing, missing > ToleratedLag
 }
 
-// lastPosition returns the replication position of a replica. If a restart from its AOF has erased that position, the
-// result is the last one that was read before, and restarted is true.
-func lastPosition(replica detector.Observation) (h detector.History, restarted bool) {
-	s := replica.Start
-	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != replica.Info.ReplID {
-		return replica.Info.History(), false
-	}
-	return detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, true
-}
-
 // oldestMissingWrite returns when the first write arrived that a replica is missing. A restarted replica is assumed to
 // have received everything until it exited, unless a reading shows that its link had broken or stalled before.
 func oldestMissingWrite(master, replica detector.Observation) (first time.Time, ok bool) {
-	h, restarted := lastPosition(replica)
+	h, restarted := replica.LastPosition()
 	first, ok = master.Writes.OldestMissingWrite(h, replica.InfoAt)
 	if !restarted || first.IsZero() {
 		return first, ok

@@ -97,7 +97,7 @@ func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Droppe
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)
-	position, _ := lastPosition(o)
+	position, _ := o.LastPosition()
 	missing = lineage.CautiousLag(v, missing, position, o.InfoAt)
 	mayBeLong := missing > ToleratedLag || missing > 0 && !known
 	if !mayBeLong && isUpToDate(v, replica) {

@@ -30,6 +30,9 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	if c.successor.Keys.Total > 0 && (reloaded || inherited) {
 		e.MasterEmpty = false // The master began with the group's keys, so clients have deleted them since.
 	}
+	if reloaded && loadedOnlyExpiredKeys(master) {
+		e.Baseline.Keys = raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring}
+	}
 	o, _ := v.Observe(in.Addr)
 	restarted := c.predecessor.RunID != i.RunID || wasReplacedByGuard(v, i.RunID)
 	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && restarted && !s.Promoted && e.Replaced &&
@@ -37,6 +40,14 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
 	}
 	return e
+}
+
+// loadedOnlyExpiredKeys reports whether nine tenths of the keys in the master's AOF have expired just after its start.
+// Their number then does not show that the file was current.
+func loadedOnlyExpiredKeys(master detector.Observation) bool {
+	i, s := master.Info, master.Start
+	return i.AOF && master.InfoAt.Sub(s.At) <= GuardWindow && 10*i.Expired >= 9*s.Keys.Total &&
+		s.Loaded.HasSignificantlyMore(raftfsm.KeyCount{Total: i.Keys})
 }
 
 // replacedWithOutsideData reports whether the successor of c is a replica that was promoted from a history outside

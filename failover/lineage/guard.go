@@ -74,7 +74,7 @@ func findGuardedLoss(v observed.View) RestartLoss {
 		if most == nil || o.Info.Keys > most.Keys {
 			most, out.Reason = o.Info,
 				fmt.Sprintf("%s was restarted and came back with %s", m.Address,
-					describeLoss(master.Start, in.Addr, o.Info))
+					describeLoss(master, in.Addr, o.Info))
 		}
 	}
 	if most == nil {
@@ -153,7 +153,7 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 	if !i.HasData() {   // The master has brought back keys that clients had deleted.
 		return inSync && e.Position == discard.Ahead
 	}
-	descends := Compare(v, in, i).base.ReplID == master.Start.Parent.ReplID
+	descends := Compare(v, in, i).base.ReplID == master.Start.Parent.ReplID && !AOFHasWritesMissedBy(v, in.Addr)
 	startedEmpty := master.Start.Source == detector.SourceNothing ||
 		master.Start.Source == detector.SourceUnproven && !master.Start.Estimated
 	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)
@@ -228,8 +228,11 @@ func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 }
 
 // describeLoss contrasts what a restarted master loaded with what the replica at address a has.
-func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info) string {
+func describeLoss(o detector.Observation, a raftfsm.Addr, replica *detector.Info) string {
+	master := o.Start
 	switch {
+	case loadedOnlyExpiredKeys(o):
+		return fmt.Sprintf("an AOF whose keys have expired; %s may have newer keys", a)
 	case master.Keys.Total >= replica.Keys && master.Loaded.Libraries < replica.Libraries:
 		return fmt.Sprintf("%d function libraries; %s has %d", master.Loaded.Libraries, a, replica.Libraries)
 	case master.Keys.Total < replica.Keys:

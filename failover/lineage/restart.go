@@ -46,19 +46,24 @@ func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	return fileIsCurrent && !o.Start.IsOutdated() && (unsyncedReplica || unusedMaster) && loadedFromAOF
 }
 
-// AOFHasWritesMissedBy reports whether the committed master has restarted with about as much data as it
-// had, and the replica at a was disconnected before then and is behind that data. The caller checks
-// that the data comes from the master's AOF. A member of the in-sync set has every acknowledged write,
+// AOFHasWritesMissedBy reports whether the committed master has restarted from an AOF with about as much data as it
+// had, and the replica at a was disconnected before then and is behind that data. An AOF that has shrunk counts too,
+// because it may only have been rewritten. A member of the in-sync set has every acknowledged write,
 // which an AOF may not, so the result is false for it. The result is also false if the master has loaded
 // fewer keys than it had and than the replica has, because only the replica may still have those keys.
 func AOFHasWritesMissedBy(v observed.View, a raftfsm.Addr) bool {
 	master, _ := v.Observe(v.Master.Address)
 	replica, _ := v.Observe(a)
 	s, i := master.Start, replica.Info
-	if !s.Estimated || i == nil || HasAcknowledgedWrites(v, a, i) || s.Loaded.Keys < min(s.Before.Keys, i.Keys) {
+	mayBeComplete := s.Loaded.AOF && s.Estimated || s.AOFHasShrunk() && !s.HasLessDataThan(s.Before)
+	if !mayBeComplete || i == nil || HasAcknowledgedWrites(v, a, i) || s.Loaded.Keys < min(s.Before.Keys, i.Keys) {
 		return false
 	}
-	return !replica.InSyncUntil(s.Exited) && i.ReplID == s.Parent.ReplID && i.Offset < s.Parent.Offset
+	last, restarted := replica.LastPosition()
+	if its := replica.Start; restarted && its.Before.Linked && s.Exited.Sub(its.Exited) <= discard.LongestTail {
+		return false // Its last reading may only be older than the master's.
+	}
+	return !replica.InSyncUntil(s.Exited) && last.ReplID == s.Before.ReplID && last.Offset < s.Before.Offset
 }
 
 // EmptyWhileOthersHaveKeys reports whether an instance has no keys while another member that is not
