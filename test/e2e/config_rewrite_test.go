@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -36,6 +39,20 @@ func (s *group) turnRewriteOff() (checkFiles func()) {
 	}
 }
 
+// waitSeenLinked waits until every node is connected to a replica, and has read that its link is up.
+func (s *group) waitSeenLinked(v *server) {
+	s.t.Helper()
+	s.eventually("every node sees the link of "+v.Name(), waitLimit, func(ctx context.Context) error {
+		for _, n := range s.Nodes {
+			m, err := n.Master(ctx, s.Name)
+			if o := v.In(m).GetObservation(); !o.GetConnected() || !o.GetLinkUp() {
+				return errors.Join(err, fmt.Errorf("%s has %v", n.Name(), o))
+			}
+		}
+		return nil
+	})
+}
+
 // TestInstancesRestartWithoutConfigRewrite defines a user in an included file. As with a module, a rewrite would
 // repeat the definition in redis.conf, and Redis 7.0 and later could not start.
 func TestInstancesRestartWithoutConfigRewrite(t *testing.T) {
@@ -64,6 +81,7 @@ func TestSynchronousGroupWithoutConfigRewrite(t *testing.T) {
 	s.waitDoctorFinding(code, stale.Addr())
 	s.must(stale.Restart(t.Context()))
 	s.waitSettled(first)
+	s.waitSeenLinked(stale)
 	s.waitDoctorFinding(code, stale.Addr())
 	s.start("set", s.Name, "sync-replication=on").expectExit(exit.OK, "("+code+")")
 
