@@ -168,7 +168,7 @@ func (s *server) recoverFromFullDisk(ctx context.Context) error {
 		}
 		return s.Start(ctx)
 	}
-	if redis.HasErrorPrefix(s.client.Ping(ctx).Err(), "MISCONF") {
+	if s.client.InfoMap(ctx, "persistence").Item("Persistence", "rdb_last_bgsave_status") == "err" {
 		s.client.BgSave(ctx) // This fails while a save is running.
 	}
 	return nil
