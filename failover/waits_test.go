@@ -285,6 +285,8 @@ func (c *cluster) canPromoteAutomatically() bool {
 			return false
 		case r.id == head.id && head.runID != m.InstanceRef(m.Address).RunID:
 			return false
+		case r.id == head.id && head.former == m.InstanceRef(m.Address).ReplID && r.former != head.former:
+			return false // It has resynced in full after a promotion that no node has seen.
 		}
 		return m.Options.MaxFailoverLoss == 0 || m.Sync != nil || r.id == head.id && r.offset >= head.offset
 	})
