@@ -185,7 +185,10 @@ func (s *story) describeSetup() []string {
 		fmt.Sprint("options: ", s.options()),
 	}
 	for i, in := range s.instances {
-		lines = append(lines, fmt.Sprintf("%c: %s, %s, priority %d", 'A'+i, in.release.name, in.persistence, in.priority))
+		lines = append(
+			lines,
+			fmt.Sprintf("%c: %s, %s, priority %d", 'A'+i, in.release.name, in.persistence, in.priority),
+		)
 	}
 	return lines
 }
