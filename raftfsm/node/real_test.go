@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,6 +31,7 @@ type process struct {
 	peers      []string
 	secret     string // "" for the common one
 	server     *grpc.Server
+	serving    sync.WaitGroup
 	stop       context.CancelFunc
 	done       chan error
 }
@@ -72,7 +74,7 @@ func (p *process) start() {
 	p.Node = n
 	p.server = grpc.NewServer(grpc.Creds(n.Credentials()))
 	peerv1.RegisterPeerServiceServer(p.server, n.PeerServer())
-	go func() { _ = p.server.Serve(gl) }()
+	p.serving.Go(func() { _ = p.server.Serve(gl) })
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stop, p.done = cancel, make(chan error, 1)
 	go func() { p.done <- n.Run(ctx) }()
@@ -88,6 +90,7 @@ func (p *process) end() {
 		p.t.Errorf("%s: Run: %v", p.name, err)
 	}
 	p.server.Stop()
+	p.serving.Wait() // If Serve begins after Stop, it closes the listener itself.
 	p.stop = nil
 }
 
