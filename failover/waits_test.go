@@ -193,10 +193,17 @@ func (c *cluster) hasReloaded(head *redis) bool {
 }
 
 // permitPromotion applies if a failover keeps choosing a replica that rejects REPLICAOF NO ONE, because
-// no other one may be promoted.
+// no other one with the same history may be promoted.
 func permitPromotion(c *cluster) string {
 	f := c.master().Failover
-	if f == nil || f.Switched || !c.server(f.To).unfit || c.canPromoteAutomatically() {
+	if last := c.master().LatestFailover(); last != nil && c.master().IsODown() && last.Kind == raftfsm.KindAutomatic {
+		f = last // The wait continues between two attempts.
+	}
+	if f == nil || f.Switched || !c.server(f.To).unfit {
+		return ""
+	}
+	sameHistory := func(r *redis) bool { return r.id == c.server(f.To).id }
+	if c.canPromoteAutomatically() && slices.ContainsFunc(c.promotable(), sameHistory) {
 		return ""
 	}
 	return c.server(f.To).name + " accepts REPLICAOF NO ONE again"
