@@ -129,6 +129,9 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	o = o.WithInfo(promoted, v.Now)
 	b, ok := o.Branch(v.Master.Lineage)
 	b.Master, b.Dropped, b.Failover = f.To, f.Dropped, true
+	if !IsChosenProcess(f, promoted) && discard.IsShortTail(b.Dropped) { // It may have lost data in the restart.
+		b.Dropped = raftfsm.Dropped{}
+	}
 	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
 	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }

@@ -121,7 +121,9 @@ func SyncCandidateLostData(v observed.View, i *detector.Info) bool {
 		return false
 	}
 	r, inSet := v.Master.Sync.Replica(f.To)
-	if inSet && !KeepsSyncedData(v, r, i) {
+	// Redis keeps only two replication IDs, so a second promotion hides the member's history.
+	unchanged := i.Role == raftfsm.RoleMaster && candidateOffset(f) > 1 && promotedAsChosen(f, i)
+	if inSet && !unchanged && !KeepsSyncedData(v, r, i) {
 		return f.Kind != raftfsm.KindForced
 	}
 	return inSet && NeedsFullResync(v, f.To, i)
