@@ -53,10 +53,13 @@ const maxMarks = 128
 const pingSize = 14
 
 // Add returns the history of a master's writes, updated with a new INFO reading; w is not modified.
-// If the instance is not a master, the result is empty. A reading is ignored if the instance is loading or
-// reports no replication position.
+// If the instance has become a replica, the result is empty. A reading is ignored if the instance is loading, waits
+// after a safe restart, or reports no replication position.
 func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if i.Role != raftfsm.RoleMaster {
+		if i.RunID != w.runID && i.ReplicatesFromUnusedAddr() {
+			return w // After a safe restart, the record still shows which writes the replicas are missing.
+		}
 		return Writes{}
 	}
 	if i.Loading || i.Offset < 0 || !isValidReplID(i.ReplID) {
