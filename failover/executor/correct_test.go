@@ -190,6 +190,24 @@ func TestRecordedLossIsUpdatedWhenOldMasterReturns(t *testing.T) {
 	}
 }
 
+// The second demotion must be recorded even if the old master has not replicated since the first.
+func TestDemotionIsRecordedAgainAfterRestart(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.redis(2)
+		all[0].FailRewrite("ERR Rewriting config file: Permission denied")
+		w.lead("a", nil)
+		w.pass(6 * time.Second)
+		all[0].Drop()
+		w.until("ended", 30*time.Second, func() bool { return len(w.master().History) == 1 })
+		all[0].CutLink(true)
+		all[0].Heal()
+		w.until("demoted", 10*time.Second, func() bool { return w.last().Loss.Kind == raftfsm.LossExact })
+		all[0].Restart(false)
+		w.pass(30 * time.Second)
+		w.expectCorrections("+convert-to-slave 10.0.0.1", "+convert-to-slave 10.0.0.1")
+	})
+}
+
 // A switchover's exact loss of 0 is withdrawn if the old master, which was never seen to replicate
 // from the new one, comes back as a master. It may have accepted writes.
 func TestZeroLossIsWithdrawnIfOldMasterReturnsAsMaster(t *testing.T) {

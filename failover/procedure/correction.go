@@ -28,18 +28,27 @@ type correction struct {
 	retryAt   time.Time
 }
 
+// repointing identifies the corrections of an instance that are recorded only once.
+type repointing struct {
+	runID  string
+	master raftfsm.Addr
+}
+
 // retryCorrection is the step that proposes the group's oldest uncommitted correction again. It
 // replaces an idle step, so it never delays a step of the rules that is already due.
 type retryCorrection struct{ steps.Rest }
 
 // recordCorrection completes the command c, and commits that the instance at address a was
 // reconfigured. If that fails, the commit is retried later. Further corrections of the instance are
-// not recorded until it is seen to replicate from the master, or the master changes.
-func (x *execution) recordCorrection(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c *raftlogv1.Correct) {
-	if x.group.corrected[a] == m.Address {
+// not recorded until it is seen to replicate from the master, it restarts, or the master changes.
+func (x *execution) recordCorrection(
+	ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, o repointResult, c *raftlogv1.Correct,
+) {
+	this := repointing{runID: o.infoBefore.RunID, master: m.Address}
+	if x.group.corrected[a] == this {
 		return
 	}
-	x.group.corrected[a] = m.Address
+	x.group.corrected[a] = this
 	c.Master, c.Generation, c.Instance = x.group.name, m.Generation, a.Proto()
 	x.commitCorrection(ctx, correction{command: c, baseIndex: x.cluster.State().Index()})
 }

@@ -23,9 +23,9 @@ type Group struct {
 	notBefore       time.Time
 	repointFailures map[raftfsm.Addr]int       // consecutive failures of each instance
 	redialAt        map[raftfsm.Addr]time.Time // when a failed predial may be retried
-	// corrected maps each instance with a recorded or queued correction to the master that it was
-	// repointed to. The entry is removed once the instance is seen to replicate from the master.
-	corrected   map[raftfsm.Addr]raftfsm.Addr
+	// corrected has an entry for each instance with a recorded or queued correction. The entry is
+	// removed once the instance is seen to replicate from the master.
+	corrected   map[raftfsm.Addr]repointing
 	uncommitted []correction // the corrections to propose again, oldest first
 	// lastClient is the highest client ID that was found on the old master of the open failover
 	// when its clients were disconnected.
@@ -49,7 +49,7 @@ type Group struct {
 func (l *Leader) NewGroup(name string) *Group {
 	return &Group{
 		leader: l, name: name, repointFailures: map[raftfsm.Addr]int{}, redialAt: map[raftfsm.Addr]time.Time{},
-		corrected: map[raftfsm.Addr]raftfsm.Addr{}, conns: map[raftfsm.Addr]Conn{},
+		corrected: map[raftfsm.Addr]repointing{}, conns: map[raftfsm.Addr]Conn{},
 		lockouts: map[raftfsm.Addr]error{}, readings: map[raftfsm.Addr]reading{},
 	}
 }

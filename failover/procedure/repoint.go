@@ -86,7 +86,7 @@ func (x *execution) recordRepoint(ctx context.Context, a raftfsm.Addr, o repoint
 	case m.Failover != nil, o.isolated:
 		return nil
 	}
-	x.recordCorrection(ctx, m, a,
+	x.recordCorrection(ctx, m, a, o,
 		&raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
 	return nil
 }
@@ -269,7 +269,7 @@ func (x *execution) masterInfo(ctx context.Context, m *raftfsm.Master, ask bool)
 func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, o repointResult) error {
 	f := m.LastSwitchFrom(a)
 	if f == nil {
-		x.recordCorrection(ctx, m, a,
+		x.recordCorrection(ctx, m, a, o,
 			&raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
 		return nil
 	}
@@ -295,7 +295,7 @@ func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raf
 	if x.cluster.State().FeatureLevel() >= raftfsm.LossCorrectionLevel {
 		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 	}
-	x.recordCorrection(ctx, m, a, c)
+	x.recordCorrection(ctx, m, a, o, c)
 	return stepErr
 }
 
