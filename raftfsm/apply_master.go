@@ -435,21 +435,13 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 		set.ResetAtMs = m.Sync.ResetAtMs
 		e.Sync = &set
 	}
-	if (moves || e.Enforce) && d.s.level >= QuarantineLevel {
+	switch {
+	case c.GetFinishRestore() != "" && d.s.level >= replacedDataLevel:
+		d.recordDataRestore(e)
+	case (moves || e.Enforce) && d.s.level >= QuarantineLevel:
 		d.waiveOthers(e, m)
 	}
 	return accept()
-}
-
-// IsPausedForRestore reports whether the group has the pause of a data restore.
-func (m *Master) IsPausedForRestore() bool {
-	return m.Pause != nil && !m.Pause.RestoreInstance.IsZero()
-}
-
-// isRestoring reports whether the group is paused for the data restore with the given reason, in
-// which the instance at a loads the RDB file.
-func (m *Master) isRestoring(a Addr, reason string) bool {
-	return m.IsPausedForRestore() && m.Pause.RestoreInstance == a && m.Pause.Reason == reason
 }
 
 // confirmTopology handles the Settle command, which reports that the instances were seen in their

@@ -53,3 +53,30 @@ func TestDataRestoreFinishesOnlyUnderItsOwnPause(t *testing.T) {
 	}
 	l.refused(raftfsm.Unsettled, finishRestore("m", 3, "second"))
 }
+
+// restoreData commits a whole restore on the instance with the given port.
+func (l *log) restoreData(name string, port int) {
+	l.ok(pauseForRestore(name, port, "restore"))
+	facts := l.facts(name, port)
+	promoted := facts.GetStateFacts().GetInstances()[0]
+	promoted.Role, promoted.ReplId, promoted.ReplId2 = raftfsm.RoleMaster, "promoted", "loaded"
+	l.ok(facts)
+	l.ok(finishRestore(name, port, "restore"))
+}
+
+func TestInstancePredatesRestoreUntilItHasResynced(t *testing.T) {
+	l := quarantinedGroup(t)
+	l.ok(raise(raftfsm.Level))
+	l.restoreData("m", 3)
+	old := raftfsm.AddrOf(addr(1))
+	if in, _ := l.master("m").Instance(old); !in.PredatesRestore || in.Waiver != raftfsm.WaiverNone {
+		t.Errorf("the old master is %+v; want PredatesRestore and no waiver", in)
+	}
+	facts := l.facts("m", 1)
+	resynced := facts.GetStateFacts().GetInstances()[0]
+	resynced.Role, resynced.ReplId = raftfsm.RoleReplica, "promoted"
+	l.ok(facts)
+	if l.master("m").InstanceRef(old).PredatesRestore {
+		t.Error("the old master still predates the restore after its resync")
+	}
+}

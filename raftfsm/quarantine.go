@@ -41,6 +41,7 @@ const (
 	QuarantineGuessedMaster   = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER
 	QuarantineRepaired        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_REPAIRED
 	QuarantineMoreData        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_MORE_DATA
+	QuarantineReplacedData    = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_REPLACED_DATA
 )
 
 // QuarantineEnd is the reason why a quarantine ends.
@@ -102,6 +103,8 @@ func (q *Quarantine) Reason() string {
 		return "it is a former master, and its AOF has brought back keys that the master does not have (" + counts + ")"
 	case QuarantineMoreData:
 		return "it has function libraries that the master is missing, or far more data (" + counts + ")"
+	case QuarantineReplacedData:
+		return "it has the data that a restore replaced, and the master may have lost the restored data (" + counts + ")"
 	case raftlogv1.QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED:
 	}
 	return ""

@@ -298,6 +298,8 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 		History: mapSlice(m.History, failoverRecord), Conflicts: mapSlice(m.Conflicts, Conflict.record),
 		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed, SyncSet: m.Sync.record(),
 		FailbackSuspensions: mapSlice(m.FailbackSuspensions, pauseRecord), RedisUsers: m.RedisUsers.record(),
+		RestoreLoadedReplId: m.LastRestore.LoadedReplID, RestorePromotedReplId: m.LastRestore.PromotedReplID,
+		RestoreReplacedReplId: m.LastRestore.ReplacedReplID,
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
@@ -305,9 +307,10 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(),
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
-			SafeStartRunId: in.SafeStartRunID,
-			RewrittenRunId: in.RewrittenRunID,
-			Compatibility:  in.Compatibility.Proto(),
+			SafeStartRunId:  in.SafeStartRunID,
+			RewrittenRunId:  in.RewrittenRunID,
+			PredatesRestore: in.PredatesRestore,
+			Compatibility:   in.Compatibility.Proto(),
 		})
 	}
 	if m.Failover != nil {
@@ -337,6 +340,10 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(), Sync: syncSetOf(r.GetSyncSet()),
 		FailbackSuspensions: mapSlice(r.GetFailbackSuspensions(), pauseOf),
 		RedisUsers:          redisUsersFromRecord(r.GetRedisUsers()),
+		LastRestore: DataRestore{
+			LoadedReplID: r.GetRestoreLoadedReplId(), PromotedReplID: r.GetRestorePromotedReplId(),
+			ReplacedReplID: r.GetRestoreReplacedReplId(),
+		},
 	}
 	m.Instances = make([]Instance, 0, len(r.GetInstances()))
 	for _, in := range r.GetInstances() {
@@ -350,6 +357,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
 		i.SafeStartRunID = in.GetSafeStartRunId()
 		i.RewrittenRunID = in.GetRewrittenRunId()
+		i.PredatesRestore = in.GetPredatesRestore()
 		i.Compatibility = compatibilityOf(in.GetCompatibility())
 		i.internReplIDs(m.Instances)
 		m.Instances = append(m.Instances, i)

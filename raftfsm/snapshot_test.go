@@ -199,6 +199,12 @@ func scenario(l *log) {
 	facts := l.facts("evidence", 253)
 	facts.GetStateFacts().GetInstances()[0].ZeroPriority = new(true)
 	l.ok(facts)
+
+	l.ok(monitor("replaced", 270))
+	l.ok(l.facts("replaced", 270, 271))
+	l.ok(l.branch("replaced", "h2"))
+	l.restoreData("replaced", 271)
+	l.ok(l.quarantine("replaced", 270, raftfsm.QuarantineReplacedData))
 }
 
 // addDataEvidence adds a group with a safe start, and with the quarantine evidence of level 13.

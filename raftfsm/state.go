@@ -148,6 +148,8 @@ type Master struct {
 	// Guessed is set when a master is chosen by key count alone. It is cleared once every replica
 	// is quarantined or has been in sync; below [DataEvidenceLevel], by the first quarantine.
 	Guessed bool
+	// LastRestore identifies the data of the last data restore.
+	LastRestore DataRestore
 	// OwnLimits holds the write limits that instances had before the fence changed them, in address
 	// order. A former master's record is kept when it leaves the group, because it may come back
 	// with the fence's limits.
@@ -193,6 +195,8 @@ type Instance struct {
 	Replaced bool
 	// ZeroPriority is set if the instance had replica-priority 0 when it was last read as a replica.
 	ZeroPriority bool
+	// PredatesRestore is set from a data restore until the instance is seen to have resynced, or is promoted.
+	PredatesRestore bool
 	// TakenAtMs holds the last two times, newest first, at which the instance was found replicating
 	// from a master outside the group and was repointed. 0 means none. The times are reset when its
 	// maintenance ends.

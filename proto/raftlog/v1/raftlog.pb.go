@@ -448,6 +448,8 @@ const (
 	QuarantineCause_QUARANTINE_CAUSE_REPAIRED QuarantineCause = 6
 	// Level 13. It has function libraries that the master is missing, or ten times the master's memory use.
 	QuarantineCause_QUARANTINE_CAUSE_MORE_DATA QuarantineCause = 7
+	// Level 14. It has the data that a restore replaced, and the master may have lost the restored data.
+	QuarantineCause_QUARANTINE_CAUSE_REPLACED_DATA QuarantineCause = 8
 )
 
 // Enum value maps for QuarantineCause.
@@ -461,6 +463,7 @@ var (
 		5: "QUARANTINE_CAUSE_GUESSED_MASTER",
 		6: "QUARANTINE_CAUSE_REPAIRED",
 		7: "QUARANTINE_CAUSE_MORE_DATA",
+		8: "QUARANTINE_CAUSE_REPLACED_DATA",
 	}
 	QuarantineCause_value = map[string]int32{
 		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
@@ -471,6 +474,7 @@ var (
 		"QUARANTINE_CAUSE_GUESSED_MASTER":   5,
 		"QUARANTINE_CAUSE_REPAIRED":         6,
 		"QUARANTINE_CAUSE_MORE_DATA":        7,
+		"QUARANTINE_CAUSE_REPLACED_DATA":    8,
 	}
 )
 
@@ -7476,8 +7480,10 @@ type InstanceRecord struct {
 	Compatibility *Compatibility `protobuf:"bytes,16,opt,name=compatibility,proto3" json:"compatibility,omitempty"`
 	// Level 14.
 	RewrittenRunId string `protobuf:"bytes,17,opt,name=rewritten_run_id,json=rewrittenRunId,proto3" json:"rewritten_run_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Level 14. It has not been seen to resync since the last data restore.
+	PredatesRestore bool `protobuf:"varint,18,opt,name=predates_restore,json=predatesRestore,proto3" json:"predates_restore,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
@@ -7627,6 +7633,13 @@ func (x *InstanceRecord) GetRewrittenRunId() string {
 		return x.RewrittenRunId
 	}
 	return ""
+}
+
+func (x *InstanceRecord) GetPredatesRestore() bool {
+	if x != nil {
+		return x.PredatesRestore
+	}
+	return false
 }
 
 // FailoverRecord is an open or past failover.
@@ -8178,9 +8191,14 @@ type MasterRecord struct {
 	// Level 12.
 	FailbackSuspensions []*PauseRecord `protobuf:"bytes,27,rep,name=failback_suspensions,json=failbackSuspensions,proto3" json:"failback_suspensions,omitempty"`
 	// Level 13. Absent until the users of a master with the option replicate-users have been read.
-	RedisUsers    *RedisUsersRecord `protobuf:"bytes,28,opt,name=redis_users,json=redisUsers,proto3" json:"redis_users,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RedisUsers *RedisUsersRecord `protobuf:"bytes,28,opt,name=redis_users,json=redisUsers,proto3" json:"redis_users,omitempty"`
+	// Level 14. The replication IDs of the last data restore, before and after the promotion of its instance.
+	RestoreLoadedReplId   string `protobuf:"bytes,29,opt,name=restore_loaded_repl_id,json=restoreLoadedReplId,proto3" json:"restore_loaded_repl_id,omitempty"`
+	RestorePromotedReplId string `protobuf:"bytes,30,opt,name=restore_promoted_repl_id,json=restorePromotedReplId,proto3" json:"restore_promoted_repl_id,omitempty"`
+	// Level 14. The last replication history before that restore.
+	RestoreReplacedReplId string `protobuf:"bytes,31,opt,name=restore_replaced_repl_id,json=restoreReplacedReplId,proto3" json:"restore_replaced_repl_id,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
@@ -8407,6 +8425,27 @@ func (x *MasterRecord) GetRedisUsers() *RedisUsersRecord {
 		return x.RedisUsers
 	}
 	return nil
+}
+
+func (x *MasterRecord) GetRestoreLoadedReplId() string {
+	if x != nil {
+		return x.RestoreLoadedReplId
+	}
+	return ""
+}
+
+func (x *MasterRecord) GetRestorePromotedReplId() string {
+	if x != nil {
+		return x.RestorePromotedReplId
+	}
+	return ""
+}
+
+func (x *MasterRecord) GetRestoreReplacedReplId() string {
+	if x != nil {
+		return x.RestoreReplacedReplId
+	}
+	return ""
 }
 
 var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
@@ -9003,7 +9042,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xbc\x05\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xe7\x05\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -9026,7 +9065,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bdetached\x18\x0e \x01(\bR\bdetached\x12)\n" +
 	"\x11safe_start_run_id\x18\x0f \x01(\tR\x0esafeStartRunId\x12?\n" +
 	"\rcompatibility\x18\x10 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\x12(\n" +
-	"\x10rewritten_run_id\x18\x11 \x01(\tR\x0erewrittenRunId\"\xca\n" +
+	"\x10rewritten_run_id\x18\x11 \x01(\tR\x0erewrittenRunId\x12)\n" +
+	"\x10predates_restore\x18\x12 \x01(\bR\x0fpredatesRestore\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -9091,7 +9131,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xbe\t\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xe5\n" +
+	"\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -9128,7 +9169,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bsync_set\x18\x1a \x01(\v2\x13.raftlog.v1.SyncSetR\asyncSet\x12J\n" +
 	"\x14failback_suspensions\x18\x1b \x03(\v2\x17.raftlog.v1.PauseRecordR\x13failbackSuspensions\x12=\n" +
 	"\vredis_users\x18\x1c \x01(\v2\x1c.raftlog.v1.RedisUsersRecordR\n" +
-	"redisUsers*\x9f\x01\n" +
+	"redisUsers\x123\n" +
+	"\x16restore_loaded_repl_id\x18\x1d \x01(\tR\x13restoreLoadedReplId\x127\n" +
+	"\x18restore_promoted_repl_id\x18\x1e \x01(\tR\x15restorePromotedReplId\x127\n" +
+	"\x18restore_replaced_repl_id\x18\x1f \x01(\tR\x15restoreReplacedReplId*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +
@@ -9170,7 +9214,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x1bCORRECTION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17CORRECTION_KIND_DEMOTED\x10\x01\x12\x1d\n" +
 	"\x19CORRECTION_KIND_REPOINTED\x10\x02\x12$\n" +
-	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xa6\x02\n" +
+	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xca\x02\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
@@ -9179,7 +9223,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"!QUARANTINE_CAUSE_MASTER_RESTARTED\x10\x04\x12#\n" +
 	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05\x12\x1d\n" +
 	"\x19QUARANTINE_CAUSE_REPAIRED\x10\x06\x12\x1e\n" +
-	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\a*\xd1\x01\n" +
+	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\a\x12\"\n" +
+	"\x1eQUARANTINE_CAUSE_REPLACED_DATA\x10\b*\xd1\x01\n" +
 	"\rQuarantineEnd\x12\x1e\n" +
 	"\x1aQUARANTINE_END_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18QUARANTINE_END_DISCARDED\x10\x01\x12\x1f\n" +

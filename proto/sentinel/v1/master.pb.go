@@ -213,6 +213,8 @@ const (
 	QuarantineCause_QUARANTINE_CAUSE_REPAIRED QuarantineCause = 6
 	// The instance has function libraries that the master is missing, or ten times the master's memory use.
 	QuarantineCause_QUARANTINE_CAUSE_MORE_DATA QuarantineCause = 7
+	// The instance has the data that a restore replaced, and the master may have lost the restored data.
+	QuarantineCause_QUARANTINE_CAUSE_REPLACED_DATA QuarantineCause = 8
 )
 
 // Enum value maps for QuarantineCause.
@@ -226,6 +228,7 @@ var (
 		5: "QUARANTINE_CAUSE_GUESSED_MASTER",
 		6: "QUARANTINE_CAUSE_REPAIRED",
 		7: "QUARANTINE_CAUSE_MORE_DATA",
+		8: "QUARANTINE_CAUSE_REPLACED_DATA",
 	}
 	QuarantineCause_value = map[string]int32{
 		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
@@ -236,6 +239,7 @@ var (
 		"QUARANTINE_CAUSE_GUESSED_MASTER":   5,
 		"QUARANTINE_CAUSE_REPAIRED":         6,
 		"QUARANTINE_CAUSE_MORE_DATA":        7,
+		"QUARANTINE_CAUSE_REPLACED_DATA":    8,
 	}
 )
 
@@ -1994,7 +1998,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x17ZONE_SOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fZONE_SOURCE_MAP\x10\x01\x12\x18\n" +
 	"\x14ZONE_SOURCE_INSTANCE\x10\x02\x12\x14\n" +
-	"\x10ZONE_SOURCE_NODE\x10\x03*\xa6\x02\n" +
+	"\x10ZONE_SOURCE_NODE\x10\x03*\xca\x02\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
@@ -2003,7 +2007,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"!QUARANTINE_CAUSE_MASTER_RESTARTED\x10\x04\x12#\n" +
 	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05\x12\x1d\n" +
 	"\x19QUARANTINE_CAUSE_REPAIRED\x10\x06\x12\x1e\n" +
-	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\aBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\a\x12\"\n" +
+	"\x1eQUARANTINE_CAUSE_REPLACED_DATA\x10\bBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_master_proto_rawDescOnce sync.Once
