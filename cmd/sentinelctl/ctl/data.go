@@ -136,7 +136,10 @@ replica and makes that replica the master. The replica must be able to connect t
 The master serves clients until the last step, but automatic failover is paused. If the master has
 no replica, it loads the file itself, and clients get errors meanwhile.
 
-If the command fails or is interrupted, it undoes its changes. If it is killed, use --cancel.`,
+If the command fails or is interrupted, it undoes its changes. If it is killed, use --cancel.
+
+After the switch, the command waits until a replica has the restored data. A timeout or an
+interruption of that wait undoes nothing, and causes only a warning.`,
 		Example: `  # Check the file and show what it would replace
   sentinelctl data restore mymaster dump.rdb --dry-run
 
@@ -185,6 +188,7 @@ If the command fails or is interrupted, it undoes its changes. If it is killed, 
 	f.StringVar(&r.BackupDir, "backup-dir", "", "save the present data in `DIR` (default: the directory of FILE)")
 	f.BoolVar(&r.SkipBackup, "skip-backup", false, "do not back up the present data; it is lost")
 	f.BoolVar(&r.DryRun, "dry-run", false, "run the checks without changing anything")
+	f.BoolVar(&r.NoWait, "no-wait", false, "do not wait until a replica has the restored data")
 	f.BoolVar(&cancel, "cancel", false, "undo a restore whose command was killed")
 	addYesFlag(cmd, &r.Yes)
 	addRedisFlags(cmd, &login)

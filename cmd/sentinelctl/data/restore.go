@@ -34,6 +34,8 @@ type Restore struct {
 	// BackupDir receives the backup of the present data. Empty means the directory of the file.
 	BackupDir               string
 	SkipBackup, DryRun, Yes bool
+	// NoWait skips the wait until a replica has the restored data.
+	NoWait bool
 }
 
 // restoreJSON is the JSON output of "data restore".
@@ -47,6 +49,8 @@ type restoreJSON struct {
 	// RestoredKeys is nil in a dry run. PreviousData is the path of the backup that undoes the restore.
 	RestoredKeys *int64 `json:"restored_keys"`
 	PreviousData string `json:"previous_data"`
+	// Replicated is true if the command has seen the restored data on a replica.
+	Replicated bool `json:"replicated"`
 }
 
 // Run replaces the data of the named master and its replicas with the RDB file at path.
@@ -80,6 +84,13 @@ func (r *Restore) Run(ctx context.Context, name, path string) error {
 	keys, err := restorer.Apply(ctx, p, l)
 	if err != nil {
 		return err
+	}
+	switch {
+	case p.isInPlace():
+	case r.NoWait:
+		restorer.warnAboutSingleCopy(p, "--no-wait is set")
+	default:
+		result.Replicated = restorer.AwaitReplica(ctx, p)
 	}
 	result.RestoredKeys, result.PreviousData = &keys, p.previousData
 	return r.Console.PrintLines(result,

@@ -9,7 +9,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
-	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -136,8 +135,8 @@ func (r *Restorer) completeSwitch(ctx context.Context, p *RestorePlan, replID st
 		return nil
 	}
 	if seen, err := p.target.info(ctx); err != nil {
-		return exit.Failedf("%s has become the master, but no longer responds: %v. A failover may return to the "+
-			"previous data; see sentinelctl status, and check the data", p.target, err)
+		return exit.Failedf("%s has become the master, but no longer responds: %v. It has the only copy of "+
+			"the restored data; see sentinelctl status, and check the data", p.target, err)
 	} else if seen.fields["master_replid2"] != replID {
 		return exit.Failedf("%s has become the master, but has restarted or resynced since it loaded the file; "+
 			"check its data, and see sentinelctl status", p.target)
@@ -161,7 +160,5 @@ func (r *Restorer) completeSwitch(ctx context.Context, p *RestorePlan, replID st
 	if err != nil {
 		r.Console.Noticef("warning: the old master %s still accepts writes; see sentinelctl status", old)
 	}
-	r.Console.Progressf("the other instances now resync; to check them, run: sentinelctl replicas %s",
-		text.Args(p.group.GetName()))
 	return nil
 }

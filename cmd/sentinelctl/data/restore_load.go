@@ -70,6 +70,7 @@ func (r *Restorer) load(ctx context.Context, p *RestorePlan, l Listener) (keys i
 	if err == nil && (!promoted.isMaster() || promoted.fields["master_replid2"] != l.ReplID()) {
 		err = exit.Failedf("%s no longer has the restored data", p.target)
 	}
+	p.promotedID = promoted.replID()
 	return loaded.keys, err
 }
 
@@ -77,7 +78,8 @@ func (r *Restorer) load(ctx context.Context, p *RestorePlan, l Listener) (keys i
 // of the backup, so the target would be quarantined after a crash. With repl-diskless-load, it even has the
 // previous data.
 func (r *Restorer) saveLoadedData(ctx context.Context, p *RestorePlan, loaded info, l Listener) error {
-	if loaded.number("aof_enabled") > 0 || p.target.setting(ctx, "save") == "" {
+	hasSavePoints := p.target.setting(ctx, "save") != ""
+	if loaded.number("aof_enabled") > 0 || !hasSavePoints && !keepsResyncFile(ctx, p.target) {
 		return nil
 	}
 	r.Console.Progressf("waiting for %s to save the data", p.target)
@@ -87,6 +89,8 @@ func (r *Restorer) saveLoadedData(ctx context.Context, p *RestorePlan, loaded in
 		return err
 	}
 	switch failed := saved.fields["rdb_last_bgsave_status"] == "err"; {
+	case failed && !hasSavePoints:
+		r.Console.Noticef("warning: %s cannot write its RDB file, so it may be quarantined after a crash", p.target)
 	case failed && !p.isInPlace():
 		return exit.Failedf("%s cannot write its RDB file, so it may reject writes as the master; "+
 			"see its log, or choose another replica with --to", p.target)
@@ -97,6 +101,13 @@ func (r *Restorer) saveLoadedData(ctx context.Context, p *RestorePlan, loaded in
 			"run BGSAVE on it after the restore", refusal, p.target)
 	}
 	return nil
+}
+
+// keepsResyncFile reports whether a full resync leaves an RDB file on an instance without persistence. That is the
+// default, so the result is true if the settings cannot be read.
+func keepsResyncFile(ctx context.Context, in instance) bool {
+	load := in.setting(ctx, "repl-diskless-load")
+	return load != "swapdb" && load != "flush-before-load" && in.setting(ctx, "rdb-del-sync-files") != "yes"
 }
 
 // identify returns the identity of the target, whose latest INFO is seen.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
@@ -51,6 +52,9 @@ type RestorePlan struct {
 	repointed bool
 	// promoted is set once the target has the restored data and the master role.
 	promoted bool
+	// promotedID is the target's replication ID from then on, and loadTime is how long it took to get the data.
+	promotedID string
+	loadTime   time.Duration
 }
 
 // isInPlace reports whether the master itself loads the file.
@@ -243,7 +247,7 @@ func (p *RestorePlan) checkInstance(ctx context.Context, in instance) error {
 	seen, err := in.info(ctx)
 	if err != nil && exit.Code(err, false, false) != exit.Forbidden && !isMaster && !in.is(p.target.at) {
 		p.warnf("%s is unreachable, so it was not checked. "+
-			"When it returns, it may be quarantined with the old data", in)
+			"When it returns, its data is replaced too", in)
 		return nil
 	}
 	if err != nil {
@@ -324,6 +328,18 @@ func (p *RestorePlan) warnAboutWrites(ctx context.Context) {
 	}
 	if p.strictModeNeedsTarget() {
 		p.warnf("writes fail during the restore, because sync-replication strict needs %s", p.target)
+	}
+	if m.GetOptions().GetSyncReplication() == "strict" {
+		p.warnf("after the switch, clients of the proxy get no replies until a replica has resynced, " +
+			"because sync-replication is strict")
+	}
+	if n := p.target.minReplicas(ctx); n > 0 {
+		p.warnf("writes fail after the switch, until the full resync of %s has finished, because "+
+			"min-replicas-to-write is %d on %s", text.Count(n, "replica"), n, p.target)
+	} else if seen, err := p.target.info(ctx); err == nil && seen.fields["min_slaves_good_slaves"] != "" {
+		// Without CONFIG GET, INFO still shows that the setting is in effect.
+		p.warnf("writes fail after the switch, until enough replicas have resynced, because "+
+			"min-replicas-to-write is set on %s", p.target)
 	}
 	configured := p.master()
 	if m.GetOptions().GetFence() {

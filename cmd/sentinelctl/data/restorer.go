@@ -77,17 +77,17 @@ func (r *Restorer) replaceData(ctx context.Context, p *RestorePlan, l Listener) 
 		return 0, err
 	}
 	r.Console.Progressf("paused automatic failover")
+	began := r.Clock.Now()
 	if keys, err = r.load(ctx, p, l); err != nil {
 		return 0, err
 	}
-	p.promoted = true
+	p.promoted, p.loadTime = true, r.since(began)
 	r.Console.Progressf("making %s the master", p.target)
 	return keys, r.changeGroup(ctx, name, func(m *sentinelv1.Master) error {
 		if m.GetPause() == nil && m.GetEpoch() > p.group.GetEpoch() && p.target.is(m.GetAddress()) {
 			return nil // The outcome of an earlier attempt was unknown.
 		}
-		// The switch permits the other instances to resync, unless they have the new master's committed
-		// replication ID. With an outdated ID, they would be quarantined instead.
+		// The cluster identifies the restored data by the replication IDs that it has committed for the target.
 		seen := render.InstanceAt(m, p.target.at).GetReplId2()
 		if m.GetPause().GetReason() == reason {
 			if now, err := p.target.info(ctx); err != nil || now.fields["master_replid2"] != l.ReplID() {
