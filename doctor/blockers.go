@@ -134,6 +134,9 @@ func adviseOnBlocker(f *Finding, rep *reporter, w MasterView, b failover.Blocker
 	switch m := w.Master; {
 	case b.Code == failover.BlockMasterRole:
 		f.Effect = effectNoWrites
+		if !w.replicaWithReplacedData().IsZero() {
+			adviseOnLostRestore(f, w)
+		}
 	case b.Code == failover.BlockCrossZone:
 		adviseOnManualFailover(f, w, w.Ready.ManualChoice)
 	case b.Code == failover.BlockUnverified && w.Ready.NeedsManualAppointment:

@@ -114,6 +114,8 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 	case has(failover.BlockUnverified):
 		f.setAdvice("start Redis on "+m.Address.String()+". If it is permanently gone, remove the group and monitor "+
 			"the instance that is now the master", rep.expand(m.Address, "{redis-cli} PING"))
+	case noSuccessor && !w.replicaWithReplacedData().IsZero():
+		adviseOnLostRestore(f, w)
 	case has(failover.BlockCrossZone):
 		adviseOnManualFailover(f, w, w.Ready.ManualChoice)
 	case has(failover.BlockWaiting) && w.awaitsIndefinitely():

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -28,7 +27,6 @@ func restoreHint(m *raftfsm.Master, failovers []*raftfsm.Failover) string {
 	if !slices.ContainsFunc(failovers, func(f *raftfsm.Failover) bool { return f.LostRunID != "" }) {
 		return ""
 	}
-	return fmt.Sprintf(". If you were restoring a backup, the failover undid the restore. To restore on purpose, "+
-		"run sentinelctl pause %[1]s, restart the current master %[2]s with the backup file, "+
-		"wait until the replicas have resynced, and run sentinelctl resume %[1]s", text.Args(m.Name), m.Address)
+	return ". If you were restoring a backup, the failover undid the restore. To replace all data on purpose, " +
+		"run sentinelctl data restore " + text.Args(m.Name, "FILE")
 }

@@ -32,8 +32,7 @@ func TestReplacedRestartExplainsHowToRestore(t *testing.T) {
 				t.Errorf("%s: got %+v, want a warning that leaves the cluster healthy", c.name, found)
 			}
 		}
-		hint := strings.Contains(shown, "sentinelctl pause m, restart the current master r1:6379") &&
-			strings.HasSuffix(shown, "sentinelctl resume m")
+		hint := strings.HasSuffix(shown, "sentinelctl data restore m FILE")
 		if strings.Contains(shown, "older data") != c.older || hint != c.hint {
 			t.Errorf("%s: got %q; want older data: %t, restore steps: %t", c.name, shown, c.older, c.hint)
 		}

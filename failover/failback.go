@@ -70,11 +70,11 @@ func failBack(v observed.View) steps.Step {
 }
 
 // hasWaivedResync reports whether a resync that an operator has accepted is in progress, as after a data restore.
-// A switchover would void that decision, and the replica would be quarantined.
+// A switchover would interrupt the resync, and without its waiver, the replica would be quarantined.
 func hasWaivedResync(v observed.View) bool {
 	return slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 		i, _ := v.Info(in.Addr)
-		return in.Waiver != raftfsm.WaiverNone && i != nil &&
+		return (in.Waiver != raftfsm.WaiverNone || in.PredatesRestore) && i != nil &&
 			(i.SyncInProgress || candidates.AwaitsFullResync(v, in.Addr))
 	})
 }

@@ -66,6 +66,7 @@ type exposure struct {
 
 // updateLedger records what has happened since the last round of replication.
 func (c *cluster) updateLedger() {
+	c.recordUndoneRestore()
 	l, m := &c.ledger, c.master()
 	head := c.server(m.Address)
 	if l.master != nil && l.master != head {
@@ -260,6 +261,7 @@ func (c *cluster) hasQuarantinedCopy(r *redis) bool {
 // checkPromotion fails if r is about to replace a master that has more data, either in a switchover or after
 // a restart.
 func (c *cluster) checkPromotion(r *redis) {
+	c.checkRestoreStays(r)
 	f := c.master().Failover
 	if f == nil || f.To != r.addr || r.role == raftfsm.RoleMaster {
 		return
@@ -276,10 +278,13 @@ func (c *cluster) checkPromotion(r *redis) {
 	}
 }
 
-// checkProposal checks a command that begins or ends a quarantine, before it is applied.
+// checkProposal checks a command that adopts a master, or begins or ends a quarantine, before it is applied.
 func (c *cluster) checkProposal(command *raftlogv1.Command) {
 	if q := command.GetQuarantine(); q != nil && c.ledger.ordinary {
 		c.t.Fatalf("%s is quarantined, although nothing unusual has happened", raftfsm.AddrOf(q.GetInstance()))
+	}
+	if adopt := command.GetAdopt(); adopt != nil {
+		c.checkRestoreStays(c.server(raftfsm.AddrOf(adopt.GetAddress())))
 	}
 	end := command.GetEndQuarantine()
 	if end.GetReason() == raftfsm.EndKeysExpired || end.GetReason() == raftfsm.EndWritesSaved {

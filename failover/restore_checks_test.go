@@ -16,6 +16,8 @@ type restoreRecord struct {
 	finishedEpoch uint64
 	// replaced has the writes that were made before the restore finished.
 	replaced map[string]origin
+	// undone is set once a master has served the replaced data, because an operator chose it or the master loaded it.
+	undone bool
 }
 
 // recordFinishedRestore makes the checks protect the restored data of the new master in place of the old data.
@@ -25,6 +27,61 @@ func (c *cluster) recordFinishedRestore(master *redis) {
 	c.ledger.writes[last.file] = origin{by: master, at: c.now, announced: true}
 	c.lastMembers = nil
 	c.restartPromise()
+}
+
+// restoreInEffect returns the last finished restore, or nil if there is none or it has been undone.
+func (c *cluster) restoreInEffect() *restoreRecord {
+	if c.master().LastRestore == (raftfsm.DataRestore{}) { // The group may have been removed, or its level is too low.
+		return nil
+	}
+	for i, x := range slices.Backward(c.ledger.restores) {
+		if x.undone {
+			break
+		}
+		if x.finishedEpoch != 0 {
+			return &c.ledger.restores[i]
+		}
+	}
+	return nil
+}
+
+// hasReplacedData reports whether the data of r began before the restore that is in effect.
+func (c *cluster) hasReplacedData(r *redis) bool {
+	x := c.restoreInEffect()
+	if x == nil || len(r.writes) == 0 || r.writes[0] == x.file {
+		return false
+	}
+	_, replaced := x.replaced[r.writes[0]]
+	return replaced
+}
+
+// recordUndoneRestore ends the protection of a restore whose replaced data is being served.
+func (c *cluster) recordUndoneRestore() {
+	if head := c.server(c.master().Address); head.up && head.role == raftfsm.RoleMaster && c.hasReplacedData(head) {
+		c.restoreInEffect().undone = true
+	}
+}
+
+// checkRestoreStays fails if the cluster is about to make r the master automatically, although r has replaced data.
+func (c *cluster) checkRestoreStays(r *redis) {
+	f := c.master().LatestFailover()
+	forced := f != nil && f.To == r.addr && f.Kind == raftfsm.KindForced
+	if c.hasReplacedData(r) && !forced && !c.overruled {
+		c.t.Fatalf("%s has the data that a restore replaced, but becomes the master automatically", r.addr)
+	}
+}
+
+// acceptReplacedData applies if the master has failed after a restore, and only the replaced data is available.
+func acceptReplacedData(c *cluster) string {
+	head := c.server(c.master().Address)
+	hasNewer := func(r *redis) bool { return !c.hasReplacedData(r) }
+	if c.majorityReaches(head) && head.role == raftfsm.RoleMaster || slices.ContainsFunc(c.promotable(), hasNewer) {
+		return ""
+	}
+	if c.majorityReaches(head) && c.hasReplacedData(head) {
+		return head.name + " is manually promoted"
+	}
+	return c.forceBest(slices.DeleteFunc(slices.Concat(c.promotable(), c.formerMasters()), hasNewer))
 }
 
 // isObsoleteAfterRestore reports whether a write was replaced with a file that the master has, or is the file

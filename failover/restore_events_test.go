@@ -26,6 +26,7 @@ var restoreEvents = []event{
 	{form("the restore promotes its replica"), func(c *cluster, _ eventArgs) {
 		c.restore.run.runPastRequest(promotionRequest)
 	}},
+	{form("the restore will wait for a replica"), func(c *cluster, _ eventArgs) { c.restore.waits = true }},
 	{form(eitherCommand + " finishes"), func(_ *cluster, w eventArgs) { w.process(0).finish() }},
 	{form("an operator cancels the restore"), func(c *cluster, _ eventArgs) { c.startCancellation().finish() }},
 	{form("an operator cancels the restore, but that command is killed"), func(c *cluster, _ eventArgs) {

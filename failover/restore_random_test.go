@@ -2,6 +2,7 @@ package failover_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 )
 
@@ -29,6 +30,22 @@ func (d dice) withRestore(events []string, first int) ([]string, int) {
 		at++
 	}
 	return events, at
+}
+
+// withFaultAfterRestore begins some schedules with an undisturbed restore, and a fault just after its success.
+func withFaultAfterRestore(s schedule, seed uint64) schedule {
+	d := dice{Rand: rand.New(rand.NewPCG(seed, 100))}
+	if s.ordinary || d.IntN(300) >= *restores {
+		return s
+	}
+	events := []string{"an operator begins to restore " + d.pick("20", "1000") + " keys on B"}
+	if d.IntN(4) == 0 {
+		events = append(events, "the restore will wait for a replica")
+	}
+	events = append(events, "the restore finishes", d.pick("1s later", "6s later", "B receives 5 writes"),
+		d.pick("B crashes", "B restarts", "B hangs", "A restarts", "all instances crash"))
+	s.events = append(events, s.events...)
+	return s
 }
 
 // restoreInStages draws a restore that stops only between its stages. Half of them are killed or canceled.

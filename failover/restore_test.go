@@ -19,6 +19,8 @@ import (
 type restoreCommands struct {
 	run, cancellation *process
 	listener          *fileListener
+	// waits is false if the restore runs with --no-wait.
+	waits bool
 }
 
 func (p *process) restorer() *ctldata.Restorer {
@@ -32,7 +34,7 @@ func (c *cluster) startRestore(target *redis, keys int64) *process {
 	request := ctldata.RestoreRequest{Master: "m", To: message.Address(target.addr), File: ctldata.FileInfo{
 		Path: file, Summary: rdbfile.Summary{Format: formatOfRedis6},
 	}}
-	c.restore.listener = newFileListener(file, keys)
+	c.restore.listener, c.restore.waits = newFileListener(file, keys), false
 	c.restore.run = c.spawn("the restore", func(ctx context.Context, p *process) error {
 		restorer := p.restorer()
 		plan, err := restorer.Plan(ctx, request)
@@ -44,7 +46,9 @@ func (c *cluster) startRestore(target *redis, keys int64) *process {
 			old = head.data // The operator has chosen to overwrite the writes that only the replica has.
 		}
 		c.ledger.restores = append(c.ledger.restores, restoreRecord{old: old, file: file})
-		_, err = restorer.Apply(ctx, plan, c.restore.listener)
+		if _, err = restorer.Apply(ctx, plan, c.restore.listener); err == nil && c.restore.waits {
+			restorer.AwaitReplica(ctx, plan)
+		}
 		return err
 	})
 	return c.restore.run

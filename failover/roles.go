@@ -297,7 +297,8 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 			For: v.ProbePeriod(),
 		}
 	}
-	if len(masters) > 0 && (!m.Enforce || lineage.EmptyWhileOthersHaveKeys(v, m.Address, master)) {
+	lostChosenData := lineage.EmptyWhileOthersHaveKeys(v, m.Address, master) || lineage.WouldUndoRestore(v, m.Address)
+	if len(masters) > 0 && (!m.Enforce || lostChosenData) {
 		return topology.HoldIfFresh(v, masters,
 			fmt.Sprintf("%s, and the recorded master %s reports that it is a replica",
 				describeUnadopted(v, masters), m.Address))
@@ -359,18 +360,21 @@ func describeUnadopted(v observed.View, masters []raftfsm.Addr) string {
 
 // awaitsDemotion reports whether the second master at address a is left over from a failover, and
 // no operator has failed back to it. That requires that the committed master, whose INFO is master,
-// replicates from a member other than a and does not have the history of a.
+// replicates from a member other than a and does not have the history of a. After a data restore, a safe
+// restart of the committed master counts too.
 func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	i, _ := v.Info(a)
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	_, member := v.Master.Instance(at)
-	return member && at != a && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
+	targetsOther := member && at != a || master.ReplicatesFromUnusedAddr() && lineage.WouldUndoRestore(v, a)
+	return targetsOther && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
 }
 
 // handleSwappedRoles returns the step for a restart that has swapped the roles: as their
 // configuration files dictate, the committed master now replicates from another member that has the
-// master role. That member is adopted once the resync has finished, unless it is empty, in which
-// case the committed master is promoted again. The result is nil if this is not the situation, or if
+// master role. That member is adopted once the resync has finished, unless it is empty or has replaced
+// data, in which case the committed master is promoted again.
+// The result is nil if this is not the situation, or if
 // [adoptionNeedsOperator].
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
@@ -384,6 +388,12 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 	case !fresh:
 		return steps.Measure{
 			Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod(),
+		}
+	case lineage.WouldUndoRestore(v, v.Master.Address):
+		return nil
+	case lineage.WouldUndoRestore(v, at) && candidates.ReappointRelation(v, master) != lineage.None:
+		return steps.Reappoint{
+			Reason: fmt.Sprintf("it was restarted as a replica of %s, which has the data that a restore replaced", at),
 		}
 	case lineage.EmptyWhileOthersHaveKeys(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}

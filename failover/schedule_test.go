@@ -42,6 +42,7 @@ func TestSchedules(t *testing.T) {
 				}
 				s := withUsers(withInterruptions(random(*seed+n), *seed+n), *seed+n)
 				s = withBlockedMaster(s, *seed+n)
+				s = withFaultAfterRestore(s, *seed+n)
 				s = withConfigRewrite(s, *seed+n)
 				_, f := s.play()
 				if f == nil {

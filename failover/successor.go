@@ -19,12 +19,12 @@ func adoptableSuccessor(v observed.View) (raftfsm.Addr, bool) {
 		lineage.SyncAllowsAdoption(v, successor) && !isUnadoptableAfterRestart(v, successor)
 }
 
-// adoptionNeedsOperator reports whether cross-zone-failover or replica-priority forbids adopting the instance at a
-// unless an operator has promoted it.
+// adoptionNeedsOperator reports whether cross-zone-failover, replica-priority or a data restore forbids adopting the
+// instance at a unless an operator has promoted it.
 func adoptionNeedsOperator(v observed.View, a raftfsm.Addr) bool {
 	in, _ := v.Master.Instance(a)
 	i, _ := v.Info(a)
-	return v.Master.NeedsManualFailover(a) || candidates.PriorityOf(in, i) == 0
+	return v.Master.NeedsManualFailover(a) || candidates.PriorityOf(in, i) == 0 || lineage.WouldUndoRestore(v, a)
 }
 
 // isUnadoptableAfterRestart reports whether an instance that only an operator may promote has the

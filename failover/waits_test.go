@@ -40,6 +40,7 @@ var operatorWaits = []operatorWait{
 		[]string{"master_down", "failover_blocked", "sync_master_restarted"},
 		forceFailover,
 	},
+	{"only replaced data", []string{"master_down", "failover_blocked"}, acceptReplacedData},
 	{"strict without a second copy", []string{"sync_strict_no_member"}, relaxStrictMode},
 }
 
@@ -280,7 +281,7 @@ func (c *cluster) canPromoteAutomatically() bool {
 	needsMember := m.Sync != nil && (!demoted || len(m.Sync.Members()) > 0)
 	return slices.ContainsFunc(c.promotable(), func(r *redis) bool {
 		switch {
-		case manual && c.remoteHasMore(r):
+		case manual && c.remoteHasMore(r), c.hasReplacedData(r):
 			return false
 		case r == head:
 			return !needsMember

@@ -93,7 +93,7 @@ func DropsOnlyShortTail(v observed.View, replica raftfsm.Addr) bool {
 // observedDroppedWrites is [DroppedWrites] on the assumption that the master failed when this node lost it.
 func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	o, _ := v.Observe(replica)
-	if o.Info == nil {
+	if o.Info == nil || lineage.WouldUndoRestore(v, replica) {
 		return raftfsm.Dropped{}
 	}
 	missing, known := MissingWrites(v, replica)

@@ -54,7 +54,12 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	code, detail = checkData(v, in, i)
 	exclusion := raftfsm.ExclusionOf(in.Addr, v.Master.Address, PriorityOf(in, i))
+	replaced := lineage.MayHaveReplacedData(v, in, i)
 	switch {
+	case replaced && (code == RejectSyncing || code == RejectLoading):
+		return code, detail
+	case replaced:
+		return RejectHistory, lineage.ReplacedDataReason
 	case code != "" && lineage.FallbackRelation(v, in, i) == lineage.None:
 		return code, detail
 	case lineage.HasNoneOfLostData(v, in.Addr):

@@ -35,7 +35,8 @@ var ReappointReasons = map[lineage.Relation]string{
 func ReappointRelation(v observed.View, master *detector.Info) lineage.Relation {
 	excluded := !v.Master.MayEverPromote(v.Master.Address, master.Priority)
 	switch {
-	case lineage.HasOutsideData(v, v.Master.Address, master), v.Master.Unverified && excluded:
+	case lineage.HasOutsideData(v, v.Master.Address, master), v.Master.Unverified && excluded,
+		lineage.HasReplacedData(v, v.MasterRecord(), master):
 		return lineage.None
 	case lineage.HasAllData(v, master):
 		return lineage.Current
@@ -50,6 +51,9 @@ func ReappointRelation(v observed.View, master *detector.Info) lineage.Relation 
 func ReappointObstacle(v observed.View, master *detector.Info) string {
 	if _, is := lineage.OutsideMaster(v, v.Master.Address, master); is {
 		return fmt.Sprintf("its data comes from a master outside group %s", v.Master.Name)
+	}
+	if lineage.HasReplacedData(v, v.MasterRecord(), master) {
+		return lineage.ReplacedDataReason
 	}
 	if v.Master.Unverified && !v.Master.MayEverPromote(v.Master.Address, master.Priority) {
 		return "its replica-priority is 0"

@@ -29,6 +29,9 @@ type Evidence struct {
 	MasterEmpty bool
 	// Guessed is set if the master was chosen by key count, and the instance has not synced since.
 	Guessed bool
+	// PredatesRestore is set if the instance has the data that a restore replaced. MasterRestored is then set if the
+	// master still has the restored data.
+	PredatesRestore, MasterRestored bool
 	// InSyncSet is set if the instance has every write that synchronous mode has acknowledged.
 	InSyncSet bool
 	// KeysFromAOF counts the keys that the instance has loaded from its AOF, if it is the master that a
@@ -72,8 +75,9 @@ const (
 
 // Decide returns the first reason that allows a resync to discard the data of an instance, or [None].
 func Decide(e Evidence) Reason {
+	masterChosen := e.Waiver == raftfsm.WaiverMasterChosen || e.PredatesRestore && e.MasterRestored
 	switch {
-	case e.Waiver == raftfsm.WaiverDiscarded, e.Waiver == raftfsm.WaiverMasterChosen && !e.MasterEmpty:
+	case e.Waiver == raftfsm.WaiverDiscarded, masterChosen && !e.MasterEmpty:
 		return OperatorDecided
 	case e.wasRepaired():
 		return None
@@ -81,7 +85,7 @@ func Decide(e Evidence) Reason {
 		return NothingToLose
 	case e.SavedElsewhere:
 		return SavedElsewhere
-	case e.Guessed || e.MasterEmpty: // only proof counts
+	case e.Guessed || e.MasterEmpty || e.PredatesRestore: // only proof counts
 		return None
 	case e.isAcceptedTail():
 		return AcceptedTail

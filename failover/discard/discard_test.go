@@ -59,6 +59,7 @@ func TestCausesOfAQuarantine(t *testing.T) {
 		"tail of 11 s":         {func(e *Evidence) { failover(e, 11*time.Second) }, raftfsm.QuarantineDroppedWrites},
 		"tail with many keys":  {func(e *Evidence) { failover(e, 0); e.Data.Keys = 1100 }, raftfsm.QuarantineMoreKeys},
 		"guess":                {func(e *Evidence) { e.Guessed, e.Data.Keys = true, 1 }, raftfsm.QuarantineGuessedMaster},
+		"lost restore":         {func(e *Evidence) { e.PredatesRestore = true }, raftfsm.QuarantineReplacedData},
 		"ten times the size":   {func(e *Evidence) { e.Data.Size *= 10 }, raftfsm.QuarantineMoreData},
 		"function library":     {func(e *Evidence) { e.Data.Libraries = 1 }, raftfsm.QuarantineMoreData},
 		"master started empty": {func(e *Evidence) { e.Data.Keys, e.Baseline.Keys.Total = 1, 0 }, raftfsm.QuarantineMoreKeys},

@@ -23,8 +23,14 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),
 		InSyncSet: IsIntactMember(v, in.Addr, i),
 	}
+	if HasReplacedData(v, in, i) {
+		e.PredatesRestore, e.MasterRestored = true, masterHasRestoredData(v)
+	}
 	if e.Replaced {
 		e.Dropped = c.successor.Dropped
+	}
+	if !e.PredatesRestore && undidRestore(v, c) {
+		e.Position, e.Dropped = discard.Ahead, raftfsm.Dropped{}
 	}
 	reloaded, inherited := c.successor.Estimated && !e.Replaced, c.outcome.includesBase() && c.own == noWrites
 	if c.successor.Keys.Total > 0 && (reloaded || inherited) {

@@ -142,7 +142,8 @@ func WasRestarted(v observed.View) bool {
 func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
 	bothEmpty := !i.HasData() && master.Start.Keys.Total == 0
-	if i.Loading || bothEmpty || in.Waiver == raftfsm.WaiverDiscarded || HasResynced(v, i) {
+	unwanted := in.Waiver == raftfsm.WaiverDiscarded || MayHaveReplacedData(v, in, i)
+	if i.Loading || bothEmpty || unwanted || HasResynced(v, i) {
 		return false
 	}
 	if master.Info.Role != raftfsm.RoleMaster {

@@ -28,7 +28,7 @@ func PromotedSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	if len(masters) != 1 || !IsPromoted(v, masters[0]) || isFormerMaster(v, masters[0]) {
 		return raftfsm.Addr{}, false
 	}
-	return masters[0], true
+	return masters[0], !WouldUndoRestore(v, masters[0])
 }
 
 // IsPromoted reports whether a fresh INFO shows that an instance is a master whose history branches
@@ -101,12 +101,14 @@ func isFormerMaster(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// LeftByFailover reports whether a second master is the result of this cluster's own failovers.
+// LeftByFailover reports whether a second master is the result of this cluster's own failovers or restores.
 // That is the case for an old master that has not rejoined the group, and for an abandoned
 // candidate. The evidence is the instance's replication IDs, because the roles in the state are
 // transient.
 func LeftByFailover(v observed.View, a raftfsm.Addr) bool {
-	return ReplacedAsMaster(v, a) || isAbandonedCandidate(v, a)
+	in, _ := v.Master.Instance(a)
+	i, _ := v.Info(a)
+	return ReplacedAsMaster(v, a) || isAbandonedCandidate(v, a) || HasReplacedData(v, in, i)
 }
 
 // ReplacedAsMaster reports whether a failover replaced an instance as the master, and the instance
@@ -230,7 +232,7 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 		i, fresh := v.Info(in.Addr)
 		neverConnected := i != nil && !i.MasterLinkUp && i.MasterLinkDown < 0
 		emptySinceStart := neverConnected && i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i)
-		if IsForeign(v, in, i) || emptySinceStart {
+		if IsForeign(v, in, i) || emptySinceStart || HasReplacedData(v, in, i) {
 			continue
 		}
 		if i == nil || !fresh || !own.HasAllOf(i.History()) {
@@ -245,7 +247,7 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 func wasLastSeenAhead(v observed.View, in raftfsm.Instance, master *detector.Info) bool {
 	o, _ := v.Observe(in.Addr)
 	switch {
-	case o.Info == nil:
+	case o.Info == nil, HasReplacedData(v, in, o.Info):
 		return false
 	case o.Info.History().SameHistory(master.History()):
 		return o.Info.Offset > master.Offset

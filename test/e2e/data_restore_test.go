@@ -275,8 +275,8 @@ func (c *restoreCase) restoreWithoutFailedWrites(client *redis.Client) {
 	c.configure(c.target, "key-load-delay", "200000") // Many writes fall into the load.
 	r := c.startRestore(c.file, "--to", c.target.At).expectExit(exit.OK)
 	w.Stop()
-	if strings.Contains(r.stderr.String(), "warning") {
-		c.t.Errorf("want no warning in:\n%s", &r.stderr)
+	if out := r.stderr.String(); strings.Count(out, "warning") > strings.Count(out, "warning: after the switch") {
+		c.t.Errorf("want no warning about the time before the switch in:\n%s", &r.stderr)
 	}
 	c.checkNoFailureBeforeSwitch(failure)
 }

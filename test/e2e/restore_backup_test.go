@@ -13,7 +13,7 @@ import (
 )
 
 // TestStatusExplainsAnUndoneRestore restarts the master with a backup and without a pause, so the
-// master is replaced. It then follows the steps that status prints, which must restore the backup.
+// master is replaced. It then repeats the restart during a pause, which must restore the backup.
 func TestStatusExplainsAnUndoneRestore(t *testing.T) {
 	tier.Extended(t)
 	o := groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second}
@@ -57,9 +57,7 @@ func restoreTwice(s *group, cause string) {
 	waitVersion("latest")
 	out := strings.Join(strings.Fields(s.ctl(s.leader(), 0, "status", "--wait", "healthy")), " ")
 	s.t.Log(out)
-	for _, want := range []string{
-		cause, "sentinelctl pause " + s.Name, "restart the current master " + second.At, "sentinelctl resume " + s.Name,
-	} {
+	for _, want := range []string{cause, "sentinelctl data restore " + s.Name} {
 		if !strings.Contains(out, want) {
 			s.t.Fatalf("want %q in the status: %s", want, out)
 		}

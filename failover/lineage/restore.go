@@ -1,0 +1,78 @@
+package lineage
+
+import (
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// After a data restore, the other instances have the replaced data until they have resynced, and their files may
+// have it for much longer. Promoting such an instance would undo the restore.
+
+// ReplacedDataReason explains why an instance for which [MayHaveReplacedData] is true is not promoted.
+const ReplacedDataReason = "it has the data that a restore replaced"
+
+// HasReplacedData reports whether the instance with the INFO i has data from before the last restore. It is false
+// for an instance that has been promoted since, because only an operator can have chosen that data.
+func HasReplacedData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	restore := v.Master.LastRestore
+	if restore == (raftfsm.DataRestore{}) || i == nil {
+		return false
+	}
+	l := masterBranches(v)
+	earlier := l.before(restore)
+	o, _ := v.Observe(in.Addr)
+	if s := o.WithInfo(i, o.InfoAt).Start; s.Promoted && s.Loaded.ReplID == i.ReplID && !l.includesID(i.ReplID) {
+		return false
+	}
+	for _, id := range []string{i.ReplID, i.ReplID2} {
+		switch {
+		case restore.Began(id), l.index(id, len(l)) >= len(earlier):
+			return false
+		case earlier.includesID(id):
+			return true
+		}
+	}
+	return in.PredatesRestore
+}
+
+// MayHaveReplacedData is [HasReplacedData], and is also true for a replica that has resynced from the restored master,
+// but restarted before it was seen to have rewritten its AOF.
+func MayHaveReplacedData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	restore := v.Master.LastRestore
+	if i != nil && i.AOF && in.Addr != v.Master.Address && restore.Began(in.SyncedReplID) &&
+		in.KeptReplID != in.SyncedReplID {
+		o, _ := v.Observe(in.Addr)
+		return !o.WithInfo(i, o.InfoAt).Start.Promoted && !masterBranches(v).includesID(i.ReplID)
+	}
+	return HasReplacedData(v, in, i)
+}
+
+// before returns the branches from before a restore.
+func (l branches) before(restore raftfsm.DataRestore) branches {
+	return l[:l.index(restore.ReplacedReplID, len(l))+1]
+}
+
+// undidRestore reports whether the instance of c has the restored data, and the master has gone back to the replaced
+// data.
+func undidRestore(v observed.View, c Comparison) bool {
+	restore := v.Master.LastRestore
+	return restore.Began(c.base.ReplID) && masterBranches(v).before(restore).includesID(c.successor.Parent.ReplID)
+}
+
+// masterHasRestoredData reports whether the master's data descends from the file of the last restore.
+func masterHasRestoredData(v observed.View) bool {
+	restore, l := v.Master.LastRestore, masterBranches(v)
+	return slices.ContainsFunc(l.ancestry(), func(n int) bool {
+		return restore.Began(l[n].ReplID) || restore.Began(l[n].Parent.ReplID) && l[n].Parent.Offset >= 0
+	})
+}
+
+// WouldUndoRestore is [MayHaveReplacedData] for the last INFO of the instance at a.
+func WouldUndoRestore(v observed.View, a raftfsm.Addr) bool {
+	in, _ := v.Master.Instance(a)
+	o, _ := v.Observe(a)
+	return MayHaveReplacedData(v, in, o.Info)
+}
