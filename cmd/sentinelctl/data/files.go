@@ -2,6 +2,7 @@ package data
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ type FileInfo struct {
 	rdbfile.Summary
 	// Manifest is nil for a file from another tool.
 	Manifest *Manifest
+	// Needs is set only for a file without a manifest, and may be incomplete.
+	Needs rdbfile.Needs
 }
 
 // verifiedFile is an open RDB file that has passed all checks that need no server.
@@ -64,7 +67,15 @@ func (f *verifiedFile) verify(c *console.Console) error {
 			f.Name(),
 		)
 	}
-	if f.Manifest == nil && !f.HasChecksum {
+	if f.Manifest != nil {
+		return nil
+	}
+	scanned := &progress{console: c, verb: "scanned", total: f.Size}
+	f.Needs, _ = rdbfile.Scan(io.TeeReader(io.NewSectionReader(f, 0, f.Size), scanned))
+	if f.PredatesChecksums() {
+		c.Noticef("warning: %s has RDB format %d, which has no checksum, so corruption cannot be detected",
+			f.Name(), f.Format)
+	} else if !f.HasChecksum {
 		c.Noticef("warning: %s has neither a checksum nor a manifest, so corruption cannot be detected", f.Name())
 	}
 	return nil
@@ -100,13 +111,17 @@ func Verify(c *console.Console, path string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
+	if f.IsAOFBase {
+		c.Noticef("warning: %s", rdbfile.AOFBaseWarning)
+	}
 	document := struct {
 		Path        string    `json:"path"`
 		Format      int       `json:"rdb_format"`
 		Size        int64     `json:"size_bytes"`
 		SHA256      string    `json:"sha256"`
 		HasChecksum bool      `json:"has_checksum"`
+		IsAOFBase   bool      `json:"aof_base"`
 		Manifest    *Manifest `json:"manifest"`
-	}{path, f.Format, f.Size, f.SHA256, f.HasChecksum, f.Manifest}
+	}{path, f.Format, f.Size, f.SHA256, f.HasChecksum, f.IsAOFBase, f.Manifest}
 	return c.PrintLines(document, path+" is intact: "+f.describe())
 }

@@ -23,6 +23,8 @@ const (
 	unresponsiveLimit = 5 * time.Minute
 )
 
+var errFailedWhileLoading = errors.New("failed while it was loading the file")
+
 // load makes the target replicate from the listener until it has the file's data, and then promotes
 // it. It returns the number of keys.
 func (r *Restorer) load(ctx context.Context, p *RestorePlan, l Listener) (keys int64, err error) {
@@ -50,6 +52,7 @@ func (r *Restorer) load(ctx context.Context, p *RestorePlan, l Listener) (keys i
 	r.Console.Progressf("waiting for %s to load the file", p.target)
 	loaded, err := r.awaitLoad(ctx, p.target, before.fields["run_id"], l)
 	if err != nil {
+		p.failedWhileLoading = errors.Is(err, errFailedWhileLoading) && ctx.Err() == nil
 		return 0, err
 	}
 	if err := p.checkKeyCount(loaded.keys); err != nil {
@@ -150,7 +153,7 @@ func (r *Restorer) awaitLoad(ctx context.Context, target instance, runID string,
 			if isTimeout(err) && r.since(respondedAt) < unresponsiveLimit {
 				return poll.NotYet("%s is busy", target)
 			}
-			return exit.Failedf("%s failed while it was loading the file: %v; see its log", target, err)
+			return exit.Failedf("%s %w: %v; see its log", target, errFailedWhileLoading, err)
 		}
 		respondedAt = r.Clock.Now()
 		switch {

@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rdbfile"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -50,6 +51,8 @@ type RestorePlan struct {
 	begun bool
 	// repointed is set before REPLICAOF points the target to the listener.
 	repointed bool
+	// failedWhileLoading is set if the target stopped responding after it had received the file.
+	failedWhileLoading bool
 	// promoted is set once the target has the restored data and the master role.
 	promoted bool
 	// promotedID is the target's replication ID from then on, and loadTime is how long it took to get the data.
@@ -294,22 +297,33 @@ func whyNotLoadable(f FileInfo, server info, databases int) string {
 		return fmt.Sprintf("the data used %s of memory, but maxmemory is %s. Raise maxmemory first",
 			render.Bytes(f.UsedMemory), render.Bytes(limit))
 	}
-	if f.Manifest == nil {
-		return ""
+	if missing := f.Needs.MissingTypes(server.modules); len(missing) > 0 {
+		return "no loaded module provides these data types: " + strings.Join(missing, ", ") +
+			". Load their modules on every instance first"
 	}
-	if missing := release.MissingModules(f.Manifest.Modules, server.modules); len(missing) > 0 {
-		return "the backup's server had modules that are not loaded: " + strings.Join(missing, ", ")
+	needed := f.Needs.Databases
+	if m := f.Manifest; m != nil {
+		if missing := release.MissingModules(m.Modules, server.modules); len(missing) > 0 {
+			return "the backup's server had modules that are not loaded: " + strings.Join(missing, ", ")
+		}
+		needed = uint64(m.Databases)
 	}
-	if databases > 0 && databases < f.Manifest.Databases {
-		return fmt.Sprintf("the backup needs %d databases, but the instance has %d", f.Manifest.Databases, databases)
+	if databases > 0 && uint64(databases) < needed {
+		return fmt.Sprintf("the backup needs %d databases, but the instance has %d", needed, databases)
 	}
 	return ""
 }
 
 func (p *RestorePlan) warnAboutFile() {
+	if p.file.IsAOFBase {
+		p.warnf("%s", rdbfile.AOFBaseWarning)
+	}
+	if types := p.file.Needs.ModuleTypes; len(types) > 0 {
+		p.warnf("every instance needs the modules for these data types: %s", strings.Join(types, ", "))
+	}
 	switch m := p.file.Manifest; {
 	case m == nil:
-		p.warnf("the file has no manifest, so its modules and databases were not checked. "+
+		p.warnf("the file has no manifest, so its modules and databases were not fully checked. "+
 			"If %s is missing one of them, it exits", p.target)
 	case m.Master != p.group.GetName():
 		p.warnf("the backup is from another master, %s", m.Master)

@@ -52,6 +52,29 @@ func (reason leftToCluster) Error() string {
 // recoverFrom undoes a restore that failed with cause, even if ctx is canceled. It returns the error
 // to report, or nil if the restore turns out to have finished.
 func (r *Restorer) recoverFrom(ctx context.Context, p *RestorePlan, l Listener, cause error) error {
+	err := r.undoAndExplain(ctx, p, l, cause)
+	if err != nil && p.failedWhileLoading {
+		return fmt.Errorf("%w\n%s", err, r.restartSteps(p))
+	}
+	return err
+}
+
+// restartSteps explains how to start a target that has replaced its RDB file with one that it cannot load.
+func (r *Restorer) restartSteps(p *RestorePlan) string {
+	const file = "its RDB file (see dir and dbfilename in redis.conf; usually dump.rdb)"
+	problem := fmt.Sprintf("If %s exits again at every start, it has kept the file that it cannot load. "+
+		"To bring it back:\n", p.target)
+	if !p.isInPlace() {
+		return problem + "  1. On its host, rename " + file + ".\n" +
+			"  2. Start Redis, which then resyncs from the master."
+	}
+	return problem + "  1. On its host, replace " + file + " with a copy of " + p.previousData + ".\n" +
+		"  2. Make the copy readable for Redis, and start Redis.\n" +
+		"  3. Run: sentinelctl data restore --cancel " + r.RedisArgs + text.Args(p.group.GetName())
+}
+
+// undoAndExplain undoes a restore, and describes the outcome for [Restorer.recoverFrom].
+func (r *Restorer) undoAndExplain(ctx context.Context, p *RestorePlan, l Listener, cause error) error {
 	code, why := exit.Code(cause, false, false), r.Console.Describe(cause)
 	if ctx.Err() != nil {
 		code, why = exit.Interrupted, "interrupted"

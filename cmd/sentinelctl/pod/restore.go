@@ -72,6 +72,9 @@ func (h *Hooks) StageRestore(ctx context.Context) error {
 	if err := checkRDB(ctx, upload); err != nil {
 		return err
 	}
+	if summary, err := verifyFile(upload); err == nil && summary.IsAOFBase {
+		h.Console.Noticef("warning: %s", rdbfile.AOFBaseWarning)
+	}
 	if err := os.Rename(upload, f.staged); err != nil {
 		return err
 	}

@@ -40,6 +40,8 @@ func parseHeader(b []byte) (s Summary, ok bool) {
 			s.Writer.Redis = value
 		case name == "valkey-ver":
 			s.Writer.Redis, s.Writer.Valkey = valkeyRedisVersion, value
+		case name == "aof-base", name == "aof-preamble":
+			s.IsAOFBase = number == 1
 		case name == "ctime" && err == nil:
 			s.CreatedAt = time.Unix(number, 0).UTC()
 		case name == "used-mem" && err == nil:

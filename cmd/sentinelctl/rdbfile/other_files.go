@@ -16,6 +16,8 @@ var otherFiles = []struct {
 	{0, "\xfd7zXZ\x00", "compressed with xz; decompress it first with unxz"},
 	{0, "BZh", "compressed with bzip2; decompress it first with bunzip2"},
 	{0, "\x04\x22\x4d\x18", "compressed with lz4; decompress it first with unlz4"},
+	{0, "VCS\x01", "compressed as a whole by Valkey 9.2 or later; load it into a separate Valkey server, " +
+		"and run CONFIG SET rdbcompression yes and SAVE to get a plain RDB file"},
 	{0, "PK\x03\x04", "a zip archive; extract the file first"},
 	{257, "ustar", "a tar archive; extract the file first"},
 	{0, "age-encryption.org/", "encrypted with age; decrypt it first"},

@@ -1,5 +1,5 @@
-// Package rdbfile checks RDB files without decoding their keys. It reads the header and verifies the
-// checksum, in constant memory.
+// Package rdbfile checks RDB files without decoding their keys. It reads the header, verifies the
+// checksum and finds the modules that a file needs, in constant memory.
 package rdbfile
 
 import (
@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"hash"
 	"hash/crc64"
 	"io"
@@ -28,15 +29,29 @@ type Summary struct {
 	Format int
 	Size   int64
 	SHA256 string
-	// HasChecksum is false if the server had rdbchecksum set to no.
+	// HasChecksum is false if the server had rdbchecksum set to no, or if the format has no checksum.
 	HasChecksum bool
+	// IsAOFBase is set if the server wrote the file as the first part of an AOF.
+	IsAOFBase bool
 	// Writer, CreatedAt and UsedMemory come from the header, and are zero if it does not have them.
 	Writer     release.Release
 	CreatedAt  time.Time
 	UsedMemory int64
 }
 
+// AOFBaseWarning is the warning for a file with [Summary.IsAOFBase].
+const AOFBaseWarning = "the file may be only the first part of an AOF, without the writes since the last AOF " +
+	"rewrite. " + howToConvertAOF
+
+const howToConvertAOF = "To get a complete RDB file, start a separate Redis server with appendonly yes " +
+	"on a copy of all AOF files, and run SAVE"
+
+// PredatesChecksums reports whether the file has a format that ends without a checksum.
+func (s Summary) PredatesChecksums() bool { return s.Format < firstChecksumFormat }
+
 const (
+	firstChecksumFormat = 5
+	bufferSize          = 1 << 20
 	// headerLimit is the number of bytes in which the header fields are expected.
 	headerLimit = 1024
 	// An RDB file ends with opEOF and a checksum of everything before that checksum.
@@ -91,11 +106,18 @@ func (v *Verifier) Finish() (Summary, error) {
 	if !ok {
 		return Summary{}, identifyOtherFile(v.header)
 	}
-	if v.size < magicSize+trailerSize || v.trailer[0] != opEOF {
+	s.Size, s.SHA256 = v.size, hex.EncodeToString(v.sha.Sum(nil))
+	if s.PredatesChecksums() && v.trailer[len(v.trailer)-1] == opEOF {
+		return s, nil
+	}
+	if s.PredatesChecksums() || v.size < magicSize+trailerSize || v.trailer[0] != opEOF {
+		if s.IsAOFBase {
+			return Summary{}, fmt.Errorf("%w, or is an AOF. %s", ErrTruncated, howToConvertAOF)
+		}
 		return Summary{}, ErrTruncated
 	}
 	stored := binary.LittleEndian.Uint64(v.trailer[1:])
-	s.Size, s.SHA256, s.HasChecksum = v.size, hex.EncodeToString(v.sha.Sum(nil)), stored != 0
+	s.HasChecksum = stored != 0
 	if s.HasChecksum && stored != ^crc64.Update(v.crc, jones, v.trailer[:1]) {
 		return Summary{}, ErrChecksum
 	}
@@ -119,11 +141,17 @@ func Length(file io.ReaderAt, size int64) int64 {
 // Verify checks the first size bytes of a file, which may end with the delimiter that [Length] describes.
 // It copies the bytes to progress as it reads them.
 func Verify(file io.ReaderAt, size int64, progress io.Writer) (Summary, error) {
-	const bufferSize = 1 << 20
 	v := NewVerifier()
 	content := io.NewSectionReader(file, 0, Length(file, size))
 	if _, err := io.CopyBuffer(io.MultiWriter(v, progress), content, make([]byte, bufferSize)); err != nil {
 		return Summary{}, err
 	}
-	return v.Finish()
+	s, err := v.Finish()
+	if err == nil && s.PredatesChecksums() {
+		// Many values end with the same byte as the file, so only the records reveal a truncation.
+		if _, complete := Scan(io.NewSectionReader(file, 0, s.Size)); !complete {
+			return Summary{}, ErrTruncated
+		}
+	}
+	return s, err
 }
