@@ -50,7 +50,7 @@ var allowed = map[string][]string{
 		"proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/data": {
-		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
+		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll", "config",
 		"cmd/sentinelctl/rdbfile", "cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/session",
 		"detector/redisconn", "doctor", "internal/atomicfile", "internal/certs", "internal/release",
 		"cmd/sentinelctl/promotion", "proto/sentinel/v1", "raftfsm",

@@ -88,10 +88,10 @@ func dataListCmd(a *app) *cobra.Command {
 		Use:   "list DIR",
 		Short: "List the backups in a directory",
 		Long: `List the backups that "sentinelctl data backup" saved in DIR, newest first. The command does not
-contact the cluster.
+contact the cluster. RDB files without a manifest are listed separately.
 
-With --max-age, it exits with code 5 if there is no backup, or if the newest backup of any master in
-DIR is too old.`,
+With --max-age, it exits with code 5 if there is no backup, or if any master with files in DIR has
+no recent backup.`,
 		Example:           "  sentinelctl data list /srv/backups --max-age 26h",
 		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completeFile,

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
@@ -106,7 +105,7 @@ func (b *Backup) save(ctx context.Context, name, dir string) (stored, error) {
 	}
 	m.Master, m.ClusterID, m.BeforeRestore = name, clusterID, b.beforeRestore
 	m.File = m.fileName()
-	path := filepath.Join(dir, m.File)
+	path := pathIn(dir, m.File)
 	if err := errors.Join(file.Sync(), file.Close()); err != nil {
 		return stored{}, exit.Failedf("the backup was not saved: %w", err)
 	}

@@ -2,10 +2,12 @@ package data
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // stored is a backup in a directory.
@@ -14,37 +16,76 @@ type stored struct {
 	Manifest
 }
 
-// readDirectory returns the backups in dir, newest first. It ignores RDB files without a manifest.
-// damaged has an error for each backup whose manifest is unreadable, or whose file is missing or has
-// the wrong size.
-func readDirectory(dir string) (backups []stored, damaged []error, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, e := range entries {
-		if !strings.HasSuffix(e.Name(), ".rdb"+manifestSuffix) {
-			continue
-		}
-		path := filepath.Join(dir, strings.TrimSuffix(e.Name(), manifestSuffix))
-		m, err := readManifest(path)
-		if m != nil {
-			err = checkSize(path, m.Size)
-		}
-		if err != nil {
-			damaged = append(damaged, err)
-		} else if m != nil {
-			backups = append(backups, stored{path, *m})
-		}
-	}
-	slices.SortFunc(backups, func(a, b stored) int { return b.Time.Compare(a.Time) })
-	return backups, damaged, nil
+// bareFile is an RDB file without a manifest.
+type bareFile struct {
+	Path     string    `json:"path"`
+	Modified time.Time `json:"modified"`
+	Size     int64     `json:"size_bytes"`
 }
 
-func checkSize(path string, want int64) error {
-	file, err := os.Stat(path)
-	if err == nil && file.Size() != want {
-		return fmt.Errorf("%s has %d bytes, but its manifest lists %d", path, file.Size(), want)
+// directory is the content of a backup directory. Its backups and bare files are sorted newest first.
+type directory struct {
+	backups []stored
+	bare    []bareFile
+	// damaged has an error for each backup whose manifest is unreadable, or whose file is missing or has
+	// the wrong size.
+	damaged []error
+	// masters has the master of every file of "data backup", usable or not. A name may be abbreviated.
+	masters map[string]bool
+}
+
+func readDirectory(dir string) (directory, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return directory{}, err
 	}
-	return err
+	paths := map[string]bool{}
+	for _, e := range entries {
+		name := strings.TrimSuffix(e.Name(), manifestSuffix)
+		if strings.EqualFold(filepath.Ext(name), rdbSuffix) && !e.IsDir() {
+			paths[pathIn(dir, name)] = true
+		}
+	}
+	d := directory{backups: []stored{}, bare: []bareFile{}, masters: map[string]bool{}}
+	for _, path := range slices.Sorted(maps.Keys(paths)) {
+		if err := d.add(path); err != nil {
+			d.damaged = append(d.damaged, err)
+		}
+	}
+	slices.SortStableFunc(d.backups, func(a, b stored) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(d.bare, func(a, b bareFile) int { return b.Modified.Compare(a.Modified) })
+	return d, nil
+}
+
+// add records the RDB file at path. It returns an error if the backup is damaged.
+func (d *directory) add(path string) error {
+	m, err := readManifest(path)
+	if m != nil && !m.BeforeRestore {
+		d.masters[m.Master] = true
+	} else if master := masterInFileName(filepath.Base(path)); m == nil && master != "" {
+		d.masters[master] = true
+	}
+	if err != nil {
+		return err
+	}
+	switch file, err := os.Stat(path); {
+	case err != nil:
+		return err
+	case m == nil:
+		d.bare = append(d.bare, bareFile{path, file.ModTime().UTC(), file.Size()})
+	case file.Size() != m.Size:
+		return fmt.Errorf("%s has %d bytes, but its manifest lists %d", path, file.Size(), m.Size)
+	default:
+		d.backups = append(d.backups, stored{path, *m})
+	}
+	return nil
+}
+
+// pathIn returns the path of a file in dir, in a form that no command mistakes for a flag.
+func pathIn(dir, name string) string {
+	path := filepath.Join(dir, name)
+	if strings.HasPrefix(path, "-") {
+		return "./" + path
+	}
+	return path
 }

@@ -46,9 +46,9 @@ func TestNightlyPruningKeepsTheLastBackupBeforeADrop(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		backups, _, err := readDirectory(dir)
+		d, err := readDirectory(dir)
 		var got []int64
-		for _, b := range backups {
+		for _, b := range d.backups {
 			got = append(got, b.Keys)
 		}
 		if err != nil || !slices.Equal(got, c.want) {

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/url"
 	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
 )
 
@@ -44,18 +45,6 @@ type Manifest struct {
 	SHA256 string `json:"sha256"`
 }
 
-// filePrefix returns the start of the file names of a master's backups.
-func filePrefix(master string) string { return url.PathEscape(master) + "-" }
-
-// fileName returns the name of the RDB file of a backup.
-func (m Manifest) fileName() string {
-	name := filePrefix(m.Master) + m.Time.Format("20060102T150405.000Z")
-	if m.BeforeRestore {
-		name += "-before-restore"
-	}
-	return name + ".rdb"
-}
-
 // save writes the manifest of the RDB file at path.
 func (m Manifest) save(path string) error {
 	partial := path + manifestSuffix + partialSuffix
@@ -67,18 +56,34 @@ func (m Manifest) save(path string) error {
 	})
 }
 
-// readManifest returns the manifest of the RDB file at path, or nil if the file has none.
-func readManifest(path string) (*Manifest, error) {
-	text, err := os.ReadFile(path + manifestSuffix)
+// manifestPath returns the path of the manifest of the RDB file at path. A symbolic link without a manifest
+// of its own has the manifest of its target.
+func manifestPath(path string) string {
+	if _, err := os.Stat(path + manifestSuffix); errors.Is(err, fs.ErrNotExist) {
+		if target, err := filepath.EvalSymlinks(path); err == nil {
+			return target + manifestSuffix
+		}
+	}
+	return path + manifestSuffix
+}
+
+// readManifest returns the manifest of the RDB file at rdbPath, or nil if the file has none.
+func readManifest(rdbPath string) (*Manifest, error) {
+	path := manifestPath(rdbPath)
+	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // a file from another tool has no manifest
 	}
 	if err != nil {
 		return nil, err
 	}
+	text, err := config.NormalizeText(string(raw))
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", path, err)
+	}
 	m := &Manifest{}
-	if err := json.Unmarshal(text, m); err != nil || m.SHA256 == "" || m.Time.IsZero() {
-		return nil, fmt.Errorf("%s is not a valid manifest", path+manifestSuffix)
+	if err := json.Unmarshal([]byte(text), m); err != nil || m.SHA256 == "" || m.Time.IsZero() {
+		return nil, fmt.Errorf("%s is not a valid manifest", path)
 	}
 	return m, nil
 }

@@ -38,13 +38,14 @@ func selectExpired(backups []stored, keep int) (expired, protected []stored) {
 // intact backups of the same master and cluster that still have their original names, and none that
 // a restore made.
 func prune(newest stored, keep int) (deleted, protected []stored, err error) {
-	backups, _, err := readDirectory(filepath.Dir(newest.Path))
+	d, err := readDirectory(filepath.Dir(newest.Path))
 	if err != nil {
 		return nil, nil, err
 	}
-	backups = slices.DeleteFunc(backups, func(b stored) bool {
+	backups := slices.DeleteFunc(d.backups, func(b stored) bool {
 		isSameSeries := b.Master == newest.Master && b.ClusterID == newest.ClusterID && !b.BeforeRestore
-		return !isSameSeries || filepath.Base(b.Path) != b.fileName() || !b.Time.Before(newest.Time)
+		isOriginal := filepath.Base(b.Path) == b.fileName() && manifestPath(b.Path) == b.Path+manifestSuffix
+		return !isSameSeries || !isOriginal || !b.Time.Before(newest.Time)
 	})
 	expired, protected := selectExpired(slices.Insert(backups, 0, newest), keep)
 	for _, b := range expired {
