@@ -51,7 +51,7 @@ func addTime(at, span string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	d, err := time.ParseDuration(span)
+	d, err := text.ParseDuration(span)
 	return t.Add(d).Format(timeFormat), err
 }
 

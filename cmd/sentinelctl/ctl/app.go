@@ -99,6 +99,7 @@ func (a *app) newRootCommand() *cobra.Command {
 	addGroup(root, "other", "Other commands",
 		demoCmd(a), versionCmd(a), completionCmd(a), docsCmd(a))
 	root.SetHelpCommandGroupID("other")
+	wrapNumericFlags(root)
 	return root
 }
 
