@@ -34,6 +34,8 @@ type Console struct {
 	// exitGuard is held for reading while the command has changes to undo. cleanup describes the latest.
 	exitGuard sync.RWMutex
 	cleanup   atomic.Value
+	// strayTextHints has a hint for each password file with stray text, by path.
+	strayTextHints sync.Map
 }
 
 // Noticef writes a message to stderr, prefixed with the program name. Unprintable characters are

@@ -199,6 +199,9 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 			a.console.Noticef("%s", a.console.Describe(err))
 		}
 	}
+	if code == exit.Forbidden {
+		a.console.NoteStrayText()
+	}
 	return code
 }
 

@@ -61,7 +61,7 @@ leader between two changes, the command waits up to 30 seconds.`,
 			}
 			if passFile != "" {
 				var err error
-				if login.Password, err = a.console.ReadValue("@" + passFile); err != nil {
+				if login.Password, err = a.console.ReadPasswordFile(passFile); err != nil {
 					return exit.Usagef("--sentinel-password-file: %w", err)
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
@@ -98,6 +99,9 @@ To change a user that is defined in a node's configuration file, edit that file.
 				if password, err = a.console.ReadValue("@" + file); err != nil {
 					return exit.Usagef("--new-password-file: %w", err)
 				}
+			}
+			if err := console.CheckNewPassword(password); err != nil {
+				return err
 			}
 			if password != "" {
 				rules = append(rules, "resetpass", "#"+acl.Hash(password))

@@ -98,7 +98,7 @@ func (d *Dialer) CLICommand(m *sentinelv1.Master, at *sentinelv1.Address) string
 // order. With CAFile, the server's certificate chain is verified, but its host name is not.
 func (d *Dialer) Options(m *sentinelv1.Master, at *sentinelv1.Address) (o redis.Options, err error) {
 	if d.PasswordFile != "" && d.filePassword == "" {
-		if d.filePassword, err = d.Console.ReadValue("@" + d.PasswordFile); err != nil {
+		if d.filePassword, err = d.Console.ReadPasswordFile(d.PasswordFile); err != nil {
 			return o, exit.Usagef("--redis-password-file: %w", err)
 		}
 	}

@@ -50,6 +50,7 @@ func (r *Rotation) Finish(ctx context.Context) error {
 	}
 	r.result.Finished = true
 	if !f.wasPresent && r.OldPasswordFile != "" {
+		r.Console.NoteStrayText()
 		return r.print(
 			fmt.Sprintf("nothing was removed, because Redis user %s does not have the password in %s on any "+
 				"instance of %s. Unless an earlier run has removed it, check that file", r.Account, r.OldPasswordFile, r.Name),

@@ -3,6 +3,7 @@
 package rotate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -59,7 +60,7 @@ type result struct {
 func (r *Rotation) readNewPassword(ctx context.Context) (err error) {
 	if r.NewPasswordFile != "" {
 		r.password, err = r.readPasswordFile("--new-password-file", r.NewPasswordFile)
-		return err
+		return cmp.Or(err, console.CheckNewPassword(r.password))
 	}
 	r.password = r.Console.ReadPassword(ctx, "New password: ")
 	if r.password != "" && r.Console.ReadPassword(ctx, "Repeat the new password: ") != r.password {
@@ -68,11 +69,11 @@ func (r *Rotation) readNewPassword(ctx context.Context) (err error) {
 	if r.password == "" {
 		return exit.Usagef("the new password is required; use --new-password-file FILE, or enter it on a terminal")
 	}
-	return nil
+	return console.CheckNewPassword(r.password)
 }
 
 func (r *Rotation) readPasswordFile(flag, file string) (string, error) {
-	password, err := r.Console.ReadValue("@" + file)
+	password, err := r.Console.ReadPasswordFile(file)
 	if err != nil {
 		return "", exit.Usagef("%s: %w", flag, err)
 	}

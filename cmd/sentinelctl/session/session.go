@@ -101,7 +101,7 @@ func (s *Session) loginOptions() ([]grpc.DialOption, error) {
 // because its file may be a pipe.
 func (s *Session) Password() (password string, err error) {
 	if s.password == "" && s.Settings.PasswordFile != "" {
-		if s.password, err = s.console.ReadValue("@" + s.Settings.PasswordFile); err != nil {
+		if s.password, err = s.console.ReadPasswordFile(s.Settings.PasswordFile); err != nil {
 			return "", exit.Usagef("--password-file: %w", err)
 		}
 	}
