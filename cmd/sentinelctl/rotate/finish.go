@@ -87,7 +87,7 @@ func (f *removal) prepare(ctx context.Context, g *group) error {
 	}
 	f.wasPresent = slices.Contains(others, f.oldHash)
 	f.warnAboutSaving(g)
-	return nil
+	return f.warnAboutUnmanagedReplicas(ctx, g)
 }
 
 // confirm asks about the users of the old password that the command cannot see.
@@ -138,14 +138,14 @@ func (f *removal) remove(ctx context.Context, g *group) error {
 	}
 	f.hasBegun = true
 	for _, in := range g.instances {
-		err = errors.Join(err, in.saveUsers(ctx), f.replaceRequirePass(ctx, in))
+		err = errors.Join(err, in.saveUsers(ctx), f.replaceRequirePass(ctx, g, in))
 	}
 	return err
 }
 
 // replaceRequirePass updates and saves requirepass, which keeps a password that ACL SETUSER has removed.
-func (f *removal) replaceRequirePass(ctx context.Context, in *instance) error {
-	if f.Account != redisacl.DefaultUser || in.requirePass == "" {
+func (f *removal) replaceRequirePass(ctx context.Context, g *group, in *instance) error {
+	if !g.rotatesRequirePass(in) {
 		return nil
 	}
 	if !in.hasPassword(redisacl.HashRule(in.requirePass)) {

@@ -82,6 +82,11 @@ func (g *group) replicationClients() []*instance {
 	return clients
 }
 
+// rotatesRequirePass reports whether the instance has a requirepass that belongs to the rotated user.
+func (g *group) rotatesRequirePass(in *instance) bool {
+	return g.account == redisacl.DefaultUser && in.requirePass != ""
+}
+
 // checkSupported refuses a group or a user whose password cannot be rotated now.
 func (g *group) checkSupported() error {
 	name := g.state.GetName()
@@ -114,11 +119,11 @@ func (g *group) checkSupported() error {
 
 // checkPassword refuses a new password that an instance could not read back from its configuration file.
 func (g *group) checkPassword(password string) error {
-	if g.account != redisacl.DefaultUser || !strings.ContainsAny(password, " \t\r\n\"'") {
+	if !strings.ContainsAny(password, " \t\r\n\"'") {
 		return nil
 	}
 	for _, in := range g.instances {
-		if in.release.IsRedis(6, 0) && in.requirePass != "" {
+		if in.release.IsRedis(6, 0) && g.rotatesRequirePass(in) {
 			return refusef("%s runs Redis 6.0, which saves requirepass without quotes and would then fail to start; "+
 				"choose a password without spaces and quotes", in)
 		}
@@ -146,13 +151,20 @@ func (r *Rotation) checkNothingWithheld(ctx context.Context, g *group) error {
 
 // warnAboutSaving warns about the instances for which saving is risky or impossible.
 func (r *Rotation) warnAboutSaving(g *group) {
-	rewritten := g.filter(func(in *instance) bool { return in.aclFile == "" && in.canSaveSettings() })
+	rewritten := g.filter((*instance).savesUsersByRewrite)
 	if len(rewritten) > 0 {
 		r.warnf("there is no aclfile on %s, so the users are saved with CONFIG REWRITE. If users are defined in an "+
 			"included file or with --user, Redis then fails to start until you remove the duplicates. "+
 			"See docs/guides/config-rewrite.md", join(rewritten))
 	}
 	clients := g.replicationClients()
+	if exposed := g.filter(func(in *instance) bool {
+		return in.canSaveSettings() && (in.aclFile == "" || slices.Contains(clients, in) || g.rotatesRequirePass(in))
+	}); len(exposed) > 0 {
+		r.warnf("CONFIG REWRITE can make the configuration file on %s world-readable, including its passwords. "+
+			"After each step, check the mode on every host, for example with ls -l %s, and restore it with chmod. "+
+			"To prevent this, run Redis with umask 077", join(exposed), text.Shell(exposed[0].configFile))
+	}
 	if unsaved := g.filter(func(in *instance) bool {
 		return in.configFile == "" && (in.aclFile == "" || slices.Contains(clients, in))
 	}); len(unsaved) > 0 {
@@ -178,7 +190,7 @@ func (g *group) unsavedWithoutRewrite() (unsaved []string) {
 	clients := g.replicationClients()
 	add("Redis user "+g.account, func(in *instance) bool { return in.aclFile == "" })
 	add("masterauth", func(in *instance) bool { return slices.Contains(clients, in) })
-	add("requirepass", func(in *instance) bool { return g.account == redisacl.DefaultUser && in.requirePass != "" })
+	add("requirepass", g.rotatesRequirePass)
 	return unsaved
 }
 

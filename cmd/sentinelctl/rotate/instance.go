@@ -26,6 +26,8 @@ type instance struct {
 	// rules are those of the rotated user.
 	rules   redisacl.Rules
 	release release.Release
+	// hasNamedUsers is set if the instance has a user besides default.
+	hasNamedUsers bool
 	// These are the instance's settings. configFile and aclFile are empty if it has no such file.
 	configFile, aclFile, masterUser, masterAuth, requirePass string
 	// allowsRewrite is the group's option config-rewrite.
@@ -127,7 +129,9 @@ func (in *instance) read(ctx context.Context, user string) (err error) {
 
 func (in *instance) readRules(ctx context.Context, user string) error {
 	lines, err := in.do(ctx, "ACL", "LIST")
-	in.rules = redisacl.Parse(lines).Users.Rules(user)
+	users := redisacl.Parse(lines).Users
+	in.rules = users.Rules(user)
+	in.hasNamedUsers = slices.ContainsFunc(users, func(u redisacl.User) bool { return u.Name != redisacl.DefaultUser })
 	return err
 }
 
@@ -153,6 +157,9 @@ func (in *instance) saveUsers(ctx context.Context) error {
 
 // canSaveSettings reports whether the instance has a configuration file that may be rewritten.
 func (in *instance) canSaveSettings() bool { return in.configFile != "" && in.allowsRewrite }
+
+// savesUsersByRewrite reports whether saving the users rewrites the configuration file.
+func (in *instance) savesUsersByRewrite() bool { return in.aclFile == "" && in.canSaveSettings() }
 
 // saveSettings rewrites the configuration file, if that is possible and allowed.
 func (in *instance) saveSettings(ctx context.Context) error {

@@ -19,6 +19,9 @@ func (r *Rotation) Start(ctx context.Context) error {
 	if err := r.readNewPassword(ctx); err != nil {
 		return err
 	}
+	if err := r.confirmRewrite(ctx); err != nil {
+		return err
+	}
 	if err := r.run(ctx, r.addPassword, r.checkStarted); err != nil {
 		return err
 	}
@@ -27,6 +30,24 @@ func (r *Rotation) Start(ctx context.Context) error {
 			r.Account, text.Count(len(r.result.Instances), "instance"), r.Name),
 		"Give the new password to every application, and then run the same command with --finish.",
 	)
+}
+
+// confirmRewrite asks on a terminal before CONFIG REWRITE saves users that may be defined in another place.
+// Redis does not report the origin of a user.
+func (r *Rotation) confirmRewrite(ctx context.Context) error {
+	if r.Yes || !r.Console.IsTerminal(r.Console.In) {
+		return nil
+	}
+	var atRisk []*instance
+	err := r.run(ctx, func(_ context.Context, g *group) error {
+		r.warnAboutSaving(g)
+		atRisk = g.filter(func(in *instance) bool { return in.savesUsersByRewrite() && in.hasNamedUsers })
+		return nil
+	})
+	if err != nil || len(atRisk) == 0 {
+		return err
+	}
+	return r.Console.Confirm(false, "write all Redis users into the main configuration file on %s", join(atRisk))
 }
 
 // addPassword saves the new password on every instance before anything uses it, so that any instance may
