@@ -15,6 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/standalone"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 // serveProxy runs a standalone proxy until it is stopped or fails, and returns the exit code.
@@ -27,12 +28,15 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	args, file := cutFlag(args, "--password-file")
 	o.User = strings.Join(user, " ")
 	if len(file) > 0 {
-		text, err := os.ReadFile(file[0])
+		password, err := standalone.ReadPasswordFile(file[0])
 		if err != nil {
 			fmt.Fprintln(stderr, "sentineld: proxy: --password-file:", err)
 			return exitUsage
 		}
-		o.Password = strings.TrimRight(string(text), "\r\n")
+		if hint := text.StrayTextHint("--password-file", password); hint != "" {
+			fmt.Fprintln(stderr, "sentineld: proxy: warning:", hint)
+		}
+		o.Password = password
 	}
 	var err error
 	if args, o.Redis, err = cutRedisCredentials(args); err != nil {

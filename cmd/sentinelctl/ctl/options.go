@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/options"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -43,6 +44,9 @@ func setOptions(out *console.Console, o *sentinelv1.MasterOptions, pairs []strin
 		value, err := out.ReadValue(value)
 		if err != nil {
 			return nil, exit.Usagef("option %s: %w", as, err)
+		}
+		if hint := text.StrayTextHint("the value of "+name, value); hint != "" && name == "auth-pass" {
+			out.Noticef("warning: %s", hint)
 		}
 		if words, err := config.Split(value); err == nil && name == options.Rename {
 			value = strings.Join(words, " ")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -47,11 +48,10 @@ func (c RedisCredentials) password() (raftfsm.Secret, error) {
 	if c.PasswordFile == "" {
 		return raftfsm.Secret{}, nil
 	}
-	text, err := os.ReadFile(c.PasswordFile)
+	password, err := ReadPasswordFile(c.PasswordFile)
 	if err != nil {
 		return raftfsm.Secret{}, fmt.Errorf("--redis-password-file: %w", err)
 	}
-	password := strings.TrimRight(string(text), "\r\n")
 	if password == "" {
 		return raftfsm.Secret{}, fmt.Errorf(
 			"--redis-password-file: %s is empty; if Redis requires no password, use --redis-no-password",
@@ -59,6 +59,21 @@ func (c RedisCredentials) password() (raftfsm.Secret, error) {
 		)
 	}
 	return raftfsm.NewSecret(password), nil
+}
+
+// ReadPasswordFile returns the content of a file without a byte order mark and trailing line breaks.
+func ReadPasswordFile(path string) (string, error) {
+	content, err := os.ReadFile(path)
+	return strings.TrimRight(strings.TrimPrefix(string(content), "\ufeff"), "\r\n"), err
+}
+
+// explainRejection adds the likely cause to an error reply from Redis, if the password has stray text.
+func explainRejection(err error, password raftfsm.Secret) error {
+	hint := text.StrayTextHint("--redis-password-file", password.Reveal())
+	if hint == "" || !errors.As(err, new(redisconn.ReplyError)) {
+		return err
+	}
+	return fmt.Errorf("%w (%s)", err, hint)
 }
 
 // masterDialer opens the connections on which a standalone proxy sends commands of its own.
@@ -98,7 +113,7 @@ func (m masterDialer) dialBarrier(
 	}
 	conn, err := dialer.DialBarrier(ctx, target, version, clientNameOf(m.server.options.Config.NodeID))
 	if err != nil {
-		return nil, err
+		return nil, explainRejection(err, target.Pass)
 	}
 	return conn, nil
 }
@@ -112,7 +127,7 @@ func (m masterDialer) dialInspector(ctx context.Context, name string, master pro
 	}
 	conn, err := dialer.Dial(ctx, target, redisconn.InspectorName(clientNameOf(m.server.options.Config.NodeID)))
 	if err != nil {
-		return nil, err
+		return nil, explainRejection(err, target.Pass)
 	}
 	return conn, nil
 }
