@@ -215,7 +215,7 @@ func (rep *reporter) expand(a raftfsm.Addr, template string) string {
 	switch name {
 	case "master":
 		// sentinelctl must not mistake the name for a flag.
-		if strings.HasPrefix(template, "sentinelctl ") {
+		if strings.Contains(before, "sentinelctl ") {
 			return before + text.Args(rep.subject.Master) + rep.expand(a, rest)
 		}
 		words = []string{rep.subject.Master}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -180,10 +181,10 @@ func OutsideDataReason(v observed.View, i *detector.Info) string {
 		return ""
 	}
 	return fmt.Sprintf(
-		"its data comes from %s (through master %s), a server outside group %s; to promote it anyway, run: sentinelctl failover %s --force --to ADDRESS",
+		"its data comes from %s (through master %s), a server outside group %s; to promote it anyway, run: sentinelctl failover %s",
 		at,
 		v.Master.Address,
 		v.Master.Name,
-		v.Master.Name,
+		text.Args(v.Master.Name, "--force", "--to", "ADDRESS"),
 	)
 }

@@ -36,3 +36,9 @@ func TestJoinFirstFewListsThreeItemsAndCountsTheRest(t *testing.T) {
 		}
 	}
 }
+
+func TestArgsKeepsTheOrderOfPositionalArguments(t *testing.T) {
+	if got, want := Args("-m", "a.rdb", "--to", "h:1"), "--to h:1 -- -m a.rdb"; got != want {
+		t.Errorf("got %s; want %s", got, want)
+	}
+}

@@ -80,8 +80,6 @@ spec:
             args:
             - data
             - backup
-            - {{ quote .Values.masterName }}
-            - /backups
             - --keep={{ $backup.keep | default 7 | int }}
             {{- if .Values.tlsSecret }}
             - --redis-cacert=/tls/ca.crt
@@ -89,6 +87,9 @@ spec:
             {{- range $backup.extraArgs }}
             - {{ quote . }}
             {{- end }}
+            - "--"
+            - {{ quote .Values.masterName }}
+            - /backups
             env:
             {{- include "sentineld.jobEnv" . | nindent 12 }}
             securityContext: {{ include "sentineld.securityContext" .Values.redis }}
