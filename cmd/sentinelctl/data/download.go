@@ -82,16 +82,23 @@ func dialRaw(ctx context.Context, dialer *redislogin.Dialer, in instance) (net.C
 	return conn, o, nil
 }
 
+// renamed returns the name under which the instance accepts a command.
+func (in instance) renamed(command string) string {
+	return cmp.Or(in.group.GetOptions().GetRenameCommand()[strings.ToLower(command)], command)
+}
+
+func authenticate(w wire, in instance, o redis.Options) (err error) {
+	if o.Password != "" {
+		_, err = w.call(in.renamed("AUTH"), cmp.Or(o.Username, "default"), o.Password)
+	}
+	return err
+}
+
 // requestRDB authenticates, asks for a full resync, and waits until the server begins it. It
 // announces no listening port, so the cluster does not discover the connection as a replica.
 func requestRDB(w wire, source instance, o redis.Options, server info) (replID string, offset int64, err error) {
-	renamed := func(name string) string {
-		return cmp.Or(source.group.GetOptions().GetRenameCommand()[strings.ToLower(name)], name)
-	}
-	if o.Password != "" {
-		if _, err := w.call(renamed("AUTH"), cmp.Or(o.Username, "default"), o.Password); err != nil {
-			return "", 0, err
-		}
+	if err := authenticate(w, source, o); err != nil {
+		return "", 0, err
 	}
 	// With eof, the server need not overwrite its own RDB file. With rdb-only, the connection does
 	// not count as a replica. Valkey 9 needs a version that supports its newest format.
@@ -100,13 +107,13 @@ func requestRDB(w wire, source instance, o redis.Options, server info) (replID s
 		options = append(options, []string{"version", version})
 	}
 	for _, option := range options {
-		_, err := w.call(renamed("REPLCONF"), option[0], option[1])
+		_, err := w.call(source.renamed("REPLCONF"), option[0], option[1])
 		// An old server rejects the options that it does not know.
 		if err != nil && !redis.HasErrorPrefix(err, "Unrecognized REPLCONF option") {
 			return "", 0, err
 		}
 	}
-	reply, err := w.call(renamed("PSYNC"), "?", "-1")
+	reply, err := w.call(source.renamed("PSYNC"), "?", "-1")
 	if err != nil {
 		return "", 0, err
 	}

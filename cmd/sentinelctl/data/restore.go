@@ -71,6 +71,9 @@ func (r *Restore) Run(ctx context.Context, name, path string) error {
 	}
 	defer func() { _ = l.Close() }()
 	result := r.showPlan(p)
+	if err := r.checkBackupOfPresentData(ctx, p); err != nil {
+		return err
+	}
 	if r.DryRun {
 		return r.Console.PrintLines(result, "the file can be restored; nothing was changed")
 	}
@@ -134,6 +137,22 @@ func (r *Restore) showPlan(p *RestorePlan) restoreJSON {
 	return result
 }
 
+func (r *Restore) backupDir(p *RestorePlan) string {
+	return cmp.Or(r.BackupDir, filepath.Dir(p.file.Path))
+}
+
+// checkBackupOfPresentData fails if [Restore.backUpPresentData] could not start.
+func (r *Restore) checkBackupOfPresentData(ctx context.Context, p *RestorePlan) error {
+	if r.SkipBackup {
+		return nil
+	}
+	if err := checkBackup(ctx, r.Redis, p.target, r.backupDir(p)); err != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("the present data cannot be backed up, so nothing was changed: %w. "+
+			"See --backup-dir and --skip-backup", err))
+	}
+	return nil
+}
+
 // backUpPresentData saves the data that the restore will replace, unless SkipBackup is set. It
 // returns the path of the backup.
 func (r *Restore) backUpPresentData(ctx context.Context, p *RestorePlan) (string, error) {
@@ -142,7 +161,7 @@ func (r *Restore) backUpPresentData(ctx context.Context, p *RestorePlan) (string
 	}
 	r.Console.Progressf("backing up the present data")
 	b := &Backup{Session: r.Session, Console: r.Console, Redis: r.Redis, From: p.target.at, beforeRestore: true}
-	saved, err := b.save(ctx, p.group.GetName(), cmp.Or(r.BackupDir, filepath.Dir(p.file.Path)))
+	saved, err := b.save(ctx, p.group.GetName(), r.backupDir(p))
 	if ctx.Err() != nil {
 		return "", ctx.Err()
 	}

@@ -74,14 +74,18 @@ func (w wire) readLine() (string, error) {
 	}
 }
 
-// call sends a command, and returns its one-line reply.
-func (w wire) call(command ...string) (string, error) {
+func encodeCommand(command ...string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "*%d\r\n", len(command))
 	for _, word := range command {
 		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(word), word)
 	}
-	if _, err := io.WriteString(w, b.String()); err != nil {
+	return b.String()
+}
+
+// call sends a command, and returns its one-line reply.
+func (w wire) call(command ...string) (string, error) {
+	if _, err := io.WriteString(w, encodeCommand(command...)); err != nil {
 		return "", err
 	}
 	return w.readLine()
