@@ -24,7 +24,7 @@ func TestBackupIsOptInAndRendersCronJobWithDefaults(t *testing.T) {
 		backupPod + "volumes backups persistentVolumeClaim": "{claimName: r-backup}",
 		backupPod + "restartPolicy":                         "Never",
 		backupPod + "affinity":                              "null",
-		backup + "args":                                     "[data, backup, mymaster, /backups, --keep=7]",
+		backup + "args":                                     "[data, backup, --keep=7, --, mymaster, /backups]",
 		backup + "env REDISCLI_AUTH" + secretRef:            "{name: r-sentineld, key: password}",
 	})
 }
@@ -32,13 +32,13 @@ func TestBackupIsOptInAndRendersCronJobWithDefaults(t *testing.T) {
 func TestBackupValuesAreRenderedAndValidated(t *testing.T) {
 	checkValues(t, withBackup+",", []valueCase{
 		{"backup.schedule=@hourly", backupCronJob + "schedule", `"@hourly"`},
-		{"backup.keep=30", backup + "args 4", "--keep=30"},
+		{"backup.keep=30", backup + "args 2", "--keep=30"},
 		{"backup.size=1Ti", backupClaim + "spec resources requests storage", "1Ti"},
 		{"backup.storageClass=slow", backupClaim + "spec storageClassName", "slow"},
 		{"backup.existingClaim=own", backupClaim, "null"},
 		{"backup.existingClaim=own", backupPod + "volumes backups persistentVolumeClaim claimName", "own"},
 		{"backup.activeDeadlineSeconds=60", backupCronJob + "jobTemplate spec activeDeadlineSeconds", "60"},
-		{"backup.extraArgs={--allow-master}", backup + "args 5", "--allow-master"},
+		{"backup.extraArgs={--allow-master}", backup + "args 3", "--allow-master"},
 		{"backup.resources.limits.memory=1Gi", backup + "resources limits", "{memory: 1Gi}"},
 		{"backup.podAnnotations.a=b", backupMetadata + "annotations a", "b"},
 		{"backup.podLabels.a=b", backupMetadata + "labels a", "b"},
@@ -46,7 +46,7 @@ func TestBackupValuesAreRenderedAndValidated(t *testing.T) {
 		{"backup.pod.containers[0].name=x", backupPod + "containers 1", "{name: x}"},
 		{"backup.pod.volumes[0].name=x", backupPod + "volumes x", "{name: x}"},
 		{"nodes.image=example:1", backup + "image", "example:1"},
-		{"tlsSecret=x", backup + "args 5", "--redis-cacert=/tls/ca.crt"},
+		{"tlsSecret=x", backup + "args 3", "--redis-cacert=/tls/ca.crt"},
 		{"tlsSecret=x", backupPod + "volumes tls secret items", "[{key: ca.crt, path: ca.crt}]"},
 		{
 			"existingSecret=own,auth.existingSecretPasswordKey=p", backupPod + "volumes secret secret items",
