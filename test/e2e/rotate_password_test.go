@@ -204,11 +204,44 @@ func TestRotatePasswordInEachSituation(t *testing.T) {
 		"refusals": rotationRefusesUnsuitableUsers, "early": finishNeedsTheFirstStep, "unsaved": finishNeedsSavedPasswords,
 		"further": rotationKeepsFurtherPasswords, "application": rotationOfAnApplicationUser,
 		"switchover": rotationSurvivesASwitchover, "paused": rotationIncludesPausedInstances,
+		"stray": strayTextInPasswordsIsReported, "rewrite": rotationAsksBeforeARewrite,
+		"chained": finishNamesChainedReplicas,
 	} {
 		t.Run(name, func(t *testing.T) {
 			parallel(t)
 			test(rotation{l.in(t).newGroup(name, rotationGroup), redisacl.DefaultUser})
 		})
+	}
+}
+
+func strayTextInPasswordsIsReported(r rotation) {
+	for stray, cause := range map[string]string{" \r\n": "a trailing space", "\nlogin: app\n": "more than one line"} {
+		file := r.tempFile("stray", []byte(oldSecret+stray))
+		r.checkNoSecrets(r.start(r.args("--new-password-file", file)...).expectExit(exit.Usage, cause))
+		r.checkNoSecrets(r.start(r.args("--redis-password-file", file)...).expectExit(exit.Forbidden, cause))
+		r.start("user", "set", "app", "--new-password-file", file).expectExit(exit.Usage, cause)
+		r.start("data", "backup", r.Name, "-", "--redis-password-file", file).expectExit(exit.Forbidden, cause)
+	}
+}
+
+func rotationAsksBeforeARewrite(r rotation) {
+	r.acl(r.Servers[1], "SETUSER app on >"+appSecret)
+	r.runOnTerminal("n\n", r.args()...).expectExit(exit.Failed, "there is no aclfile", "not confirmed")
+	r.checkAccepted(newSecret, false)
+	r.acl(r.Servers[1], "DELUSER app")
+	r.runOnTerminal("", r.args()...).expectExit(exit.OK, "world-readable", "ls -l")
+}
+
+func finishNamesChainedReplicas(r rotation) {
+	r.begin(exit.OK)
+	source := r.Servers[2]
+	chained := r.emptyGroup("outside").add(redisOptions("outside", source.At, "masterauth "+oldSecret))
+	r.eventually("the chained replica is connected", waitLimit, func(ctx context.Context) error {
+		return chained.CaughtUp(ctx, source)
+	})
+	printed := r.finish(exit.OK, chained.At+" replicates from "+source.At).stderr.String()
+	if strings.Count(printed, "does not manage") != 1 {
+		r.t.Errorf("want only one unmanaged replica in:\n%s", printed)
 	}
 }
 
@@ -286,7 +319,7 @@ func rotationOfAnApplicationUser(r rotation) {
 	for _, v := range r.Servers {
 		r.acl(v, "SETUSER app on >"+appSecret)
 	}
-	r.runOnTerminal(newSecret+"\n"+newSecret+"\n", r.args("--new-password-file=")...).expectExit(exit.OK)
+	r.runOnTerminal(newSecret+"\n"+newSecret+"\ny\n", r.args("--new-password-file=")...).expectExit(exit.OK)
 	r.checkAccepted(appSecret, true)
 	var got struct {
 		Finished          bool     `json:"finished"`
