@@ -102,7 +102,8 @@ no recent backup.`,
 			return data.List(a.console, args[0], maxAge)
 		},
 	}
-	cmd.Flags().DurationVar(&maxAge, "max-age", 0, "exit with code 5 if the newest backup is older than this, such as 26h or 7d")
+	cmd.Flags().DurationVar(&maxAge, "max-age", 0,
+		"exit with code 5 if the newest backup is older than this, such as 26h or 7d")
 	return cmd
 }
 
