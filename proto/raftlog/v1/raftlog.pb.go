@@ -5634,7 +5634,7 @@ func (x *Detach) GetEnd() bool {
 }
 
 // Level 13. SetRedisUsers commits the ACL users of a master with the option replicate-users: the first list, changes that were
-// made on the source, or a new source without changes.
+// made on the source, or a new source. Before level 14, a new source has no changes.
 type SetRedisUsers struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Master string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
@@ -5646,7 +5646,11 @@ type SetRedisUsers struct {
 	// Sorted by name. A user without rules is deleted.
 	Changes []*RedisUser `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
 	// Only for a new source.
-	Deviations    []*UserDeviation `protobuf:"bytes,6,rep,name=deviations,proto3" json:"deviations,omitempty"`
+	Deviations []*UserDeviation `protobuf:"bytes,6,rep,name=deviations,proto3" json:"deviations,omitempty"`
+	// Level 14.
+	CommandRules *CommandRules `protobuf:"bytes,7,opt,name=command_rules,json=commandRules,proto3" json:"command_rules,omitempty"`
+	// Level 14. The users that regain access through this command.
+	Reinstated    []*ReinstatedUser `protobuf:"bytes,8,rep,name=reinstated,proto3" json:"reinstated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5723,6 +5727,101 @@ func (x *SetRedisUsers) GetDeviations() []*UserDeviation {
 	return nil
 }
 
+func (x *SetRedisUsers) GetCommandRules() *CommandRules {
+	if x != nil {
+		return x.CommandRules
+	}
+	return nil
+}
+
+func (x *SetRedisUsers) GetReinstated() []*ReinstatedUser {
+	if x != nil {
+		return x.Reinstated
+	}
+	return nil
+}
+
+// Level 14. CommandRules has the facts that decide whether an instance keeps the command rules of its users.
+type CommandRules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The release of the source.
+	RedisVersion  string `protobuf:"bytes,1,opt,name=redis_version,json=redisVersion,proto3" json:"redis_version,omitempty"`
+	ValkeyVersion string `protobuf:"bytes,2,opt,name=valkey_version,json=valkeyVersion,proto3" json:"valkey_version,omitempty"`
+	// The users whose command rules have changed on the source. A command adds to the recorded names.
+	Changed [][]byte `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
+	// Only in a command: every instance has the changed rules, so the recorded names are dropped.
+	Delivered bool `protobuf:"varint,4,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	// The instances had the same users when they were first committed, and no user has changed since.
+	Original      bool `protobuf:"varint,5,opt,name=original,proto3" json:"original,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommandRules) Reset() {
+	*x = CommandRules{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommandRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommandRules) ProtoMessage() {}
+
+func (x *CommandRules) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommandRules.ProtoReflect.Descriptor instead.
+func (*CommandRules) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *CommandRules) GetRedisVersion() string {
+	if x != nil {
+		return x.RedisVersion
+	}
+	return ""
+}
+
+func (x *CommandRules) GetValkeyVersion() string {
+	if x != nil {
+		return x.ValkeyVersion
+	}
+	return ""
+}
+
+func (x *CommandRules) GetChanged() [][]byte {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *CommandRules) GetDelivered() bool {
+	if x != nil {
+		return x.Delivered
+	}
+	return false
+}
+
+func (x *CommandRules) GetOriginal() bool {
+	if x != nil {
+		return x.Original
+	}
+	return false
+}
+
 // RedisUser is an ACL user of Redis, with its rules as ACL LIST shows them.
 type RedisUser struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5734,7 +5833,7 @@ type RedisUser struct {
 
 func (x *RedisUser) Reset() {
 	*x = RedisUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5746,7 +5845,7 @@ func (x *RedisUser) String() string {
 func (*RedisUser) ProtoMessage() {}
 
 func (x *RedisUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5759,7 +5858,7 @@ func (x *RedisUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUser.ProtoReflect.Descriptor instead.
 func (*RedisUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RedisUser) GetName() []byte {
@@ -5790,7 +5889,7 @@ type UserDeviation struct {
 
 func (x *UserDeviation) Reset() {
 	*x = UserDeviation{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5901,7 @@ func (x *UserDeviation) String() string {
 func (*UserDeviation) ProtoMessage() {}
 
 func (x *UserDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5914,7 @@ func (x *UserDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserDeviation.ProtoReflect.Descriptor instead.
 func (*UserDeviation) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UserDeviation) GetName() []byte {
@@ -5841,17 +5940,19 @@ func (x *UserDeviation) GetRejection() string {
 
 // Level 13. RevertedRedisUsers records that the leader has undone changes to the users of an instance.
 type RevertedRedisUsers struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
-	Instance      *Address               `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
-	Names         [][]byte               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Master   string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Instance *Address               `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	Names    [][]byte               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	// Level 14. Instead of names: the users whose access the leader is about to put back.
+	Reinstated    []*ReinstatedUser `protobuf:"bytes,4,rep,name=reinstated,proto3" json:"reinstated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RevertedRedisUsers) Reset() {
 	*x = RevertedRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5863,7 +5964,7 @@ func (x *RevertedRedisUsers) String() string {
 func (*RevertedRedisUsers) ProtoMessage() {}
 
 func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5876,7 +5977,7 @@ func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedRedisUsers.ProtoReflect.Descriptor instead.
 func (*RevertedRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RevertedRedisUsers) GetMaster() string {
@@ -5900,6 +6001,84 @@ func (x *RevertedRedisUsers) GetNames() [][]byte {
 	return nil
 }
 
+func (x *RevertedRedisUsers) GetReinstated() []*ReinstatedUser {
+	if x != nil {
+		return x.Reinstated
+	}
+	return nil
+}
+
+// Level 14. ReinstatedUser records that a user has regained access that was missing on an instance.
+type ReinstatedUser struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The instance and the time are set only in a snapshot.
+	Instance *Address `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	AtMs     int64    `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	// The whole user was missing, and not only a password or a permission.
+	WasMissing    bool `protobuf:"varint,4,opt,name=was_missing,json=wasMissing,proto3" json:"was_missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReinstatedUser) Reset() {
+	*x = ReinstatedUser{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReinstatedUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReinstatedUser) ProtoMessage() {}
+
+func (x *ReinstatedUser) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReinstatedUser.ProtoReflect.Descriptor instead.
+func (*ReinstatedUser) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *ReinstatedUser) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *ReinstatedUser) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *ReinstatedUser) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *ReinstatedUser) GetWasMissing() bool {
+	if x != nil {
+		return x.WasMissing
+	}
+	return false
+}
+
 // RedisUsersRecord holds the committed Redis users of a master.
 type RedisUsersRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5908,13 +6087,15 @@ type RedisUsersRecord struct {
 	SourceRunId   string                 `protobuf:"bytes,3,opt,name=source_run_id,json=sourceRunId,proto3" json:"source_run_id,omitempty"`
 	SourceEpoch   uint64                 `protobuf:"varint,4,opt,name=source_epoch,json=sourceEpoch,proto3" json:"source_epoch,omitempty"`
 	Deviations    []*UserDeviation       `protobuf:"bytes,5,rep,name=deviations,proto3" json:"deviations,omitempty"`
+	CommandRules  *CommandRules          `protobuf:"bytes,6,opt,name=command_rules,json=commandRules,proto3" json:"command_rules,omitempty"`
+	Reinstated    []*ReinstatedUser      `protobuf:"bytes,7,rep,name=reinstated,proto3" json:"reinstated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RedisUsersRecord) Reset() {
 	*x = RedisUsersRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +6107,7 @@ func (x *RedisUsersRecord) String() string {
 func (*RedisUsersRecord) ProtoMessage() {}
 
 func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6120,7 @@ func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUsersRecord.ProtoReflect.Descriptor instead.
 func (*RedisUsersRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RedisUsersRecord) GetVersion() uint64 {
@@ -5977,6 +6158,20 @@ func (x *RedisUsersRecord) GetDeviations() []*UserDeviation {
 	return nil
 }
 
+func (x *RedisUsersRecord) GetCommandRules() *CommandRules {
+	if x != nil {
+		return x.CommandRules
+	}
+	return nil
+}
+
+func (x *RedisUsersRecord) GetReinstated() []*ReinstatedUser {
+	if x != nil {
+		return x.Reinstated
+	}
+	return nil
+}
+
 // Guess records that the next master is chosen by key count, because no offsets are left to compare. Level 12.
 type Guess struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5990,7 +6185,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6197,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6210,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Guess) GetMaster() string {
@@ -6066,7 +6261,7 @@ type SyncSet struct {
 
 func (x *SyncSet) Reset() {
 	*x = SyncSet{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6078,7 +6273,7 @@ func (x *SyncSet) String() string {
 func (*SyncSet) ProtoMessage() {}
 
 func (x *SyncSet) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6091,7 +6286,7 @@ func (x *SyncSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
 func (*SyncSet) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SyncSet) GetMaster() string {
@@ -6159,7 +6354,7 @@ type SyncReplica struct {
 
 func (x *SyncReplica) Reset() {
 	*x = SyncReplica{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6171,7 +6366,7 @@ func (x *SyncReplica) String() string {
 func (*SyncReplica) ProtoMessage() {}
 
 func (x *SyncReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6184,7 +6379,7 @@ func (x *SyncReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
 func (*SyncReplica) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SyncReplica) GetAddress() *Address {
@@ -6234,7 +6429,7 @@ type SetCompatibility struct {
 
 func (x *SetCompatibility) Reset() {
 	*x = SetCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6246,7 +6441,7 @@ func (x *SetCompatibility) String() string {
 func (*SetCompatibility) ProtoMessage() {}
 
 func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6259,7 +6454,7 @@ func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCompatibility.ProtoReflect.Descriptor instead.
 func (*SetCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetCompatibility) GetMaster() string {
@@ -6294,7 +6489,7 @@ type InstanceCompatibility struct {
 
 func (x *InstanceCompatibility) Reset() {
 	*x = InstanceCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6306,7 +6501,7 @@ func (x *InstanceCompatibility) String() string {
 func (*InstanceCompatibility) ProtoMessage() {}
 
 func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6319,7 +6514,7 @@ func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceCompatibility.ProtoReflect.Descriptor instead.
 func (*InstanceCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *InstanceCompatibility) GetAddress() *Address {
@@ -6356,7 +6551,7 @@ type Compatibility struct {
 
 func (x *Compatibility) Reset() {
 	*x = Compatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6368,7 +6563,7 @@ func (x *Compatibility) String() string {
 func (*Compatibility) ProtoMessage() {}
 
 func (x *Compatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6381,7 +6576,7 @@ func (x *Compatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compatibility.ProtoReflect.Descriptor instead.
 func (*Compatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Compatibility) GetRunId() string {
@@ -6451,7 +6646,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6658,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6671,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -6533,7 +6728,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6545,7 +6740,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6558,7 +6753,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -6711,7 +6906,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6723,7 +6918,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6736,7 +6931,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -6786,7 +6981,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6798,7 +6993,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6811,7 +7006,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RaftServer) GetId() string {
@@ -6852,7 +7047,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6864,7 +7059,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6877,7 +7072,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6979,7 +7174,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6991,7 +7186,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7004,7 +7199,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -7036,7 +7231,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7048,7 +7243,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7061,7 +7256,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -7103,7 +7298,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7115,7 +7310,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7128,7 +7323,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -7181,7 +7376,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7388,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7401,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -7378,7 +7573,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7390,7 +7585,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7403,7 +7598,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -7488,7 +7683,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7500,7 +7695,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7513,7 +7708,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -7689,7 +7884,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7701,7 +7896,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7714,7 +7909,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -8003,7 +8198,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8015,7 +8210,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8028,7 +8223,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -8100,7 +8295,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8112,7 +8307,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8125,7 +8320,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -8203,7 +8398,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8215,7 +8410,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8228,7 +8423,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -8882,7 +9077,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12/\n" +
 	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x10\n" +
-	"\x03end\x18\x04 \x01(\bR\x03end\"\xf0\x01\n" +
+	"\x03end\x18\x04 \x01(\bR\x03end\"\xeb\x02\n" +
 	"\rSetRedisUsers\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12!\n" +
@@ -8891,18 +9086,37 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\achanges\x18\x05 \x03(\v2\x15.raftlog.v1.RedisUserR\achanges\x129\n" +
 	"\n" +
 	"deviations\x18\x06 \x03(\v2\x19.raftlog.v1.UserDeviationR\n" +
-	"deviations\"5\n" +
+	"deviations\x12=\n" +
+	"\rcommand_rules\x18\a \x01(\v2\x18.raftlog.v1.CommandRulesR\fcommandRules\x12:\n" +
+	"\n" +
+	"reinstated\x18\b \x03(\v2\x1a.raftlog.v1.ReinstatedUserR\n" +
+	"reinstated\"\xae\x01\n" +
+	"\fCommandRules\x12#\n" +
+	"\rredis_version\x18\x01 \x01(\tR\fredisVersion\x12%\n" +
+	"\x0evalkey_version\x18\x02 \x01(\tR\rvalkeyVersion\x12\x18\n" +
+	"\achanged\x18\x03 \x03(\fR\achanged\x12\x1c\n" +
+	"\tdelivered\x18\x04 \x01(\bR\tdelivered\x12\x1a\n" +
+	"\boriginal\x18\x05 \x01(\bR\boriginal\"5\n" +
 	"\tRedisUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\fR\x05rules\"Y\n" +
 	"\rUserDeviation\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x1c\n" +
-	"\trejection\x18\x03 \x01(\tR\trejection\"s\n" +
+	"\trejection\x18\x03 \x01(\tR\trejection\"\xaf\x01\n" +
 	"\x12RevertedRedisUsers\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12/\n" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x14\n" +
-	"\x05names\x18\x03 \x03(\fR\x05names\"\xdb\x01\n" +
+	"\x05names\x18\x03 \x03(\fR\x05names\x12:\n" +
+	"\n" +
+	"reinstated\x18\x04 \x03(\v2\x1a.raftlog.v1.ReinstatedUserR\n" +
+	"reinstated\"\x8b\x01\n" +
+	"\x0eReinstatedUser\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\fR\x04name\x12/\n" +
+	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1f\n" +
+	"\vwas_missing\x18\x04 \x01(\bR\n" +
+	"wasMissing\"\xd6\x02\n" +
 	"\x10RedisUsersRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12+\n" +
 	"\x05users\x18\x02 \x03(\v2\x15.raftlog.v1.RedisUserR\x05users\x12\"\n" +
@@ -8910,7 +9124,11 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fsource_epoch\x18\x04 \x01(\x04R\vsourceEpoch\x129\n" +
 	"\n" +
 	"deviations\x18\x05 \x03(\v2\x19.raftlog.v1.UserDeviationR\n" +
-	"deviations\"\x80\x01\n" +
+	"deviations\x12=\n" +
+	"\rcommand_rules\x18\x06 \x01(\v2\x18.raftlog.v1.CommandRulesR\fcommandRules\x12:\n" +
+	"\n" +
+	"reinstated\x18\a \x03(\v2\x1a.raftlog.v1.ReinstatedUserR\n" +
+	"reinstated\"\x80\x01\n" +
 	"\x05Guess\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -9259,7 +9477,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),                    // 0: raftlog.v1.Cause
 	(ZoneSource)(0),               // 1: raftlog.v1.ZoneSource
@@ -9328,31 +9546,33 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*EndQuarantine)(nil),         // 64: raftlog.v1.EndQuarantine
 	(*Detach)(nil),                // 65: raftlog.v1.Detach
 	(*SetRedisUsers)(nil),         // 66: raftlog.v1.SetRedisUsers
-	(*RedisUser)(nil),             // 67: raftlog.v1.RedisUser
-	(*UserDeviation)(nil),         // 68: raftlog.v1.UserDeviation
-	(*RevertedRedisUsers)(nil),    // 69: raftlog.v1.RevertedRedisUsers
-	(*RedisUsersRecord)(nil),      // 70: raftlog.v1.RedisUsersRecord
-	(*Guess)(nil),                 // 71: raftlog.v1.Guess
-	(*SyncSet)(nil),               // 72: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),           // 73: raftlog.v1.SyncReplica
-	(*SetCompatibility)(nil),      // 74: raftlog.v1.SetCompatibility
-	(*InstanceCompatibility)(nil), // 75: raftlog.v1.InstanceCompatibility
-	(*Compatibility)(nil),         // 76: raftlog.v1.Compatibility
-	(*Delivered)(nil),             // 77: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),        // 78: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),                // 79: raftlog.v1.Backup
-	(*RaftServer)(nil),            // 80: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),        // 81: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),       // 82: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),            // 83: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),       // 84: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),           // 85: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),            // 86: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),        // 87: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),        // 88: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),           // 89: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),        // 90: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),          // 91: raftlog.v1.MasterRecord
+	(*CommandRules)(nil),          // 67: raftlog.v1.CommandRules
+	(*RedisUser)(nil),             // 68: raftlog.v1.RedisUser
+	(*UserDeviation)(nil),         // 69: raftlog.v1.UserDeviation
+	(*RevertedRedisUsers)(nil),    // 70: raftlog.v1.RevertedRedisUsers
+	(*ReinstatedUser)(nil),        // 71: raftlog.v1.ReinstatedUser
+	(*RedisUsersRecord)(nil),      // 72: raftlog.v1.RedisUsersRecord
+	(*Guess)(nil),                 // 73: raftlog.v1.Guess
+	(*SyncSet)(nil),               // 74: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),           // 75: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),      // 76: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil), // 77: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),         // 78: raftlog.v1.Compatibility
+	(*Delivered)(nil),             // 79: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),        // 80: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                // 81: raftlog.v1.Backup
+	(*RaftServer)(nil),            // 82: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),        // 83: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),       // 84: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),            // 85: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),       // 86: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),           // 87: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),            // 88: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),        // 89: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),        // 90: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),           // 91: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),        // 92: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),          // 93: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	13,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -9389,18 +9609,18 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	58,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
 	60,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
 	52,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	77,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	79,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
 	63,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
 	64,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	71,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	72,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	73,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	74,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
 	34,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
 	35,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
 	36,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
 	65,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
-	74,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
+	76,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
 	66,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
-	69,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
+	70,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
 	15,  // 46: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
 	15,  // 47: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
 	15,  // 48: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
@@ -9462,85 +9682,91 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	15,  // 104: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
 	8,   // 105: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
 	15,  // 106: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	67,  // 107: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
-	68,  // 108: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
-	15,  // 109: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
-	67,  // 110: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
-	68,  // 111: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
-	15,  // 112: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	73,  // 113: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	15,  // 114: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	15,  // 115: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	75,  // 116: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
-	15,  // 117: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
-	76,  // 118: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
-	9,   // 119: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
-	80,  // 120: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	85,  // 121: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	16,  // 122: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	77,  // 123: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	79,  // 124: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	38,  // 125: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	39,  // 126: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	34,  // 127: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	89,  // 128: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	83,  // 129: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	91,  // 130: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	84,  // 131: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	85,  // 132: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	82,  // 133: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	19,  // 134: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	89,  // 135: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 136: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	15,  // 137: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	15,  // 138: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	15,  // 139: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	15,  // 140: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 141: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 142: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	15,  // 143: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 144: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	43,  // 145: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	89,  // 146: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 147: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	62,  // 148: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 149: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 150: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	76,  // 151: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	3,   // 152: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 153: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	15,  // 154: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	86,  // 155: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	47,  // 156: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	48,  // 157: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 158: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	53,  // 159: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	57,  // 160: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 161: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	15,  // 162: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 163: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	15,  // 164: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	16,  // 165: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	15,  // 166: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	87,  // 167: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	86,  // 168: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	88,  // 169: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	88,  // 170: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	89,  // 171: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	89,  // 172: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	90,  // 173: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	58,  // 174: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	59,  // 175: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	60,  // 176: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	61,  // 177: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	72,  // 178: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	89,  // 179: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	70,  // 180: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	181, // [181:181] is the sub-list for method output_type
-	181, // [181:181] is the sub-list for method input_type
-	181, // [181:181] is the sub-list for extension type_name
-	181, // [181:181] is the sub-list for extension extendee
-	0,   // [0:181] is the sub-list for field type_name
+	68,  // 107: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
+	69,  // 108: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
+	67,  // 109: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
+	71,  // 110: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	15,  // 111: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
+	71,  // 112: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	15,  // 113: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
+	68,  // 114: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
+	69,  // 115: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
+	67,  // 116: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
+	71,  // 117: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	15,  // 118: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	75,  // 119: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	15,  // 120: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	15,  // 121: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	77,  // 122: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	15,  // 123: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	78,  // 124: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 125: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	82,  // 126: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	87,  // 127: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	16,  // 128: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	79,  // 129: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	81,  // 130: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	38,  // 131: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	39,  // 132: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	34,  // 133: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	91,  // 134: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	85,  // 135: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	93,  // 136: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	86,  // 137: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	87,  // 138: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	84,  // 139: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	19,  // 140: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	91,  // 141: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 142: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	15,  // 143: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	15,  // 144: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	15,  // 145: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	15,  // 146: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 147: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 148: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	15,  // 149: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 150: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	43,  // 151: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	91,  // 152: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 153: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	62,  // 154: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 155: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 156: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	78,  // 157: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	3,   // 158: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 159: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	15,  // 160: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	88,  // 161: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	47,  // 162: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	48,  // 163: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 164: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	53,  // 165: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	57,  // 166: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 167: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	15,  // 168: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	15,  // 169: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	15,  // 170: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	16,  // 171: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	15,  // 172: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	89,  // 173: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	88,  // 174: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	90,  // 175: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	90,  // 176: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	91,  // 177: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	91,  // 178: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	92,  // 179: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	58,  // 180: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	59,  // 181: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	60,  // 182: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	61,  // 183: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	74,  // 184: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	91,  // 185: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	72,  // 186: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	187, // [187:187] is the sub-list for method output_type
+	187, // [187:187] is the sub-list for method input_type
+	187, // [187:187] is the sub-list for extension type_name
+	187, // [187:187] is the sub-list for extension extendee
+	0,   // [0:187] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -9599,21 +9825,21 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[35].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[37].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[49].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[69].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[71].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[76].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[78].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   80,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
