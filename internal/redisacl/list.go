@@ -54,12 +54,18 @@ func (us Users) Rules(name string) Rules {
 	return ""
 }
 
+// Contains reports whether the list has an entry with the name, even one without rules.
+func (us Users) Contains(name string) bool {
+	_, found := slices.BinarySearchFunc(us, User{Name: name}, compareNames)
+	return found
+}
+
 // With returns a copy of the list in which each of the changes has replaced the user with its name. A
 // change without rules deletes the user. The changes must be sorted by name.
 func (us Users) With(changes Users) Users {
 	out := make(Users, 0, len(us)+len(changes))
 	for p := range Pairs(us, changes) {
-		if _, changed := slices.BinarySearchFunc(changes, User{Name: p.Name}, compareNames); !changed {
+		if !changes.Contains(p.Name) {
 			out = append(out, User{p.Name, p.Old})
 		} else if p.New != "" {
 			out = append(out, User{p.Name, p.New})

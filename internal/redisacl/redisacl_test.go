@@ -79,3 +79,47 @@ func TestHashesAreNeverPrinted(t *testing.T) {
 		t.Errorf("got %s, %v; want no hash", printed, err)
 	}
 }
+
+func TestNormalizeReturnsPlainRules(t *testing.T) {
+	_, got := Rules("on #aa ~* -@all +set +del -@admin +info").Normalize(true)
+	if want := "on ~* -@all +del +set -@admin +info"; got != want {
+		t.Errorf("got %q; want %q", got, want)
+	}
+}
+
+func TestUnreadableUsers(t *testing.T) {
+	for u, want := range map[User][2]bool{
+		{"o'b", "on"}:                          {true, false},
+		{"o'b", ""}:                            {},
+		{"", "on"}:                             {true, false},
+		{"u", `on ~"a"`}:                       {true, false},
+		{"#u", `on ~f(x) ~a\* +select|0 +get`}: {},
+		{"u", "on (~f(x)y +get)"}:              {},
+		{"u", "on (~f(x) +get)"}:               {true, true},
+		{"u", "on (~o'b +get)"}:                {true, true},
+		{"u", "on +select|a b"}:                {true, true},
+	} {
+		if got := [2]bool{u.WhyUnreadable() != "", u.WhyUnreadableInACLFile() != ""}; got != want {
+			t.Errorf("%s %s: got %v for any file and for an aclfile; want %v", u.Name, string(u.Rules), got, want)
+		}
+	}
+}
+
+func TestCommandsNeverMoveToAnotherSelector(t *testing.T) {
+	got := Rules("on #new ~a +get (~b +get) (~c +get)").WithCommandsOf("off #old ~z +@read (~b +set) (~d +del)")
+	if want := "on #new ~a +@read (~b +set) (~c +get)"; string(got) != want {
+		t.Errorf("got %q; want %q", string(got), want)
+	}
+}
+
+func TestOnlyEarlierAccessIsReinstated(t *testing.T) {
+	const earlier = "on #a ~k +@read"
+	for now, want := range map[Rules]bool{
+		earlier: false, "on #a #local ~k +@read +set": false, "": true, "off #a ~k +@read": true,
+		"on ~k +@read": true, "on #a +@read": true, "on #a ~k": true, earlier + " -keys": true,
+	} {
+		if got := Rules("on #a #new ~k +@read").Reinstates(earlier, now, true); got != want {
+			t.Errorf("%q: got %t; want %t", string(now), got, want)
+		}
+	}
+}

@@ -46,26 +46,29 @@ func (r Rules) Normalize(all bool) (passwords, rules string) {
 	var hashes, selectors []string
 	for _, selector := range r.selectors() {
 		// The order of rules does not matter, except that a command rule overrides the categories
-		// before it. Command rules are therefore sorted by the number of categories so far. This
+		// before it. Command rules are therefore sorted only between two categories. This
 		// assumes that Redis lists a command before its subcommands.
-		var kept []string
-		categories := 0
+		var kept, commands []string
+		afterCategory := 0
 		for _, word := range selector {
-			command := word[0] == '+' || word[0] == '-'
 			enablesUser := word == "on" || word == "off"
 			keyPattern := word[0] == '~' || word[0] == '%'
 			switch {
 			case word == "nopass" || word[0] == '#':
 				hashes = append(hashes, word)
-			case command && all:
-				categories += strings.Count(word, "@")
-				kept = append(kept, fmt.Sprint(categories, word))
+			case all && isCategoryRule(word):
+				slices.Sort(commands[afterCategory:])
+				commands = append(commands, word)
+				afterCategory = len(commands)
+			case all && isCommandRule(word):
+				commands = append(commands, word)
 			case enablesUser, keyPattern, all && word != "sanitize-payload": // Only some releases list that default.
 				kept = append(kept, word)
 			}
 		}
 		slices.Sort(kept)
-		selectors = append(selectors, strings.Join(kept, " "))
+		slices.Sort(commands[afterCategory:])
+		selectors = append(selectors, strings.Join(append(kept, commands...), " "))
 	}
 	slices.Sort(hashes)
 	slices.Sort(selectors)
@@ -128,7 +131,7 @@ func (r Rules) Allows(command string) bool {
 	names := append([]string{"@all", command, parent}, categories[command]...)
 	return slices.ContainsFunc(r.selectors(), func(rules []string) (allowed bool) {
 		for _, rule := range rules {
-			if (rule[0] == '+' || rule[0] == '-') && slices.Contains(names, rule[1:]) {
+			if isCommandRule(rule) && slices.Contains(names, rule[1:]) {
 				allowed = rule[0] == '+'
 			}
 		}
