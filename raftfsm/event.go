@@ -62,8 +62,9 @@ const (
 	EventDataRestored     = "+data-restored"
 	EventGuess            = "+guess-master"
 
-	EventRedisUsers         = "+redis-users"
-	EventRedisUsersReverted = "+redis-users-reverted"
+	EventRedisUsers           = "+redis-users"
+	EventRedisUsersReverted   = "+redis-users-reverted"
+	EventRedisUsersReinstated = "+redis-users-reinstated"
 )
 
 // Cursor is the position of an event: the index of its log entry, and its number within that entry.

@@ -210,6 +210,8 @@ const (
 	duplicateAddressLevel = 14
 	// configRewriteLevel adds the config-rewrite option, and records the processes that ran before it was turned off.
 	configRewriteLevel = 14
+	// UserHistoryLevel records the Redis users that were put back, and the origin of the committed command rules.
+	UserHistoryLevel = 14
 	// ZeroPriorityLevel records that a replica has replica-priority 0.
 	ZeroPriorityLevel = 14
 	// reopenedLossLevel turns the exact loss of a failover into a lower bound if its old master is a master again.

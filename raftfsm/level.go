@@ -144,7 +144,15 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		return QuarantineLevel, "quarantine"
 	case *raftlogv1.Command_SetCompatibility:
 		return SuitabilityLevel, "recording whether a replica is suitable for synchronous mode"
-	case *raftlogv1.Command_SetRedisUsers, *raftlogv1.Command_RevertedRedisUsers:
+	case *raftlogv1.Command_SetRedisUsers:
+		if op.SetRedisUsers.GetCommandRules() != nil || len(op.SetRedisUsers.GetReinstated()) > 0 {
+			return UserHistoryLevel, "recording the history of Redis users"
+		}
+		return redisUsersLevel, "replicating Redis users"
+	case *raftlogv1.Command_RevertedRedisUsers:
+		if len(op.RevertedRedisUsers.GetReinstated()) > 0 {
+			return UserHistoryLevel, "recording the history of Redis users"
+		}
 		return redisUsersLevel, "replicating Redis users"
 	case *raftlogv1.Command_Detach:
 		return DetachLevel, "recording a detached replica"

@@ -30,6 +30,9 @@ type RedisUsers struct {
 	SourceEpoch uint64
 	// Deviations are the users that the source listed differently after it had received them.
 	Deviations []UserDeviation
+	// Commands and Reinstated are zero before [UserHistoryLevel].
+	Commands   CommandRules
+	Reinstated []ReinstatedUser
 }
 
 // UserDeviation records how a process lists a committed user. Releases of Redis print the same rules
@@ -63,7 +66,8 @@ func FitsRedisUsersLimits(count, size int) bool {
 }
 
 // setRedisUsers commits the first list of a master, the changes that were made on the source, or a new
-// source. A new source cannot change the list. A change replaces the deviations of its users with those in c.
+// source. A new source can change the list only to keep its command rules. A change
+// replaces the deviations of its users with those in c.
 func (d *draft) setRedisUsers(c *raftlogv1.SetRedisUsers) applyStatus {
 	m, status := d.requireMaster(c.GetMaster())
 	if m == nil {
@@ -76,7 +80,7 @@ func (d *draft) setRedisUsers(c *raftlogv1.SetRedisUsers) applyStatus {
 		return refuse(StaleGeneration, "the master, the options or the Redis users of %s have changed", m.Name)
 	case c.GetSourceRunId() == "" || !hasAscendingNames(changes):
 		return refuse(InvalidArgument, "master %s: the run ID is missing, or the Redis users are not sorted", m.Name)
-	case isNewSource && len(changes) > 0:
+	case isNewSource && len(changes) > 0 && c.GetCommandRules() == nil:
 		return refuse(
 			InvalidArgument,
 			"master %s: a process must receive the Redis users before it changes them",
@@ -96,21 +100,25 @@ func (d *draft) setRedisUsers(c *raftlogv1.SetRedisUsers) applyStatus {
 	}
 	if !isNewSource {
 		after.Deviations = slices.DeleteFunc(slices.Clone(before.Deviations), func(x UserDeviation) bool {
-			_, changed := slices.BinarySearchFunc(changes, x.Name, func(u redisacl.User, name string) int {
-				return strings.Compare(u.Name, name)
-			})
-			return changed
+			return changes.Contains(x.Name)
 		})
 		after.Deviations = append(after.Deviations, deviations...)
 	}
 	if len(after.Deviations) == 0 {
 		after.Deviations = nil
 	}
+	after.Commands = before.Commands.with(c.GetCommandRules(), after.Users)
+	for _, r := range before.Reinstated {
+		if isNewSource || !changes.Contains(r.Name) {
+			after.Reinstated = append(after.Reinstated, r)
+		}
+	}
 	e := d.edit(m.Name)
 	e.RedisUsers = after
 	if detail := DescribeUserChanges(before.Users, after.Users); detail != "" {
 		d.emitOn(e, EventRedisUsers, e.Address, Event{Detail: truncateText(detail)})
 	}
+	d.recordReinstatedUsers(e, e.Address, c.GetReinstated())
 	return accept()
 }
 
@@ -123,7 +131,8 @@ func hasAscendingNames(users redisacl.Users) bool {
 	return true
 }
 
-// recordRevertedUsers emits the event for users that were changed on an instance other than the source.
+// recordRevertedUsers emits the event for users that were changed on an instance other than the source, or
+// records the users that are put back there.
 func (d *draft) recordRevertedUsers(c *raftlogv1.RevertedRedisUsers) applyStatus {
 	m, status := d.requireMaster(c.GetMaster())
 	if m == nil {
@@ -133,9 +142,20 @@ func (d *draft) recordRevertedUsers(c *raftlogv1.RevertedRedisUsers) applyStatus
 	if _, known := m.Instance(a); !known {
 		return refuse(NotFound, "%s is not an instance of master %s", a, m.Name)
 	}
-	names := mapSlice(c.GetNames(), func(name []byte) string { return string(name) })
+	if len(c.GetReinstated()) > 0 {
+		if m.RedisUsers == nil {
+			return refuse(StaleGeneration, "master %s has no committed Redis users", m.Name)
+		}
+		d.recordReinstatedUsers(d.edit(m.Name), a, c.GetReinstated())
+		return accept()
+	}
+	names := userNamesOf(c.GetNames())
 	d.emitOn(m, EventRedisUsersReverted, a, Event{Detail: truncateText(JoinUserNames(names))})
 	return accept()
+}
+
+func userNamesOf(names [][]byte) []string {
+	return mapSlice(names, func(name []byte) string { return string(name) })
 }
 
 // DescribeUserChanges names the users that were added, changed and deleted. It returns "" for equal lists.
@@ -207,7 +227,8 @@ func (u *RedisUsers) record() *raftlogv1.RedisUsersRecord {
 	}
 	return &raftlogv1.RedisUsersRecord{
 		Version: u.Version, Users: RedisUserRecords(u.Users), SourceRunId: u.SourceRunID, SourceEpoch: u.SourceEpoch,
-		Deviations: mapSlice(u.Deviations, UserDeviation.Proto),
+		Deviations: mapSlice(u.Deviations, UserDeviation.Proto), CommandRules: u.Commands.record(),
+		Reinstated: mapSlice(u.Reinstated, ReinstatedUser.record),
 	}
 }
 
@@ -218,5 +239,6 @@ func redisUsersFromRecord(r *raftlogv1.RedisUsersRecord) *RedisUsers {
 	return &RedisUsers{
 		Version: r.GetVersion(), Users: redisUsersOf(r.GetUsers()), SourceRunID: r.GetSourceRunId(),
 		SourceEpoch: r.GetSourceEpoch(), Deviations: mapSlice(r.GetDeviations(), userDeviationOf),
+		Commands: commandRulesOf(r.GetCommandRules()), Reinstated: mapSlice(r.GetReinstated(), reinstatedUserOf),
 	}
 }

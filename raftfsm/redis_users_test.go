@@ -42,11 +42,27 @@ func revertedUsers(name string, port int, user string) *raftlogv1.Command {
 	}
 }
 
+func reinstatedUser(name string, port int) *raftlogv1.Command {
+	c := revertedUsers(name, port, "")
+	r := c.GetRevertedRedisUsers()
+	r.Names, r.Reinstated = nil, []*raftlogv1.ReinstatedUser{{Name: []byte("app"), WasMissing: true}}
+	return c
+}
+
+func (l *log) changedCommands(name, runID string) *raftlogv1.Command {
+	c := l.redisUsers(name, runID, "web on +get")
+	c.GetSetRedisUsers().CommandRules = &raftlogv1.CommandRules{
+		RedisVersion: "7.2.4", ValkeyVersion: "8.1.0", Changed: [][]byte{[]byte("web")}, Original: true,
+	}
+	return c
+}
+
 // redisUsersVerb returns a command about Redis users for the fuzzer.
 func (l *log) redisUsersVerb(name string, port int, x byte) *raftlogv1.Command {
 	commands := []*raftlogv1.Command{
 		set(name, "replicate-users", "yes"), l.redisUsers(name, "first", "app on"), l.redisUsers(name, "first", "app"),
 		l.newUserSource(name, "second"), revertedUsers(name, port, "app"), set(name, "replicate-users", "no"),
+		reinstatedUser(name, port), l.changedCommands(name, "first"),
 	}
 	return commands[int(x)%len(commands)]
 }
@@ -136,5 +152,29 @@ func TestRedisUsersAreDroppedWithTheOptionAndByARestore(t *testing.T) {
 	l.ok(set("m", "replicate-users", "no"))
 	if got := l.master("m").RedisUsers; got != nil {
 		t.Errorf("without the option: got the users %v; want none", got)
+	}
+}
+
+func TestHistoryOfRedisUsersNeedsItsLevel(t *testing.T) {
+	l := quarantinedGroup(t)
+	l.ok(raise(raftfsm.UserHistoryLevel - 1))
+	l.refused(raftfsm.LevelTooHigh, reinstatedUser("m", 3))
+	l.refused(raftfsm.LevelTooHigh, l.changedCommands("m", "first"))
+	l.ok(raise(raftfsm.UserHistoryLevel))
+	l.refused(raftfsm.StaleGeneration, reinstatedUser("m", 3))
+}
+
+func TestHistoryOfARedisUserEndsWithItsDeletion(t *testing.T) {
+	l := groupWithRedisUsers(t)
+	l.ok(reinstatedUser("m", 3))
+	l.ok(reinstatedUser("m", 3))
+	l.ok(l.changedCommands("m", "first"))
+	l.ok(l.newUserSource("m", "second"))
+	if u := l.master("m").RedisUsers; len(u.Reinstated) != 1 || len(u.Commands.Changed) != 1 {
+		t.Errorf("got %+v; want one reinstated and one changed user", u)
+	}
+	l.ok(l.redisUsers("m", "second", "app", "web"))
+	if u := l.master("m").RedisUsers; u.Reinstated != nil || u.Commands.Changed != nil {
+		t.Errorf("got %+v; want no history", u)
 	}
 }

@@ -195,6 +195,8 @@ func scenario(l *log) {
 	addDataRestores(l)
 
 	l.ok(raise(14))
+	l.ok(reinstatedUser("z", 232))
+	l.ok(l.changedCommands("z", "second"))
 	l.ok(set("evidence", "config-rewrite", "no"))
 	facts := l.facts("evidence", 253)
 	facts.GetStateFacts().GetInstances()[0].ZeroPriority = new(true)
