@@ -27,6 +27,7 @@ func (in *instance) snapshotDisk(ctx context.Context) error {
 }
 
 func (in *instance) rollBackDisk(context.Context) error {
+	in.filesOutdated = true
 	in.fromFiles = false
 	return in.copyDir("snapshot", "data")
 }

@@ -61,6 +61,9 @@ var faults = []*fault{
 
 // playEvents plays the events of the story, and repairs all faults.
 func (g *group) playEvents(ctx context.Context) error {
+	if err := g.makeDecision(ctx); err != nil {
+		return err
+	}
 	var pending []func() error
 	for i, e := range g.story.events {
 		targets := g.targetsOf(e)
@@ -180,6 +183,7 @@ func (in *instance) reconnect(ctx context.Context) error {
 
 func (in *instance) toggleAOF(ctx context.Context) error {
 	if in.responds() {
+		in.filesOutdated = true
 		value := "yes"
 		if in.client.ConfigGet(ctx, "appendonly").Val()["appendonly"] == value {
 			value = "no"

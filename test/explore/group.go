@@ -36,6 +36,12 @@ type group struct {
 	proxy  *redis.Client
 	ledger ledger
 
+	// backedUp has the writes in the backup, and restored is set while a restore must stay in effect. undoneBy is the
+	// master that has served the replaced data nevertheless, or "".
+	backedUp contents
+	restored bool
+	undoneBy string
+
 	began, inspectedAt, ackedAt time.Time
 	log                         []logLine
 	// err is the first failure of the test itself.
@@ -95,6 +101,9 @@ func (g *group) setUp(ctx context.Context) (err error) {
 		if g.proxy, err = g.monitor.addProxy(ctx, g); err != nil {
 			return err
 		}
+	}
+	if err := g.prepareDecision(ctx); err != nil {
+		return err
 	}
 	// Equal snapshots would hide a resync from the older of two rolled-back disks.
 	for _, i := range g.story.events[0].order {

@@ -36,6 +36,7 @@ func (g *group) inspect(ctx context.Context) {
 		afterFault := !in.Running() && !in.fromFiles
 		if afterFault {
 			found, err := in.readFiles(ctx)
+			g.excuseOldFiles(in, found)
 			in.contents, in.fromFiles, in.role, g.err = found, true, nil, cmp.Or(g.err, err)
 			g.logf("  %s is down, with %d values in its files", in.name, len(found))
 		} else if in.responds() {
@@ -44,13 +45,15 @@ func (g *group) inspect(ctx context.Context) {
 		readings = append(readings, reading{in.name, in.contents, afterFault})
 	}
 	g.lookUpMaster(ctx) // An old master may have resynced since the last lookup.
+	g.checkRestore()
 	g.inspectedAt = time.Now()
 	if lost := g.ledger.compare(readings, g.inspectedAt); lost != (losses{}) {
 		g.logf("  last copies vanished: %d in the fault, %d as an accepted tail, %d destroyed by a resync",
 			lost.inFault, lost.inTail, lost.destroyed)
 	}
 	for _, in := range g.master.peers() {
-		if g.ledger.hasChangeMissingFrom(in.contents, g.master.contents, g.inspectedAt) {
+		if g.ledger.hasChangeMissingFrom(in.contents, g.master.contents, g.inspectedAt) ||
+			g.ledger.hasReplaced(in.contents) && g.ledger.isMissingRestored(g.master.contents) {
 			in.differedAt = g.inspectedAt
 		}
 	}

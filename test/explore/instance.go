@@ -32,6 +32,8 @@ type instance struct {
 	// contents are the writes in its memory at the last reading or, if fromFiles is set, in its files.
 	contents  contents
 	fromFiles bool
+	// filesOutdated is set once its disk has been rolled back, or its AOF has been turned on or off.
+	filesOutdated bool
 	// role is nil until the current process has been read.
 	role *role
 	// differedAt is when it last had a change that the master was missing.
@@ -159,9 +161,13 @@ func (in *instance) shutDown(ctx context.Context) error {
 func (in *instance) upgrade(context.Context) error {
 	in.release = in.group.story.upgrade()
 	in.SetProgram(in.group.program(in.release))
+	return in.appendToConfig("bind-source-addr " + in.host)
+}
+
+func (in *instance) appendToConfig(line string) error {
 	text, err := os.ReadFile(in.path("redis.conf"))
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(in.path("redis.conf"), fmt.Appendf(text, "bind-source-addr %s\n", in.host), 0o600)
+	return os.WriteFile(in.path("redis.conf"), fmt.Appendln(text, line), 0o600)
 }

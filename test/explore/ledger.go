@@ -21,6 +21,8 @@ type write struct {
 	expires time.Time
 	// retired is true if the application has overwritten or deleted the value.
 	retired bool
+	// replaced is true if a restore has removed the value, and restored is true if the backup had it.
+	replaced, restored bool
 	// inTail is true if asynchronous replication may lose the write.
 	inTail bool
 	// holders are the instances that had the write at the last reading.
@@ -44,6 +46,23 @@ func (l *ledger) newWrite() *write {
 }
 
 func (l *ledger) retire(id int) { l.writes[id].retired = true }
+
+// restore records that a backup has replaced all data.
+func (l *ledger) restore(backup contents) {
+	for _, w := range l.writes {
+		w.restored, w.replaced = backup[w.id], !backup[w.id]
+		w.retired, w.inTail = w.replaced, false
+	}
+}
+
+func (l *ledger) hasReplaced(c contents) bool {
+	return slices.ContainsFunc(l.writes, func(w *write) bool { return w.replaced && c[w.id] })
+}
+
+// isMissingRestored reports whether c has none of the restored data, or has gone back to the replaced data.
+func (l *ledger) isMissingRestored(c contents) bool {
+	return l.hasReplaced(c) || !slices.ContainsFunc(l.writes, func(w *write) bool { return w.restored && c[w.id] })
+}
 
 // acceptTail records that a master has failed or was replaced, which may lose its last writes.
 func (l *ledger) acceptTail(master string, now time.Time) {

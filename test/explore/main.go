@@ -31,6 +31,7 @@ type options struct {
 	length  time.Duration
 	groups  int
 	node    string
+	ctl     string
 	servers string
 	variant
 }
@@ -51,6 +52,7 @@ func main() {
 	flag.DurationVar(&o.length, "for", 0, "start stories for this long, instead of a number of them")
 	flag.IntVar(&o.groups, "groups", 60, "number of stories that are played at the same time")
 	flag.StringVar(&o.node, "sentineld", "", "path of sentineld; by default it is built")
+	flag.StringVar(&o.ctl, "sentinelctl", "", "path of sentinelctl; by default it is built")
 	flag.StringVar(&o.servers, "servers", "bin/servers", "directory that scripts/get-servers.sh --all has filled")
 	flag.BoolVar(&o.raceFree, "race-free", false, "play only stories that involve no race")
 	flag.BoolVar(&o.unguarded, "unguarded", false, "turn the protections off, and report losses without failing")
@@ -105,11 +107,16 @@ func runEnclosed(ctx context.Context, o options) (err error) {
 			return err
 		}
 	}
+	if o.ctl == "" {
+		if o.ctl, err = programs.Sentinelctl(); err != nil {
+			return err
+		}
+	}
 	dir, err := os.MkdirTemp("", "explore-")
 	if err != nil {
 		return err
 	}
-	args := append([]string{"-sentineld", o.node}, os.Args[1:]...)
+	args := append([]string{"-sentineld", o.node, "-sentinelctl", o.ctl}, os.Args[1:]...)
 	code, err := network.Enclose(ctx, os.Stdout, os.Stderr, args, enclosedDirEnv+"="+dir)
 	if errors.Is(err, os.ErrPermission) {
 		err = fmt.Errorf("make explore needs root, with permission to create namespaces: %w", err)

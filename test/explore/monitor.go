@@ -19,6 +19,8 @@ type monitor struct {
 	clients []*redis.Client
 	// node is nil with Redis Sentinel.
 	node *lab.Node
+	// endpoints has the gRPC addresses of the nodes, for sentinelctl.
+	endpoints string
 }
 
 func startMonitor(ctx context.Context, l *lab.Lab, o options) (*monitor, error) {
@@ -44,7 +46,7 @@ func startMonitor(ctx context.Context, l *lab.Lab, o options) (*monitor, error) 
 		return nil, err
 	}
 	node := cluster.Nodes[0]
-	return &monitor{clients: []*redis.Client{node.Client}, node: node},
+	return &monitor{clients: []*redis.Client{node.Client}, node: node, endpoints: strings.Join(cluster.GRPCAddrs(), ",")},
 		lab.Poll.Until(ctx, cluster.Formed)
 }
 

@@ -87,11 +87,11 @@ func (r *report) count(v verdict, classes ...setupClass) (n int) {
 // finish prints the table of verdicts, and returns an error for each promise that the run has broken.
 func (r *report) finish() error {
 	all := []setupClass{safeDefaults, safeOptions, unsafe}
-	const row = "%-30s %10v %10v %10v %10v %10v\n"
-	fmt.Fprintf(r.out, "\n"+row, "setup", correct, destroyed, needless, stuck, unplayable)
+	const row = "%-30s %10v %10v %10v %10v %10v %10v\n"
+	fmt.Fprintf(r.out, "\n"+row, "setup", correct, destroyed, needless, stuck, undone, unplayable)
 	for _, c := range all {
 		fmt.Fprintf(r.out, row, c, r.count(correct, c), r.count(destroyed, c), r.count(needless, c), r.count(stuck, c),
-			r.count(unplayable, c))
+			r.count(undone, c), r.count(unplayable, c))
 	}
 	atMost := func(limit, n int, what string) error {
 		if n <= limit {
@@ -105,6 +105,7 @@ func (r *report) finish() error {
 	}
 	return errors.Join(err,
 		atMost(0, r.count(destroyed, safeDefaults), "destroyed data with safe restarts and default options"),
+		atMost(0, r.count(undone, all...), "undid a restore or the deletion of a user"),
 		atMost(0, r.count(stuck, all...), "ended without a master that accepts writes"),
 		atMost(len(r.results)/storiesPerNeedless, r.count(needless, all...), "ended in a needless quarantine or hold"))
 }

@@ -21,12 +21,14 @@ type world struct {
 	monitor *monitor
 	// servers is the directory with one subdirectory per release.
 	servers string
+	// ctl is the path of sentinelctl.
+	ctl string
 }
 
 // run plays the stories, and prints those that end badly and a table of all verdicts. The processes need no
 // cleanup, because they exit with the PID namespace.
 func run(ctx context.Context, out io.Writer, dir string, o options) (err error) {
-	w := &world{}
+	w := &world{ctl: o.ctl}
 	if w.servers, err = filepath.Abs(o.servers); err != nil {
 		return err
 	}

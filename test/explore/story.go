@@ -49,6 +49,7 @@ type story struct {
 	// safetyOption is an option for data safety and its value, or nil for the defaults.
 	safetyOption                           []string
 	downAfter, failoverTimeout, backlogTTL time.Duration
+	decision                               decision
 	events                                 []event
 }
 
@@ -99,6 +100,9 @@ func newStory(seed uint64, v variant) story {
 		s.instances[1].priority = 100 // The in-sync set needs a member.
 	}
 	s.drawEvents(r)
+	if v == (variant{}) {
+		s.decision = s.drawDecision()
+	}
 	s.apply(v)
 	// Any other setup needs the rewrite.
 	s.configRewrite = s.configRewrite || !s.safeRestarts || s.replicaOfInFile

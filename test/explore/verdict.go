@@ -16,6 +16,7 @@ const (
 	destroyed verdict = "destroyed"
 	needless  verdict = "needless"
 	stuck     verdict = "stuck"
+	undone    verdict = "undone"
 	// unplayable means that the test itself has failed.
 	unplayable verdict = "unplayable"
 )
@@ -41,6 +42,9 @@ func (g *group) judge(ctx context.Context) (verdict, string, error) {
 	record, err := g.monitor.record(ctx, g)
 	if err != nil {
 		return unplayable, "", err
+	}
+	if reason := g.undoneDecision(ctx, record.GetHold() != nil); reason != "" {
+		return undone, reason, nil
 	}
 	if !g.acceptsWrites() && !g.awaitsOperator(record) {
 		return stuck, "no master accepts writes", nil
@@ -93,7 +97,7 @@ func (g *group) awaitRest(ctx context.Context) error {
 func (g *group) awaitsOperator(record *sentinelv1.Master) bool {
 	var hasSuccessor, promotableHasData, hasUnpromotable bool
 	for i, in := range g.instances {
-		promotable := g.story.instances[i].priority > 0
+		promotable := g.story.instances[i].priority > 0 && !g.ledger.hasReplaced(in.contents)
 		hasSuccessor = hasSuccessor || promotable && in.followsMaster()
 		promotableHasData = promotableHasData || promotable && len(in.contents) > 0
 		hasUnpromotable = hasUnpromotable || !promotable
