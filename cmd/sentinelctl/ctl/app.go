@@ -81,6 +81,7 @@ func (a *app) newRootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.registerGlobalFlags(root)
 	wrapFlagUsages(root)
+	wrapNumericFlags(root)
 	addGroup(root, "status", "Status and diagnostics",
 		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), diffCmd(a), debugCmd(a))
 	addGroup(root, "masters", "Masters and replicas",
@@ -99,7 +100,6 @@ func (a *app) newRootCommand() *cobra.Command {
 	addGroup(root, "other", "Other commands",
 		demoCmd(a), versionCmd(a), completionCmd(a), docsCmd(a))
 	root.SetHelpCommandGroupID("other")
-	wrapNumericFlags(root)
 	return root
 }
 
