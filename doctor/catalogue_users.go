@@ -1,5 +1,7 @@
 package doctor
 
+const deleteUserCommand = "{redis-cli} ACL DELUSER {value}"
+
 // userEntries describes the findings about the ACL users of Redis.
 var userEntries = map[string]Entry{
 	"users_missing": {
@@ -17,11 +19,31 @@ var userEntries = map[string]Entry{
 		Severity: Problem,
 		Effect:   effectAfterFailover,
 		Condition: "With `replicate-users`, a change to a user is not propagated, because it would open the `default` user, " +
-			"or lock out the nodes or a replica.",
+			"or lock out the nodes or a replica, or because Redis could not read the user back from a file.",
 		Why: "the instances have different users, and the master does not save its users until this is resolved",
-		Advice: "undo the change with ACL SETUSER on the master. If it was intended, first update auth-user and auth-pass, " +
+		Advice: "undo the change on the master. In a pattern, ? can replace a quote or a parenthesis. " +
+			"To change credentials, first update auth-user and auth-pass, " +
 			"or masteruser and masterauth on every instance. To open the default user, turn replicate-users off",
 		Commands: run("sentinelctl diff {master}"),
+	},
+	"users_reinstated": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "With `replicate-users`, a user, password or permission that was missing on an instance has been " +
+			"put back. The warning lasts for 24 hours, or until the user is changed or deleted on the master.",
+		Why: "if it was revoked on a replica or in a file, clients can use it again",
+		Advice: "if you had revoked the access, revoke it on the master. If the instance only restarted with " +
+			"outdated users, give it a writable aclfile",
+		Commands: run(deleteUserCommand),
+	},
+	"users_commands_kept": {
+		Severity: Warning,
+		Effect:   effectAfterFailover,
+		Condition: "With `replicate-users`, an instance with a newer release than the master lists other command " +
+			"rules for a user. This is normal during an upgrade from Redis 7.0.",
+		Why:      "if the instance is promoted, its command rules are applied to every instance",
+		Advice:   "check the rules. If they are outdated, correct the instance's file and restart it",
+		Commands: run("{redis-cli} ACL LIST"),
 	},
 	"users_rejected": {
 		Severity:  Problem,
@@ -44,9 +66,10 @@ var userEntries = map[string]Entry{
 	"users_not_saved": {
 		Severity:  Warning,
 		Effect:    effectNone,
-		Condition: "With `replicate-users`, an instance cannot write its `aclfile`.",
+		Condition: "With `replicate-users`, an instance cannot write its `aclfile`, or could not read it back.",
 		Why:       "after a restart, the instance has outdated users until the leader has updated them",
-		Advice:    "make the aclfile and its directory writable for Redis. The leader tries again every 10 seconds",
+		Advice: "change the named user, or make the aclfile and its directory writable for Redis. " +
+			"The leader tries again every 10 seconds",
 	},
 	"users_inaccessible": {
 		Severity:  Problem,

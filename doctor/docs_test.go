@@ -45,6 +45,7 @@ var placeholders = map[string][]string{
 	"FILE":          {"config_fault", "lost_writes"},
 	"PORT":          {"max_clients", "replica_max_clients"},
 	"HOST":          {"name_unresolved", "dns_unavailable"},
+	"USER":          {"users_reinstated"},
 	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
 	"SET_ASIDE_DIR": {"node_repaired"},
 	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all", "zone_quorum_lost", "zone_quorum_alone"},

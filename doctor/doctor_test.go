@@ -432,7 +432,9 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 			covered[x.Code] = true
 		}
 	}
-	for _, x := range slices.Concat(userReplicationFindings(), missingUserFindings(func(*Group) {})) {
+	for _, x := range slices.Concat(
+		userReplicationFindings(), reinstatedUserFindings(0), missingUserFindings(func(*Group) {}),
+	) {
 		covered[x.Code] = true
 	}
 	for _, c := range clientCases() {

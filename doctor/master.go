@@ -86,6 +86,7 @@ func CheckMaster(w MasterView) []Finding {
 		checkPortlessClients(rep, w)
 		checkSlowMembers(rep, w)
 		checkMasterZones(rep, w)
+		checkReinstatedUsers(rep, m, w.Now)
 	}
 	for i, f := range rep.report.findings {
 		if m.IsODown() && f.Effect == effectNoFailover {

@@ -8,12 +8,13 @@ import (
 
 // userProblemFindings has the code and the message for each kind of problem with the replication of users.
 var userProblemFindings = map[users.ProblemKind]struct{ code, format string }{
-	users.Withheld:     {"users_withheld", "differs from the committed users in %s"},
-	users.Rejected:     {"users_rejected", "does not have the committed rules of %s"},
-	users.TooMany:      {"users_too_many", "has %s"},
-	users.NotSaved:     {"users_not_saved", "cannot save its users: %s"},
-	users.Inaccessible: {"users_inaccessible", "does not take part in the replication of users: %s"},
-	users.HasRoles:     {"users_roles_unsupported", "has ACL roles, which are not supported: %s"},
+	users.Withheld:      {"users_withheld", "differs from the committed users in %s"},
+	users.Rejected:      {"users_rejected", "does not have the committed rules of %s"},
+	users.TooMany:       {"users_too_many", "has %s"},
+	users.NotSaved:      {"users_not_saved", "cannot save its users: %s"},
+	users.Inaccessible:  {"users_inaccessible", "does not take part in the replication of users: %s"},
+	users.HasRoles:      {"users_roles_unsupported", "has ACL roles, which are not supported: %s"},
+	users.KeepsCommands: {"users_commands_kept", "runs a newer release, and keeps its own command rules for %s"},
 }
 
 // CheckUserReplication returns one finding for each instance and kind among the problems of a group.

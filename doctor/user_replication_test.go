@@ -20,6 +20,7 @@ func userReplicationFindings() []Finding {
 		{Kind: users.NotSaved, Instance: b, Detail: "ERR 3"},
 		{Kind: users.Inaccessible, Instance: b, Detail: "NOPERM"},
 		{Kind: users.HasRoles, Instance: b, Detail: "reader"},
+		{Kind: users.KeepsCommands, Instance: b, Detail: "user x"},
 	})
 }
 
@@ -36,6 +37,7 @@ func TestUserProblemsAreGroupedByInstanceAndKind(t *testing.T) {
 		"b:1 cannot save its users: ERR 3",
 		"b:1 does not take part in the replication of users: NOPERM",
 		"b:1 has ACL roles, which are not supported: reader",
+		"b:1 runs a newer release, and keeps its own command rules for user x",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q; want %q", got, want)

@@ -44,6 +44,7 @@ func TestSchedules(t *testing.T) {
 				s = withBlockedMaster(s, *seed+n)
 				s = withFaultAfterRestore(s, *seed+n)
 				s = withConfigRewrite(s, *seed+n)
+				s = withRevocations(s, *seed+n)
 				_, f := s.play()
 				if f == nil {
 					continue

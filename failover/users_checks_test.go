@@ -38,8 +38,10 @@ func (c *cluster) checkUserCommit(was *raftfsm.RedisUsers) {
 		!c.aclOf(after).Accepts(replicationUser, replicationUser) {
 		c.t.Fatalf("a commit locks out the replicas")
 	}
+	isUpgrade := was.Commands.Release.IsOlderThan(c.master().RedisUsers.Commands.Release)
 	for p := range redisacl.Pairs(before, after) {
-		if p.Old != p.New && !slices.Contains(c.table(c.server(c.master().Address)).edited, p.Name) {
+		isKept := isUpgrade && p.Old.WithCommandsOf(p.New) == p.New
+		if p.Old != p.New && !isKept && !slices.Contains(c.table(c.server(c.master().Address)).edited, p.Name) {
 			c.t.Fatalf("a change to user %s is committed that no operator has made on the master", p.Name)
 		}
 		for _, hash := range usableHashes(p.Old) {
@@ -124,7 +126,7 @@ func (c *cluster) checkCandidateUsers(old, candidate *redis, read []*redis) {
 }
 
 // hasUser reports whether a server has a user with the given rules. If it rejects them, it must only have no
-// other password.
+// other password. It may have other command rules if that is reported.
 func (c *cluster) hasUser(r *redis, name string, want redisacl.Rules) bool {
 	t := c.table(r)
 	has := t.users().Rules(name)
@@ -132,6 +134,11 @@ func (c *cluster) hasUser(r *redis, name string, want redisacl.Rules) bool {
 		return want.IsOpen() || !slices.ContainsFunc(usableHashes(has), func(hash string) bool {
 			return !slices.Contains(usableHashes(want), hash)
 		})
+	}
+	if slices.Contains(c.users.term.group.Problems(), users.Problem{
+		Kind: users.KeepsCommands, Instance: r.addr, Detail: "user " + name,
+	}) {
+		want = want.WithCommandsOf(has)
 	}
 	withoutFlag := strings.NewReplacer(" sanitize-payload", "")
 	return withoutFlag.Replace(string(has)) == withoutFlag.Replace(string(want))

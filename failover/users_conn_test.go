@@ -89,6 +89,7 @@ func (u *userConn) Users(context.Context) (redisacl.List, error) {
 	if err := u.send("ACL LIST", func(t *userTable) { lines = t.List() }); err != nil {
 		return redisacl.List{}, err
 	}
+	u.c.noteHeldPasswords(u.server)
 	if !slices.Contains(u.term.read, u.server) {
 		u.term.read = append(u.term.read, u.server)
 	}
@@ -122,6 +123,7 @@ func (c *cluster) writeUser(r *redis, args []string) string {
 		c.logf("%s receives users: %s", r.addr, changes)
 	}
 	c.checkUserChanges("a write", before, after)
+	c.checkNoSilentReturn(r, before)
 	return ""
 }
 

@@ -95,6 +95,7 @@ func TestInterruptedUserRounds(t *testing.T) {
 	}{
 		{"import", revoke, enable},
 		{"revocation", enable, revoke},
+		{"revocation on a replica", enable, []string{"user app is deleted on master", "user web is deleted on B"}},
 		{"switchover", slices.Concat(enable, revoke), []string{"an operator requests a switchover"}},
 		{
 			"rejected rules",

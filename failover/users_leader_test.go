@@ -55,6 +55,7 @@ func (c *cluster) runUserRound() *userTerm {
 		clear(u.revoked)
 	}
 	term, master := u.term, c.server(m.Address)
+	c.deleteOnNewMaster()
 	term.runRound()
 	if term.wasInterrupted && !c.master().IsUserSource(master.runID) {
 		return term // The changes on a master are reverted until a round has made it the source.
@@ -143,6 +144,15 @@ func (c *cluster) commitUsers(command *raftlogv1.Command) {
 	}
 	if reverted := command.GetRevertedRedisUsers(); reverted != nil {
 		c.checkRevertedUsers(reverted)
+	}
+	for _, r := range command.GetRevertedRedisUsers().GetReinstated() {
+		c.logf("user %s is reported as put back", r.GetName())
+	}
+	for _, r := range command.GetSetRedisUsers().GetReinstated() {
+		c.logf("the revocation of user %s is reported as undone", r.GetName())
+		for _, hash := range usableHashes(c.master().RedisUsers.Users.Rules(string(r.GetName()))) {
+			delete(c.users.revoked, hash)
+		}
 	}
 	c.checkUserCommit(was)
 }

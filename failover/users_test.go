@@ -39,6 +39,10 @@ type redisUsers struct {
 	// fault is the scheduled interruption of a round, or nil.
 	fault *userFault
 
+	// deleteOnNextMaster is the user that an operator deletes directly after the next promotion, or "".
+	deleteOnNextMaster string
+	// held has the user of each password whose return to an instance must be reported.
+	held map[heldPassword]string
 	// revoked has the hashes whose revocation has been committed.
 	revoked map[string]bool
 	// trusted is the master process that a round has found with the committed users. expected has the
@@ -111,7 +115,8 @@ var userEvents = []event{
 }
 
 // allEvents are the events that [cluster.play] knows.
-var allEvents = slices.Concat(events, interruptionEvents, restoreEvents, userEvents, userFaultEvents())
+var allEvents = slices.Concat(events, interruptionEvents, restoreEvents, userEvents, userFaultEvents(),
+	revocationEvents)
 
 // userOptionValues is like [optionValues], for [withUsers].
 var userOptionValues = map[string][]string{raftfsm.ReplicateUsersOption: {"yes", "no", "no"}}
@@ -181,6 +186,7 @@ func (c *cluster) setUpUsers() {
 	}
 	c.users = &redisUsers{
 		tables: map[*redis]*userTable{}, revoked: map[string]bool{}, expected: map[string]redisacl.Rules{},
+		held: map[heldPassword]string{},
 	}
 	for _, r := range c.servers {
 		c.users.tables[r] = &userTable{ACL: acl, file: acl}

@@ -43,10 +43,14 @@ func permissionsDigest(r redisacl.Rules) string {
 
 // changedRules returns the rules to commit for a user with the deviation x, after it was changed on the source. A
 // source that rejected the committed rules still has older permissions, which may have been revoked. If only the
-// credentials were changed there, the committed permissions therefore stay.
+// credentials were changed there, the committed permissions therefore stay. So do the committed command rules of a
+// source that only lists them differently.
 func changedRules(x raftfsm.UserDeviation, committed, listed redisacl.Rules) redisacl.Rules {
-	if x.Rejection == "" || committed == "" || listed == "" || !strings.HasPrefix(x.Digest, permissionsDigest(listed)) {
+	if committed == "" || listed == "" || !strings.HasPrefix(x.Digest, permissionsDigest(listed)) {
 		return listed
+	}
+	if x.Rejection == "" {
+		return listed.WithCommandsOf(committed)
 	}
 	credentials, _ := split(listed)
 	_, permissions := split(committed)

@@ -22,7 +22,8 @@ var essentialCommands = []string{
 }
 
 // guard admits changes to a list of users one at a time, unless they would open the default user or
-// lock out the nodes or a replica. It objects only to a change that breaks something that worked before.
+// lock out the nodes or a replica, or Redis could not read them back.
+// It objects only to a change that breaks something that worked before.
 type guard struct {
 	// nodes has the logins that the nodes try, in that order.
 	nodes       []redisacl.Login
@@ -51,7 +52,8 @@ func (g guard) admit(u redisacl.User) (objection string) {
 	before, nodesBefore := g.rules(u.Name), g.rulesOfNodes()
 	g.admitted[u.Name] = u.Rules
 	objection = cmp.Or(
-		objectToOpening(before, u), objectForNodes(nodesBefore, g.rulesOfNodes()), g.objectForReplication(before, u))
+		objectToOpening(before, u), objectForNodes(nodesBefore, g.rulesOfNodes()), g.objectForReplication(before, u),
+		objectToUnreadable(before, u))
 	if objection != "" {
 		g.admitted[u.Name] = before
 	}
@@ -71,6 +73,13 @@ func (g guard) rulesOfNodes() redisacl.Rules {
 func objectToOpening(before redisacl.Rules, u redisacl.User) string {
 	if u.Name == redisacl.DefaultUser && u.Rules.IsOpen() && !before.IsOpen() {
 		return "anyone could connect without a password"
+	}
+	return ""
+}
+
+func objectToUnreadable(before redisacl.Rules, u redisacl.User) string {
+	if reason := u.WhyUnreadable(); reason != (redisacl.User{Name: u.Name, Rules: before}).WhyUnreadable() {
+		return reason
 	}
 	return ""
 }

@@ -40,6 +40,9 @@ func haveSameMeaning(a, b redisacl.Rules) bool {
 // Overwrites reports whether anything that the replica has now would be lost.
 func (e Effects) Overwrites() bool { return len(e.Lost)+len(e.Changed) > 0 }
 
+// IsEmpty reports whether the replica already has the master's users.
+func (e Effects) IsEmpty() bool { return !e.Overwrites() && len(e.Gained) == 0 }
+
 // String describes the effects as the predicate of a sentence about the replica, or returns "" if there are none.
 func (e Effects) String() string {
 	var parts []string

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -13,8 +14,11 @@ import (
 // Process is the leader's memory of the users of one Redis process. It may be lost at any time, which
 // only repeats some writes. Its methods never modify it.
 type Process struct {
-	Addr  raftfsm.Addr
-	RunID string
+	Addr    raftfsm.Addr
+	RunID   string
+	Release release.Release
+	// had has the users whose absence shows that they were deleted on the process, and not by the leader.
+	had redisacl.Users
 	// last is the list of the process after its last plan. It is nil before the first.
 	last redisacl.Users
 	// outcomes has the users that the process listed differently after they were written, by name.
@@ -44,6 +48,11 @@ type Plan struct {
 	settled map[string]outcome
 	// withheld has the users that must not be written.
 	withheld []Problem
+	// deleted has the users that were deleted on the master before it became the source. They are not written, and
+	// so count as changes afterwards.
+	deleted redisacl.Users
+	// kept has the users that keep their own command rules, with the rules that they should have.
+	kept redisacl.Users
 }
 
 // Write is a user that must be sent to a process. A user without rules is deleted.
@@ -77,6 +86,16 @@ func (p Process) Plan(m *raftfsm.Master, listed redisacl.Users) Plan {
 	plan := Plan{listed: listed, settled: map[string]outcome{}}
 	var differing redisacl.Users
 	for pair := range redisacl.Pairs(listed, m.RedisUsers.Users) {
+		if pair.Old == "" && p.Addr == m.Address && p.had.Contains(pair.Name) {
+			plan.deleted = append(plan.deleted, redisacl.User{Name: pair.Name, Rules: pair.New})
+			continue
+		}
+		if pair.Old == pair.New {
+			continue
+		}
+		if wanted := p.wantedRules(m, pair); wanted != pair.New {
+			pair.New, plan.kept = wanted, append(plan.kept, redisacl.User{Name: pair.Name, Rules: wanted})
+		}
 		switch o, written := p.outcomes[pair.Name]; {
 		case pair.Old == pair.New:
 		case written && o.wanted == pair.New && o.Digest == digest(pair.Old):
@@ -110,6 +129,9 @@ func (p Process) Plan(m *raftfsm.Master, listed redisacl.Users) Plan {
 // its writes, or "". listed is the list of the process afterwards.
 func (p Process) After(plan Plan, rejections []string, listed redisacl.Users) Process {
 	p.last, p.outcomes, p.unconfirmed = plan.withWritesFrom(listed), maps.Clone(plan.settled), nil
+	if p.had = p.last; len(plan.deleted) > 0 {
+		p.had = p.had.With(plan.deleted)
+	}
 	for i, w := range plan.Writes {
 		// If an accepted user has other credentials, it was changed again after the write. That is no deviation.
 		if has := listed.Rules(w.Name); has != w.Rules && (rejections[i] != "" || haveSameCredentials(has, w.Rules)) {
@@ -124,11 +146,12 @@ func (p Process) After(plan Plan, rejections []string, listed redisacl.Users) Pr
 // AfterFailure returns the memory after an unknown part of a plan has been carried out. The next plan does not
 // mistake those writes for direct changes on the process.
 func (p Process) AfterFailure(plan Plan) Process {
-	unconfirmed := map[string]bool{}
+	unconfirmed, deleted := map[string]bool{}, map[string]bool{}
 	maps.Copy(unconfirmed, p.unconfirmed)
 	for _, w := range plan.Writes {
-		unconfirmed[w.Name] = true
+		unconfirmed[w.Name], deleted[w.Name] = true, w.Rules == ""
 	}
+	p.had = slices.DeleteFunc(slices.Clone(p.had), func(u redisacl.User) bool { return deleted[u.Name] })
 	for _, name := range plan.Reverted { // These direct changes have not been reported yet.
 		delete(unconfirmed, name)
 	}
@@ -165,7 +188,16 @@ func (p Process) MayBecomeSourceUnchanged(m *raftfsm.Master, listed redisacl.Use
 // AsSource returns the memory of the source, which lists the given users. When it becomes a replica, only
 // the later changes count as reverted.
 func (p Process) AsSource(listed redisacl.Users) Process {
-	p.last, p.unconfirmed = listed, nil
+	p.last, p.had, p.unconfirmed = listed, listed, nil
+	return p
+}
+
+// WithoutPlan returns the memory of a process whose users must not be written now. If a user is deleted on a
+// replica meanwhile, a later promotion does not delete it everywhere.
+func (p Process) WithoutPlan(m *raftfsm.Master, listed redisacl.Users) Process {
+	if p.Addr != m.Address {
+		p.had = listed
+	}
 	return p
 }
 
@@ -185,13 +217,20 @@ func (p Process) Problems(plan Plan) []Problem {
 			problems = append(problems, Problem{Rejected, p.Addr, name, rejection})
 		}
 	}
+	for _, u := range plan.kept {
+		problems = append(problems, Problem{KeepsCommands, p.Addr, "", "user " + raftfsm.QuoteUserName(u.Name)})
+	}
 	return problems
 }
 
 // MakeSource returns the command that makes the master process the source, after [Process.After] with
 // the given plan. It records the users that the process lists differently, so that they never count as changes.
+// The command rules that the process has kept become the committed ones, unless they exceed the limits.
 func (p Process) MakeSource(m *raftfsm.Master, plan Plan) *raftlogv1.SetRedisUsers {
-	c := setUsers(m, p.RunID, nil)
+	c := setUsers(m, p.RunID, plan.kept)
+	if all := m.RedisUsers.Users.With(plan.kept); !raftfsm.FitsRedisUsersLimits(len(all), all.Size()) {
+		c.Changes = nil
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.outcomes)) {
 		c.Deviations = append(c.Deviations, p.outcomes[name].Proto())
 	}

@@ -75,6 +75,7 @@ func Commit(
 	}
 	c = setUsers(m, m.RedisUsers.SourceRunID, changes)
 	c.Deviations = remainingDeviations(m, changes, listed)
+	c.Reinstated = reinstatedLogins(m, changes)
 	return c, problems
 }
 

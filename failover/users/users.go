@@ -12,7 +12,8 @@ type ProblemKind uint8
 
 // These are the kinds of problems.
 const (
-	// Withheld means that a change is not propagated, because it would open the default user or cause a lockout.
+	// Withheld means that a change is not propagated, because it would open the default user or cause a lockout,
+	// or Redis could not read it back.
 	Withheld ProblemKind = iota + 1
 	// Rejected means that an instance does not accept the rules of a user.
 	Rejected
@@ -24,6 +25,8 @@ const (
 	Inaccessible
 	// HasRoles means that an instance has ACL roles, which are not replicated.
 	HasRoles
+	// KeepsCommands means that an instance with a newer release has other command rules than the committed ones.
+	KeepsCommands
 )
 
 // Problem is one obstacle to the replication of a group's users. It contains no password hash.

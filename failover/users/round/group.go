@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/failover/users"
+	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -20,6 +21,8 @@ type Group struct {
 	closed    bool
 	instances map[raftfsm.Addr]*instance
 	problems  []users.Problem
+	// sourceChanges has the changes in the last list of a source. Only the steps for the master use it.
+	sourceChanges redisacl.Users
 }
 
 // NewGroup returns the state for the master with the given name. It opens no connection.
@@ -48,10 +51,17 @@ func (g *Group) master() *raftfsm.Master {
 
 // Run performs one round: it reads every instance, commits the master's changes, and updates the other instances.
 func (g *Group) Run(ctx context.Context) {
+	if needsCommit := g.runOnce(ctx); needsCommit {
+		g.runOnce(ctx)
+	}
+}
+
+// runOnce performs the steps of a round. It reports whether a new source already has changes.
+func (g *Group) runOnce(ctx context.Context) (needsCommit bool) {
 	g.problems = nil
 	m := g.master()
 	if m == nil {
-		return
+		return false
 	}
 	g.trackInstances(m)
 	g.forEach(m, func(in *instance) error { return in.read(ctx, m) })
@@ -61,11 +71,15 @@ func (g *Group) Run(ctx context.Context) {
 	g.forEach(m, func(in *instance) error { return in.update(ctx, g.master()) })
 	for _, in := range m.Instances {
 		g.problems = append(g.problems, g.instances[in.Addr].finishRound()...)
+		needsCommit = needsCommit || g.instances[in.Addr].needsCommit
 	}
+	g.updateCommandRules(ctx)
+	return needsCommit
 }
 
 // trackInstances prepares the instances of m for a round, and forgets all others.
 func (g *Group) trackInstances(m *raftfsm.Master) {
+	isFirstRound := len(g.instances) == 0
 	for a, in := range g.instances {
 		if m.InstanceRef(a) == nil {
 			in.disconnect()
@@ -74,10 +88,14 @@ func (g *Group) trackInstances(m *raftfsm.Master) {
 	}
 	for _, recorded := range m.Instances {
 		if g.instances[recorded.Addr] == nil {
-			g.instances[recorded.Addr] = &instance{env: g.env, addr: recorded.Addr}
+			g.instances[recorded.Addr] = &instance{env: g.env, group: g, addr: recorded.Addr}
+			if !isFirstRound && recorded.Addr != m.Address {
+				g.instances[recorded.Addr].history = users.NewHistory()
+			}
 		}
 		in := g.instances[recorded.Addr]
-		in.err, in.problems, in.isDangerous = nil, nil, false
+		in.err, in.problems, in.isDangerous, in.needsCommit = nil, nil, false, false
+		in.history = in.history.BeforeRound(m)
 	}
 }
 
@@ -102,7 +120,11 @@ func (g *Group) commitChanges(ctx context.Context, m *raftfsm.Master, master *in
 			return err
 		}
 		c, problems = users.Import(m, master.process.RunID, master.listed.Users)
-	case m.IsUserSource(master.process.RunID) && len(users.Changes(m, listed)) > 0:
+		g.sourceChanges = nil
+	case m.IsUserSource(master.process.RunID):
+		if g.sourceChanges = users.Changes(m, listed); len(g.sourceChanges) == 0 {
+			return nil
+		}
 		logins, err := g.replicationLogins(ctx, m)
 		if err != nil {
 			return err
@@ -114,8 +136,48 @@ func (g *Group) commitChanges(ctx context.Context, m *raftfsm.Master, master *in
 	if c == nil {
 		return nil
 	}
-	master.isSaved = false
+	master.isSaved, master.history = false, users.History{}
+	return g.commit(ctx, m, c)
+}
+
+func (g *Group) recordsHistory() bool {
+	return g.env.Log.State().FeatureLevel() >= raftfsm.UserHistoryLevel
+}
+
+// commit commits a command of the master process, with the history that the feature level allows.
+func (g *Group) commit(ctx context.Context, m *raftfsm.Master, c *raftlogv1.SetRedisUsers) error {
+	if master := g.instances[m.Address]; g.recordsHistory() {
+		c.CommandRules = master.process.CommandRules(m, c, func() bool { return g.allList(master.listed.Users) })
+	} else {
+		c.Reinstated = nil
+	}
 	return g.env.Log.Commit(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: c}})
+}
+
+// allList reports whether every instance has listed the given users in this round.
+func (g *Group) allList(list redisacl.Users) bool {
+	for _, in := range g.instances {
+		if in.err != nil || !users.Preview(in.listed.Users, list).IsEmpty() {
+			return false
+		}
+	}
+	return true
+}
+
+// updateCommandRules records the release of the source, and that changed command rules have reached every instance.
+func (g *Group) updateCommandRules(ctx context.Context) {
+	m := g.master()
+	if m == nil || m.RedisUsers == nil || g.instances[m.Address] == nil || !g.recordsHistory() {
+		return
+	}
+	isDelivered := len(g.problems) == 0
+	for _, in := range g.instances {
+		isDelivered = isDelivered && in.err == nil && in.received == m.RedisUsers.Version &&
+			!in.process.IsNewerThanSource(m)
+	}
+	if c := g.instances[m.Address].process.UpdateCommandRules(m, isDelivered); c != nil {
+		_ = g.commit(ctx, m, c) // The next round tries again.
+	}
 }
 
 // replicationLogins returns the logins of the instances that have been read in this round. An instance that

@@ -39,8 +39,9 @@ var errSkipped = errors.New("it does not respond, or does not belong to the grou
 
 // instance is the leader's state for one instance. It is used by one goroutine at a time.
 type instance struct {
-	env  Env
-	addr raftfsm.Addr
+	env   Env
+	group *Group
+	addr  raftfsm.Addr
 	// conn is nil if there is no connection. It stays open, so that it still works after a change that locks
 	// out the nodes. isExclusive is set once it is the only connection of a replicator.
 	conn        Conn
@@ -49,6 +50,11 @@ type instance struct {
 	isExclusive bool
 
 	process users.Process
+	history users.History
+	// received is the version of the committed users with which the instance was last updated.
+	received uint64
+	// hasChanged is set once the process has listed other users than at first.
+	hasChanged bool
 	// listed is the latest list that has been read.
 	listed redisacl.List
 	// isSaved is set if the aclfile, if any, has the users of the process. saveErr is the last failure to write it.
@@ -58,11 +64,12 @@ type instance struct {
 	failingSince time.Time
 
 	// These fields describe the present round. The login is read only if the source has changes. isDangerous is
-	// set for a source with a withheld change.
+	// set for a source with a withheld change. needsCommit is set for a new source that already has changes.
 	login         redisacl.Login
 	err, loginErr error
 	problems      []users.Problem
 	isDangerous   bool
+	needsCommit   bool
 }
 
 // fail ends the instance's part in the round if err is not nil.
@@ -118,9 +125,9 @@ func (in *instance) list(ctx context.Context) error {
 		return err
 	}
 	if !slices.Equal(listed.Users, in.listed.Users) {
-		in.isSaved = false
+		in.isSaved, in.hasChanged = false, in.listed.Users != nil
 	}
-	in.listed = listed
+	in.listed, in.history = listed, in.history.AfterList(listed.Users)
 	return nil
 }
 
@@ -139,7 +146,11 @@ func (in *instance) connect(ctx context.Context, m *raftfsm.Master) error {
 	}
 	in.conn, in.connName, in.connOptions = conn, name, m.Options
 	if info.RunID != in.process.RunID {
-		in.process, in.isSaved, in.saveErr = users.Process{Addr: in.addr, RunID: info.RunID}, false, nil
+		if in.process.RunID != "" {
+			in.history = in.history.AfterRestart()
+		}
+		in.process = users.Process{Addr: in.addr, RunID: info.RunID, Release: info.Release()}
+		in.listed, in.isSaved, in.saveErr = redisacl.List{}, false, nil
 	}
 	return nil
 }
@@ -187,6 +198,7 @@ func (in *instance) update(ctx context.Context, m *raftfsm.Master) error {
 		in.problems = append(in.problems, users.SourceProblems(m)...)
 	}
 	if !users.MayWrite(m, in.addr) {
+		in.process = in.process.WithoutPlan(m, in.listed.Users)
 		if !isSource && in.process.MayBecomeSourceUnchanged(m, in.listed.Users) {
 			return in.becomeSourceUnchanged(ctx, m)
 		}
@@ -198,20 +210,32 @@ func (in *instance) update(ctx context.Context, m *raftfsm.Master) error {
 		in.process, in.retryAt = in.process.WithoutRejections(), now.Add(retryInterval)
 	}
 	if !isSource {
-		if err := in.receive(ctx, m); err != nil {
+		if err := in.receive(ctx, m); err != nil || in.needsCommit {
 			return err
 		}
 	}
 	if !in.isSaved && !in.isDangerous && (in.saveErr == nil || retries) {
-		limited, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
-		defer cancel()
-		in.saveErr = in.conn.SaveUsers(limited)
+		in.saveErr = in.save(ctx, m)
 		in.isSaved = in.saveErr == nil
 	}
 	if in.saveErr != nil {
 		in.addProblem(users.NotSaved, describe(in.saveErr))
 	}
+	in.received = m.RedisUsers.Version
 	return nil
+}
+
+// save brings the aclfile up to date, if the instance has one.
+func (in *instance) save(ctx context.Context, m *raftfsm.Master) error {
+	if err := users.CheckSavable(in.listed.Users); err != nil {
+		return err
+	}
+	if !in.hasChanged && in.process.KeepsOriginalFile(m, in.listed.Users) {
+		return nil
+	}
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return in.conn.SaveUsers(ctx)
 }
 
 // becomeSourceUnchanged makes a master the source whose users must not be written now.
@@ -239,10 +263,19 @@ func (in *instance) receive(ctx context.Context, m *raftfsm.Master) error {
 		return nil
 	}
 	c := in.process.MakeSource(m, plan)
-	return in.env.Log.Commit(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: c}})
+	c.Reinstated = users.LostRevocations(m, in.group.sourceChanges)
+	if err := in.group.commit(ctx, m, c); err != nil {
+		return err
+	}
+	if m = in.group.master(); m != nil && m.RedisUsers != nil {
+		in.group.sourceChanges = users.Changes(m, in.listed.Users)
+		in.needsCommit = len(in.group.sourceChanges) > 0
+	}
+	return nil
 }
 
-// carryOutPlan sends the writes of the next plan, and records the changes that they have reverted.
+// carryOutPlan sends the writes of the next plan, and records the changes that they have reverted. Access
+// that they put back is recorded first, because the writes destroy the evidence.
 func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.Plan, error) {
 	plan := in.process.Plan(m, in.listed.Users)
 	if !in.isExclusive && (in.addr == m.Address || len(plan.Writes) > 0) {
@@ -251,12 +284,21 @@ func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.
 		}
 		plan = in.process.Plan(m, in.listed.Users)
 	}
+	if c := in.history.Reinstate(m, in.process, plan, in.env.Scheduler.Now()); c != nil && in.group.recordsHistory() {
+		if err := in.report(ctx, c); err != nil {
+			return plan, err
+		}
+	}
 	rejections, err := in.write(ctx, m, plan.Writes)
 	if err != nil {
+		if !isReply(err) {
+			in.history = users.History{} // Any of the writes may have arrived.
+		}
 		in.process = in.process.AfterFailure(plan)
 		return plan, err
 	}
 	in.process = in.process.After(plan, rejections, in.listed.Users)
+	in.history = in.history.AfterPlan(m, in.process, plan)
 	if len(plan.Reverted) == 0 {
 		return plan, nil
 	}
@@ -264,7 +306,11 @@ func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.
 	for _, name := range plan.Reverted {
 		c.Names = append(c.Names, []byte(name))
 	}
-	return plan, in.env.Log.Commit(ctx,
+	return plan, in.report(ctx, c)
+}
+
+func (in *instance) report(ctx context.Context, c *raftlogv1.RevertedRedisUsers) error {
+	return in.env.Log.Commit(ctx,
 		&raftlogv1.Command{Op: &raftlogv1.Command_RevertedRedisUsers{RevertedRedisUsers: c}})
 }
 

@@ -1,0 +1,37 @@
+package doctor
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+func reinstatedUserFindings(age time.Duration) []Finding {
+	a, b := raftfsm.Addr{Host: "a", Port: 1}, raftfsm.Addr{Host: "b", Port: 1}
+	m := &raftfsm.Master{Name: "m", Address: a, RedisUsers: &raftfsm.RedisUsers{Reinstated: []raftfsm.ReinstatedUser{
+		{Name: "$app", Instance: b, WasMissing: true}, {Name: "$app", Instance: a}, {Name: "default", Instance: b},
+	}}}
+	rep := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m}
+	checkReinstatedUsers(rep, m, time.UnixMilli(0).Add(age))
+	return rep.report.findings
+}
+
+func TestReinstatedUsersAreReportedForADay(t *testing.T) {
+	var got []string
+	for _, f := range reinstatedUserFindings(23 * time.Hour) {
+		got = append(got, f.What)
+	}
+	want := []string{
+		"Redis user $app was put back on b:1; if you had revoked it, run: redis-cli -h a -p 1 ACL DELUSER '$app'",
+		"a password or permission of Redis user default was put back on b:1; " +
+			"if you had revoked it, repeat that on the master",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q; want %q", got, want)
+	}
+	if got := reinstatedUserFindings(24 * time.Hour); len(got) > 0 {
+		t.Errorf("got %v after a day; want no finding", got)
+	}
+}
