@@ -100,6 +100,10 @@ func (p Process) Plan(m *raftfsm.Master, listed redisacl.Users) Plan {
 		case pair.Old == pair.New:
 		case written && o.wanted == pair.New && o.Digest == digest(pair.Old):
 			plan.settled[pair.Name] = o
+		case p.Release.IsRedis(7, 0) && haveSameMeaning(pair.Old, pair.New):
+			// Each process lists commands in its own order. A write would cause a needless ACL SAVE.
+			x := raftfsm.UserDeviation{Name: pair.Name, Digest: digest(pair.Old)}
+			plan.settled[pair.Name] = outcome{pair.New, x}
 		default:
 			differing = append(differing, redisacl.User{Name: pair.Name, Rules: pair.New})
 		}
