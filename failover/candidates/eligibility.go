@@ -56,8 +56,10 @@ func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	exclusion := raftfsm.ExclusionOf(in.Addr, v.Master.Address, PriorityOf(in, i))
 	replaced := lineage.MayHaveReplacedData(v, in, i)
 	switch {
-	case replaced && (code == RejectSyncing || code == RejectLoading):
+	case replaced && code == RejectLoading:
 		return code, detail
+	case replaced && (i.SyncInProgress || AwaitsFullResync(v, in.Addr)):
+		return RejectSyncing, lineage.ReplacedDataReason + ", until its full resync finishes"
 	case replaced:
 		return RejectHistory, lineage.ReplacedDataReason
 	case code != "" && lineage.FallbackRelation(v, in, i) == lineage.None:
