@@ -46,8 +46,15 @@ func startMonitor(ctx context.Context, l *lab.Lab, o options) (*monitor, error) 
 		return nil, err
 	}
 	node := cluster.Nodes[0]
-	return &monitor{clients: []*redis.Client{node.Client}, node: node, endpoints: strings.Join(cluster.GRPCAddrs(), ",")},
-		lab.Poll.Until(ctx, cluster.Formed)
+	return &monitor{
+			clients:   []*redis.Client{node.Client},
+			node:      node,
+			endpoints: strings.Join(cluster.GRPCAddrs(), ","),
+		},
+		lab.Poll.Until(
+			ctx,
+			cluster.Formed,
+		)
 }
 
 // change sends a SENTINEL command that changes the configuration.

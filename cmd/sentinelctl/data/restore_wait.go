@@ -28,8 +28,12 @@ func (r *Restorer) AwaitReplica(ctx context.Context, p *RestorePlan) bool {
 	began, nextProgress := r.Clock.Now(), time.Duration(0)
 	err := poll.UntilOn(limited, r.Clock, func() error {
 		if waited := r.since(began); waited >= nextProgress {
-			r.Console.Progressf("waiting for a replica to resync, because only %s has the restored data (%v of at most %v)",
-				p.target, waited.Round(time.Second), limit)
+			r.Console.Progressf(
+				"waiting for a replica to resync, because only %s has the restored data (%v of at most %v)",
+				p.target,
+				waited.Round(time.Second),
+				limit,
+			)
 			nextProgress = waited + waitProgressInterval
 		}
 		m, err := r.Cluster.Master(limited, p.group.GetName())
