@@ -1,8 +1,6 @@
 package lineage
 
 import (
-	"slices"
-
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -62,12 +60,19 @@ func undidRestore(v observed.View, c Comparison) bool {
 	return restore.Began(c.base.ReplID) && masterBranches(v).before(restore).includesID(c.successor.Parent.ReplID)
 }
 
-// masterHasRestoredData reports whether the master's data descends from the file of the last restore.
+// masterHasRestoredData reports whether the master's data descends from the file of the last restore. If offsets do
+// not show that for a restart, the master must have loaded at least half as many keys as it began with before.
 func masterHasRestoredData(v observed.View) bool {
 	restore, l := v.Master.LastRestore, masterBranches(v)
-	return slices.ContainsFunc(l.ancestry(), func(n int) bool {
-		return restore.Began(l[n].ReplID) || restore.Began(l[n].Parent.ReplID) && l[n].Parent.Offset >= 0
-	})
+	for _, n := range l.ancestry() {
+		switch b := l[n]; {
+		case b.Estimated && 2*b.Keys.Total < l.at(l.index(b.Parent.ReplID, n)).Keys.Total:
+			return false
+		case restore.Began(b.ReplID), restore.Began(b.Parent.ReplID) && b.Parent.Offset >= 0:
+			return true
+		}
+	}
+	return false
 }
 
 // WouldUndoRestore is [MayHaveReplacedData] for the last INFO of the instance at a.
