@@ -26,6 +26,8 @@ func TestMain(m *testing.M) {
 }
 
 func runFakeNode(conf string) int {
+	term := make(chan os.Signal, 1)
+	signal.Notify(term, syscall.SIGTERM) // A test may stop the node as soon as its ports respond.
 	text, err := os.ReadFile(conf)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -44,8 +46,6 @@ func runFakeNode(conf string) int {
 		}
 		go pong(l)
 	}
-	term := make(chan os.Signal, 1)
-	signal.Notify(term, syscall.SIGTERM)
 	<-term
 	return 0
 }
