@@ -436,7 +436,7 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 		e.Sync = &set
 	}
 	switch {
-	case c.GetFinishRestore() != "" && d.s.level >= replacedDataLevel:
+	case c.GetFinishRestore() != "" && d.s.level >= ReplacedDataLevel:
 		d.recordDataRestore(e)
 	case (moves || e.Enforce) && d.s.level >= QuarantineLevel:
 		d.waiveOthers(e, m)

@@ -216,6 +216,6 @@ const (
 	ZeroPriorityLevel = 14
 	// reopenedLossLevel turns the exact loss of a failover into a lower bound if its old master is a master again.
 	reopenedLossLevel = 14
-	// replacedDataLevel records the last data restore, and the instances that still have the replaced data.
-	replacedDataLevel = 14
+	// ReplacedDataLevel records the last data restore, and the instances that still have the replaced data.
+	ReplacedDataLevel = 14
 )

@@ -129,7 +129,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	case *raftlogv1.Command_Quarantine:
 		q := op.Quarantine.GetEvidence()
 		if q.GetCause() == QuarantineReplacedData {
-			return replacedDataLevel, "the quarantine of data that a restore replaced"
+			return ReplacedDataLevel, "the quarantine of data that a restore replaced"
 		}
 		if q.GetMayHaveExpired() || q.GetCause() == QuarantineRepaired || q.GetCause() == QuarantineMoreData {
 			return DataEvidenceLevel, "this evidence for a quarantine"

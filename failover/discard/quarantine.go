@@ -12,7 +12,7 @@ func Quarantine(e Evidence, level uint32) *raftfsm.Quarantine {
 	extended := level >= raftfsm.DataEvidenceLevel
 	q.MayHaveExpired = extended && e.surplusMayHaveExpired()
 	switch {
-	case e.PredatesRestore && !e.MasterRestored:
+	case level >= raftfsm.ReplacedDataLevel && e.PredatesRestore && !e.MasterRestored:
 		q.Cause = raftfsm.QuarantineReplacedData
 	case extended && e.wasRepaired():
 		q.Cause, q.MasterKeys = raftfsm.QuarantineRepaired, e.SuccessorKeys
