@@ -2,6 +2,7 @@ package data
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -42,7 +43,7 @@ func readDirectory(dir string) (directory, error) {
 	paths := map[string]bool{}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), manifestSuffix)
-		if strings.EqualFold(filepath.Ext(name), rdbSuffix) && !e.IsDir() {
+		if strings.EqualFold(filepath.Ext(name), rdbSuffix) && !e.IsDir() && !isAppleDouble(dir, e.Name()) {
 			paths[pathIn(dir, name)] = true
 		}
 	}
@@ -55,6 +56,22 @@ func readDirectory(dir string) (directory, error) {
 	slices.SortStableFunc(d.backups, func(a, b stored) int { return b.Time.Compare(a.Time) })
 	slices.SortStableFunc(d.bare, func(a, b bareFile) int { return b.Modified.Compare(a.Modified) })
 	return d, nil
+}
+
+// isAppleDouble reports whether a file only has the metadata that macOS stores next to a copied file. The name alone
+// is not enough, because a master's name may begin in the same way.
+func isAppleDouble(dir, name string) bool {
+	if !strings.HasPrefix(name, "._") {
+		return false
+	}
+	file, err := os.Open(filepath.Join(dir, name))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }()
+	var magic [4]byte
+	_, err = io.ReadFull(file, magic[:])
+	return err == nil && string(magic[:]) == "\x00\x05\x16\x07"
 }
 
 // add records the RDB file at path. It returns an error if the backup is damaged.

@@ -100,6 +100,11 @@ func TestMaxAgeAppliesToTheNewestIntactBackupOfEachMaster(t *testing.T) {
 	check("a recent backup that a restore made", dir, exit.CheckFailed)
 	recent := store(t, dir, Manifest{Master: "a/b", Time: hoursAgo(2)})
 	check("recent backups of both", dir, exit.OK)
+	metadata := filepath.Join(dir, "._"+filepath.Base(recent.Path))
+	if err := os.WriteFile(metadata, []byte("\x00\x05\x16\x07\x00\x02\x00\x00Mac OS X"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check("a metadata file of macOS", dir, exit.OK)
 	if err := os.Truncate(recent.Path, 0); err != nil {
 		t.Fatal(err)
 	}
