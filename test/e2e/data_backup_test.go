@@ -153,6 +153,7 @@ func worksWithMinimalPermissions(c *restoreCase) {
 	c.backUpData(login...)
 
 	login = append(login, "--to", c.target.At)
+	c.startRestore(c.file, append(login, "--dry-run")...).expectExit(exit.Forbidden, "REPLICAOF")
 	c.startRestore(c.file, login...).expectExit(exit.Forbidden, "REPLICAOF")
 	c.waitUnchanged()
 	grant("+replicaof")

@@ -54,7 +54,21 @@ func (in instance) minReplicas(ctx context.Context) int {
 
 // replicateFrom makes the instance a replica of the server at the given address.
 func (in instance) replicateFrom(ctx context.Context, at *sentinelv1.Address) error {
-	_, err := in.do(ctx, "REPLICAOF", at.GetHost(), fmt.Sprint(at.GetPort()))
+	return in.replicaOf(ctx, at.GetHost(), fmt.Sprint(at.GetPort()))
+}
+
+// checkReplicaOfAllowed fails if the user may not run REPLICAOF. It changes nothing, because Redis rejects the invalid
+// port after it has checked the permission.
+func (in instance) checkReplicaOfAllowed(ctx context.Context) error {
+	err := in.replicaOf(ctx, "permission", "check")
+	if exit.Code(err, false, false) == exit.Forbidden || redis.HasErrorPrefix(err, "unknown command") {
+		return err
+	}
+	return nil
+}
+
+func (in instance) replicaOf(ctx context.Context, host, port string) error {
+	_, err := in.do(ctx, "REPLICAOF", host, port)
 	if redis.HasErrorPrefix(err, "NOPERM") {
 		return exit.With(exit.Forbidden, fmt.Errorf("%w; use --redis-user with a Redis user that has +replicaof", err))
 	}

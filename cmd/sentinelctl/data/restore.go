@@ -74,6 +74,9 @@ func (r *Restore) Run(ctx context.Context, name, path string) error {
 	if err := r.checkBackupOfPresentData(ctx, p); err != nil {
 		return err
 	}
+	if err := p.target.checkReplicaOfAllowed(ctx); err != nil {
+		return err
+	}
 	if r.DryRun {
 		return r.Console.PrintLines(result, "the file can be restored; nothing was changed")
 	}
