@@ -20,12 +20,13 @@ func TestDataRestoreStaysInEffect(t *testing.T) {
 		config string
 		run    func(*restoreCase)
 	}{
-		"restart":      {"appendonly yes", (*restoreCase).survivesRestart},
-		"outage":       {"save 3600 1", (*restoreCase).waitsForFailedMaster},
-		"lost-disk":    {`save ""`, (*restoreCase).keepsReplacedData},
-		"later-crash":  {`save ""`, (*restoreCase).needsNoQuarantineAfterCrash},
-		"interrupt":    {`save ""`, (*restoreCase).survivesInterruptedWait},
-		"min-replicas": {`save ""`, (*restoreCase).warnsAboutWritesAfterSwitch},
+		"restart":       {"appendonly yes", (*restoreCase).survivesRestart},
+		"outage":        {"save 3600 1", (*restoreCase).waitsForFailedMaster},
+		"lost-disk":     {`save ""`, (*restoreCase).keepsReplacedData},
+		"later-crash":   {`save ""`, (*restoreCase).needsNoQuarantineAfterCrash},
+		"interrupt":     {`save ""`, (*restoreCase).survivesInterruptedWait},
+		"crash-in-wait": {"appendonly yes", (*restoreCase).stopsWaitingIfMasterIsDown},
+		"min-replicas":  {`save ""`, (*restoreCase).warnsAboutWritesAfterSwitch},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -43,7 +44,8 @@ func (c *restoreCase) delayResyncs(seconds string) {
 // restoreAndCrash kills the new master while it has the only copy of the restored data.
 func (c *restoreCase) restoreAndCrash() {
 	c.delayResyncs("3600")
-	c.startRestore(c.file, "--to", c.target.At, "--no-wait").expectExit(exit.OK, "only "+c.target.At+" may have")
+	c.startRestore(c.file, "--to", c.target.At, "--no-wait", "--skip-backup").
+		expectExit(exit.OK, "only "+c.target.At+" may have")
 	c.must(c.target.Kill())
 }
 
@@ -102,11 +104,20 @@ func (c *restoreCase) needsNoQuarantineAfterCrash() {
 func (c *restoreCase) survivesInterruptedWait() {
 	c.delayResyncs("3600")
 	interrupt := func(p *os.Process) { c.must(p.Signal(os.Interrupt)) }
-	if code := c.restoreWithFault("waiting for a replica", interrupt); code != exit.OK {
+	if code := c.restoreWithFault("waiting for a replica", interrupt, "--skip-backup"); code != exit.OK {
 		c.t.Errorf("got the exit code %d; want 0", code)
 	}
 	c.delayResyncs("0")
 	c.waitRestored(c.target, c.restored)
+}
+
+func (c *restoreCase) stopsWaitingIfMasterIsDown() {
+	c.delayResyncs("3600")
+	kill := func(*os.Process) { c.must(c.target.Kill()) }
+	if code := c.restoreWithFault("waiting for a replica", kill, "--skip-backup"); code != exit.OK {
+		c.t.Errorf("got the exit code %d; want 0", code)
+	}
+	c.restartAndResync()
 }
 
 func (c *restoreCase) warnsAboutWritesAfterSwitch() {
