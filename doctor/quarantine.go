@@ -35,7 +35,7 @@ func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 		f.setAdvice(repairedAdvice, f.Commands[1], f.Commands[0], f.Commands[2])
 	}
 	if in.Quarantine.Cause == raftfsm.QuarantineReplacedData {
-		f.setAdvice(replacedDataAdvice, f.Commands[1], f.Commands[0], f.Commands[2])
+		f.setAdvice(replacedDataAdvice, f.Commands[2], f.Commands[1])
 	}
 	if n := countQuarantined(m); n > 1 {
 		f.Advice += fmt.Sprintf(". To discard the data of all %d quarantined instances, run ", n) +
