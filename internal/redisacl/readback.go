@@ -26,9 +26,10 @@ func (u User) WhyUnreadable() string {
 func (u User) WhyUnreadableInACLFile() string {
 	for i, selector := range u.Rules.selectors() {
 		for n, rule := range selector {
-			// Only the first argument of a command, as in +select|0, can contain white space.
+			// Only the first argument of a command, as in +select|0, can contain white space. Patterns are
+			// listed before commands. A continuation that looks like a command rule cannot be recognized.
 			continuesArgument := n > 0 && selector[n-1][0] == '+' && strings.Contains(selector[n-1], "|") &&
-				!isCommandRule(rule) && !isPattern(rule) && !isDatabaseOrRoleRule(rule)
+				!isCommandRule(rule) && !isDatabaseOrRoleRule(rule)
 			switch {
 			case continuesArgument || strings.ContainsAny(rule, "\t\r\n"):
 				return "Redis cannot read back white space in a rule"
@@ -44,5 +45,5 @@ func (u User) WhyUnreadableInACLFile() string {
 
 // isDatabaseOrRoleRule recognizes the rules that Valkey has added, such as alldbs and db=0.
 func isDatabaseOrRoleRule(rule string) bool {
-	return strings.HasSuffix(rule, "dbs") || strings.Contains(rule, "=") || strings.Contains(rule, "role")
+	return rule == "alldbs" || rule == "resetdbs" || strings.HasPrefix(rule, "db=") || strings.Contains(rule, "role")
 }

@@ -97,6 +97,9 @@ func TestUnreadableUsers(t *testing.T) {
 		{"u", "on (~f(x)y +get)"}:              {},
 		{"u", "on (~f(x) +get)"}:               {true, true},
 		{"u", "on (~o'b +get)"}:                {true, true},
+		{"u", "on +select|a b=c"}:              {true, true},
+		{"u", "on +select|a ~*"}:               {true, true},
+		{"u", "on +acl|list db=0"}:             {},
 		{"u", "on +select|a b"}:                {true, true},
 	} {
 		if got := [2]bool{u.WhyUnreadable() != "", u.WhyUnreadableInACLFile() != ""}; got != want {
