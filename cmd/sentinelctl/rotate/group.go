@@ -91,6 +91,9 @@ func (g *group) rotatesRequirePass(in *instance) bool {
 func (g *group) checkSupported() error {
 	name := g.state.GetName()
 	for _, in := range g.instances {
+		if err := in.checkSavable(); err != nil {
+			return err
+		}
 		switch {
 		case doctor.IsChartPod(raftfsm.Addr{Host: in.state.GetAddress().GetHost()}, in.configFile == chartConfigFile):
 			return refusef("%s is a pod of the Helm chart, which takes its passwords from a Secret; "+

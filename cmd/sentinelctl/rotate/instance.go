@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // instance is a Redis instance of the group. Its connection stays authenticated when a password is removed.
@@ -26,8 +27,7 @@ type instance struct {
 	// rules are those of the rotated user.
 	rules   redisacl.Rules
 	release release.Release
-	// hasNamedUsers is set if the instance has a user besides default.
-	hasNamedUsers bool
+	users   redisacl.Users
 	// These are the instance's settings. configFile and aclFile are empty if it has no such file.
 	configFile, aclFile, masterUser, masterAuth, requirePass string
 	// allowsRewrite is the group's option config-rewrite.
@@ -129,10 +129,14 @@ func (in *instance) read(ctx context.Context, user string) (err error) {
 
 func (in *instance) readRules(ctx context.Context, user string) error {
 	lines, err := in.do(ctx, "ACL", "LIST")
-	users := redisacl.Parse(lines).Users
-	in.rules = users.Rules(user)
-	in.hasNamedUsers = slices.ContainsFunc(users, func(u redisacl.User) bool { return u.Name != redisacl.DefaultUser })
+	in.users = redisacl.Parse(lines).Users
+	in.rules = in.users.Rules(user)
 	return err
+}
+
+// hasNamedUsers reports whether the instance has a user besides default.
+func (in *instance) hasNamedUsers() bool {
+	return slices.ContainsFunc(in.users, func(u redisacl.User) bool { return u.Name != redisacl.DefaultUser })
 }
 
 // setting returns the value of a configuration parameter, or "" if it is not set.
@@ -145,6 +149,23 @@ func (in *instance) setting(ctx context.Context, name string) (string, error) {
 }
 
 func (in *instance) hasPassword(hash string) bool { return slices.Contains(in.rules.Hashes(), hash) }
+
+// checkSavable refuses if saving the users would write a file that Redis cannot read back.
+func (in *instance) checkSavable() error {
+	for _, u := range in.users {
+		var reason string
+		if in.savesUsersByRewrite() {
+			reason = u.WhyUnreadable()
+		} else if in.aclFile != "" {
+			reason = u.WhyUnreadableInACLFile()
+		}
+		if reason != "" {
+			return refusef("%s may fail to restart after saving Redis user %s, because %s; "+
+				"change or delete that user first", in, raftfsm.QuoteUserName(u.Name), reason)
+		}
+	}
+	return nil
+}
 
 // saveUsers writes the users to the aclfile, or else to the configuration file.
 func (in *instance) saveUsers(ctx context.Context) error {

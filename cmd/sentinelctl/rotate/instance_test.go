@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/replay"
+	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 )
 
 func TestChangeWithoutAReplyHasAnUnknownOutcome(t *testing.T) {
@@ -37,5 +38,20 @@ func TestChangeWithoutAReplyHasAnUnknownOutcome(t *testing.T) {
 	}
 	if _, err := in.do(t.Context(), "ACL", "LIST"); exit.Code(err, true, false) != exit.Failed {
 		t.Errorf("a read: got %v; want a failure", err)
+	}
+}
+
+func TestUnreadableUserIsNeverSaved(t *testing.T) {
+	quote, paren := redisacl.Users{{Name: "o'brien", Rules: "on"}}, redisacl.Users{{Name: "u", Rules: "on (~f() +get)"}}
+	for in, isRefused := range map[*instance]bool{
+		{users: quote, allowsRewrite: true}:                 true,
+		{users: quote}:                                      false,
+		{users: quote, allowsRewrite: true, aclFile: "acl"}: false,
+		{users: paren, aclFile: "acl"}:                      true,
+	} {
+		in.configFile, in.rules = "redis.conf", "on #aa"
+		if err := (&group{instances: []*instance{in}}).checkSupported(); (err != nil) != isRefused {
+			t.Errorf("%+v: got %v; want a refusal: %t", *in, err, isRefused)
+		}
 	}
 }

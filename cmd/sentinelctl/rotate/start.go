@@ -41,7 +41,7 @@ func (r *Rotation) confirmRewrite(ctx context.Context) error {
 	var atRisk []*instance
 	err := r.run(ctx, func(_ context.Context, g *group) error {
 		r.warnAboutSaving(g)
-		atRisk = g.filter(func(in *instance) bool { return in.savesUsersByRewrite() && in.hasNamedUsers })
+		atRisk = g.filter(func(in *instance) bool { return in.savesUsersByRewrite() && in.hasNamedUsers() })
 		return nil
 	})
 	if err != nil || len(atRisk) == 0 {
