@@ -44,12 +44,25 @@ func reportReinstatedUser(rep *reporter, m *raftfsm.Master, r raftfsm.Reinstated
 	shown := raftfsm.QuoteUserName(r.Name)
 	subject, fix := "Redis user "+shown, "repeat that on the master"
 	var commands []string
+	var caveats string
 	if !r.WasMissing {
 		subject = "a password or permission of " + subject
 	} else if shown == r.Name && r.Name != cmp.Or(m.Options.AuthUser, redisacl.DefaultUser) {
 		commands = rep.expandCommands(m.Address, deleteUserCommand)
-		fix = "run: " + commands[0]
+		fix, caveats = "run: "+commands[0], deletionCaveats(m.RedisUsers.Users, r.Name)
 	}
-	rep.add("users_reinstated", "%s was put back on %s; if you had revoked it, %s", subject, r.Instance, fix).
+	rep.add("users_reinstated", "%s was put back on %s%s; if you had revoked it, %s",
+		subject, r.Instance, caveats, fix).
 		Commands = commands
+}
+
+// deletionCaveats returns the clauses that an operator must read before running [deleteUserCommand], or "".
+func deletionCaveats(all redisacl.Users, name string) (caveats string) {
+	if all.Rules(name).Allows("psync") {
+		caveats += "; deleting it stops replication if it is a masteruser"
+	}
+	if rules := all.Rules(redisacl.DefaultUser); !rules.IsEnabled() || !rules.Allows("acl|deluser") {
+		caveats += "; redis-cli also needs --user with an administrator's name"
+	}
+	return caveats
 }

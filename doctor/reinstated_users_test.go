@@ -2,9 +2,11 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -13,6 +15,7 @@ func reinstatedUserFindings(age time.Duration) []Finding {
 	m := &raftfsm.Master{Name: "m", Address: a, RedisUsers: &raftfsm.RedisUsers{Reinstated: []raftfsm.ReinstatedUser{
 		{Name: "$app", Instance: b, WasMissing: true}, {Name: "$app", Instance: a}, {Name: "default", Instance: b},
 	}}}
+	m.RedisUsers.Users = redisacl.Users{{Name: "default", Rules: "on +@all"}}
 	rep := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m}
 	checkReinstatedUsers(rep, m, time.UnixMilli(0).Add(age))
 	return rep.report.findings
@@ -33,5 +36,14 @@ func TestReinstatedUsersAreReportedForADay(t *testing.T) {
 	}
 	if got := reinstatedUserFindings(24 * time.Hour); len(got) > 0 {
 		t.Errorf("got %v after a day; want no finding", got)
+	}
+}
+
+func TestDeletionOfAReinstatedUserHasCaveats(t *testing.T) {
+	for _, rules := range []redisacl.Rules{"off +@all", "on +@all -@admin"} {
+		got := deletionCaveats(redisacl.Users{{Name: "default", Rules: rules}, {Name: "r", Rules: "on +psync"}}, "r")
+		if !strings.Contains(got, "--user") || !strings.Contains(got, "masteruser") {
+			t.Errorf("default is %s: got %q; want --user and masteruser", string(rules), got)
+		}
 	}
 }
