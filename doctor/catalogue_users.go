@@ -39,8 +39,8 @@ var userEntries = map[string]Entry{
 	"users_commands_kept": {
 		Severity: Warning,
 		Effect:   effectAfterFailover,
-		Condition: "With `replicate-users`, an instance with a newer release than the master lists other command " +
-			"rules for a user. This is normal during an upgrade from Redis 7.0.",
+		Condition: "With `replicate-users`, an instance with a newer release than its Redis 7.0 master lists " +
+			"other command rules for a user. This is normal during an upgrade.",
 		Why:      "if the instance is promoted, its command rules are applied to every instance",
 		Advice:   "check the rules. If they are outdated, correct the instance's file and restart it",
 		Commands: run("{redis-cli} ACL LIST"),
@@ -70,6 +70,13 @@ var userEntries = map[string]Entry{
 		Why:       "after a restart, the instance has outdated users until the leader has updated them",
 		Advice: "change the named user, or make the aclfile and its directory writable for Redis. " +
 			"The leader tries again every 10 seconds",
+	},
+	"users_unreadable": {
+		Severity:  Warning,
+		Effect:    effectNone,
+		Condition: "A user that Redis cannot read back existed before `replicate-users` was turned on.",
+		Why:       "without an aclfile, a failover can save the user in redis.conf, which then fails to load",
+		Advice:    "change or delete the user on the master, and in every file that already has it",
 	},
 	"users_inaccessible": {
 		Severity:  Problem,

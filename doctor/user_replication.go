@@ -14,6 +14,7 @@ var userProblemFindings = map[users.ProblemKind]struct{ code, format string }{
 	users.NotSaved:      {"users_not_saved", "cannot save its users: %s"},
 	users.Inaccessible:  {"users_inaccessible", "does not take part in the replication of users: %s"},
 	users.HasRoles:      {"users_roles_unsupported", "has ACL roles, which are not supported: %s"},
+	users.Unreadable:    {"users_unreadable", "may fail to restart after it has saved %s"},
 	users.KeepsCommands: {"users_commands_kept", "runs a newer release, and keeps its own command rules for %s"},
 }
 

@@ -21,6 +21,7 @@ func userReplicationFindings() []Finding {
 		{Kind: users.Inaccessible, Instance: b, Detail: "NOPERM"},
 		{Kind: users.HasRoles, Instance: b, Detail: "reader"},
 		{Kind: users.KeepsCommands, Instance: b, Detail: "user x"},
+		{Kind: users.Unreadable, Instance: a, User: "x", Detail: "quote"},
 	})
 }
 
@@ -38,6 +39,7 @@ func TestUserProblemsAreGroupedByInstanceAndKind(t *testing.T) {
 		"b:1 does not take part in the replication of users: NOPERM",
 		"b:1 has ACL roles, which are not supported: reader",
 		"b:1 runs a newer release, and keeps its own command rules for user x",
+		"a:1 may fail to restart after it has saved user x (quote)",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q; want %q", got, want)

@@ -57,12 +57,18 @@ func (c *Checker) checkUserReplication(ctx context.Context, v *Report, m *raftfs
 	if _, problems := users.Import(m, "", master.Users); len(problems) > 0 {
 		return refuseUserReplication("the master has %s", problems[0].Detail)
 	}
+	for _, p := range users.UnreadableUsers(m, master.Users) {
+		v.warn("an instance may fail to restart after it has saved %s; change or delete that user", p)
+	}
 	var overwritten []string
 	for i, in := range m.Instances {
 		listed := found[i].inspection.Users
 		if listed == nil {
 			v.warn("the users of %s cannot be read now; they will be replaced with the master's", in.Addr)
 			continue
+		}
+		if err := users.CheckDeliverable(listed, master.Users); err != nil {
+			return refuseUserReplication("%v. Change or delete that user on the master first", err)
 		}
 		preview := users.Preview(listed, master.Users)
 		if description := preview.String(); description != "" {

@@ -5,23 +5,39 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// IsNewerThanSource reports whether the process runs a newer release than the latest source.
-func (p Process) IsNewerThanSource(m *raftfsm.Master) bool {
-	return m.RedisUsers.Commands.Release.IsOlderThan(p.Release)
+// expandsCategories reports whether a release lists other categories and commands than it was given.
+func expandsCategories(r release.Release) bool { return r.IsRedis(7, 0) }
+
+// MayKeepCommands reports whether the latest source expands categories, and the process runs a newer release.
+func (p Process) MayKeepCommands(m *raftfsm.Master) bool {
+	source := m.RedisUsers.Commands.Release
+	return expandsCategories(source) && source.IsOlderThan(p.Release)
+}
+
+// canCompareCommands reports whether a difference between the command rules that the process lists and the
+// committed ones is a difference in permissions, and cannot result from the expansion of categories.
+func (p Process) canCompareCommands(m *raftfsm.Master, listed, committed redisacl.Rules) bool {
+	return expandsCategories(p.Release) == expandsCategories(m.RedisUsers.Commands.Release) ||
+		!listed.UsesCategories() && !committed.UsesCategories() || listed.HasCommandsOf("+@all")
 }
 
 // wantedRules returns the rules that the process should have for a user, given its listed and its committed rules. A
-// newer release keeps its command rules, unless the nodes or the replicas could be missing a permission.
+// newer release keeps command rules that cannot be compared, unless the nodes or the replicas could be missing a
+// permission.
 func (p Process) wantedRules(m *raftfsm.Master, u redisacl.Pair) redisacl.Rules {
 	_, hasChanged := slices.BinarySearch(m.RedisUsers.Commands.Changed, u.Name)
-	if hasChanged || !p.IsNewerThanSource(m) || p.outcomes[u.Name].wanted == u.New {
+	if hasChanged || !p.MayKeepCommands(m) || p.outcomes[u.Name].wanted == u.New {
 		return u.New
 	}
 	own := cmp.Or(p.last.Rules(u.Name), u.Old) // A direct change on the process is not kept.
+	if p.canCompareCommands(m, own, u.New) {
+		return u.New
+	}
 	wanted := u.New.WithCommandsOf(own)
 	for _, command := range slices.Concat(essentialCommands, []string{"psync", "replconf"}) {
 		if wanted != u.New && u.New.Allows(command) && !wanted.Allows(command) {
@@ -53,7 +69,7 @@ func (p Process) CommandRules(
 }
 
 // UpdateCommandRules returns the command that updates the recorded facts about command rules, or nil. p is the
-// master process. isDelivered is set if every instance has saved the committed users, and none is newer than p.
+// master process. isDelivered is set if every instance has saved the committed users, and none may keep its own rules.
 func (p Process) UpdateCommandRules(m *raftfsm.Master, isDelivered bool) *raftlogv1.SetRedisUsers {
 	facts := m.RedisUsers.Commands
 	if !m.IsUserSource(p.RunID) || facts.Release == p.Release && (len(facts.Changed) == 0 || !isDelivered) {

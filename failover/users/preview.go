@@ -1,6 +1,7 @@
 package users
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
@@ -28,6 +29,16 @@ func Preview(replica, master redisacl.Users) (e Effects) {
 		}
 	}
 	return e
+}
+
+// CheckDeliverable returns an error if an unreadable user of the master would be withheld from a replica.
+func CheckDeliverable(replica, master redisacl.Users) error {
+	for _, u := range master {
+		if objection := objectToUnreadable(replica.Rules(u.Name), u); objection != "" {
+			return fmt.Errorf("user %s would be withheld, because %s", raftfsm.QuoteUserName(u.Name), objection)
+		}
+	}
+	return nil
 }
 
 // haveSameMeaning reports whether two users differ at most in how their servers list them.

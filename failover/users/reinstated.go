@@ -19,8 +19,7 @@ const repeatInterval = time.Minute
 type History struct {
 	had redisacl.Users
 	// isNew is set until the first list of an instance that has never received users.
-	isNew        bool
-	hasRestarted bool
+	isNew bool
 }
 
 // NewHistory returns the history of an instance that has never received users.
@@ -42,12 +41,6 @@ func (h History) AfterList(listed redisacl.Users) History {
 	if h.isNew {
 		return History{had: listed}
 	}
-	return h
-}
-
-// AfterRestart returns the history after the instance has got a new process.
-func (h History) AfterRestart() History {
-	h.hasRestarted = true
 	return h
 }
 
@@ -84,14 +77,14 @@ func (h History) Reinstate(m *raftfsm.Master, p Process, plan Plan, now time.Tim
 			recent[r.Name] = r
 		}
 	}
-	hasComparableFile := h.hasRestarted && p.Release.Series() == m.RedisUsers.Commands.Release.Series()
 	var records []*raftlogv1.ReinstatedUser
 	for _, w := range plan.Writes {
 		if r, found := recent[w.Name]; found && (r.WasMissing || w.exists) {
 			continue
 		}
-		withCommands := hasComparableFile || slices.Contains(plan.Reverted, w.Name)
-		if w.Rules.Reinstates(h.had.Rules(w.Name), plan.listed.Rules(w.Name), withCommands) {
+		listed := plan.listed.Rules(w.Name)
+		withCommands := p.canCompareCommands(m, listed, w.Rules) || slices.Contains(plan.Reverted, w.Name)
+		if w.Rules.Reinstates(h.had.Rules(w.Name), listed, withCommands) {
 			records = append(records, &raftlogv1.ReinstatedUser{Name: []byte(w.Name), WasMissing: !w.exists})
 		}
 	}
@@ -101,12 +94,16 @@ func (h History) Reinstate(m *raftfsm.Master, p Process, plan Plan, now time.Tim
 	return &raftlogv1.RevertedRedisUsers{Master: m.Name, Instance: p.Addr.Proto(), Reinstated: records}
 }
 
-// LostRevocations returns the users that regain access if another process becomes the source. changes are the last
-// [Changes] of the former source, which may have been withheld.
-func LostRevocations(m *raftfsm.Master, changes redisacl.Users) (records []*raftlogv1.ReinstatedUser) {
-	for _, u := range changes {
-		if committed := m.RedisUsers.Users.Rules(u.Name); committed.Reinstates(committed, u.Rules, true) {
-			records = append(records, &raftlogv1.ReinstatedUser{Name: []byte(u.Name), WasMissing: u.Rules == ""})
+// LostRevocations returns the users that may regain access if another process becomes the source after a plan.
+// changes are the last [Changes] of the former source, which may have been withheld. Kept command rules always count,
+// because they may come from an outdated file.
+func LostRevocations(m *raftfsm.Master, plan Plan, changes redisacl.Users) (records []*raftlogv1.ReinstatedUser) {
+	for u := range redisacl.Pairs(changes, plan.kept) {
+		committed := m.RedisUsers.Users.Rules(u.Name)
+		isLost := changes.Contains(u.Name) && committed.Reinstates(committed, u.Old, true)
+		if isLost || plan.kept.Contains(u.Name) {
+			wasMissing := isLost && u.Old == ""
+			records = append(records, &raftlogv1.ReinstatedUser{Name: []byte(u.Name), WasMissing: wasMissing})
 		}
 	}
 	return records

@@ -99,12 +99,13 @@ func countOf(u redisacl.User) int { return min(1, len(u.Rules)) }
 // sizeOf returns what a user adds to the size of a list.
 func sizeOf(u redisacl.User) int { return countOf(u) * redisacl.Users{u}.Size() }
 
-// SourceProblems returns the committed users that the source did not get when it became the master.
+// SourceProblems returns the committed users that the source did not get when it became the master, and
+// the unreadable ones.
 func SourceProblems(m *raftfsm.Master) (problems []Problem) {
 	for _, x := range m.RedisUsers.Deviations {
 		if x.Rejection != "" {
 			problems = append(problems, Problem{Rejected, m.Address, x.Name, x.Rejection})
 		}
 	}
-	return problems
+	return append(problems, UnreadableUsers(m, m.RedisUsers.Users)...)
 }

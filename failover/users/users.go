@@ -27,20 +27,22 @@ const (
 	HasRoles
 	// KeepsCommands means that an instance with a newer release has other command rules than the committed ones.
 	KeepsCommands
+	// Unreadable means that Redis could not read a committed user back from a file.
+	Unreadable
 )
 
 // Problem is one obstacle to the replication of a group's users. It contains no password hash.
 type Problem struct {
 	Kind     ProblemKind
 	Instance raftfsm.Addr
-	// User is set for [Withheld] and [Rejected].
+	// User is set for [Withheld], [Rejected] and [Unreadable].
 	User   string
 	Detail string
 }
 
 // String returns the detail, after the name of the user if the problem is about one.
 func (p Problem) String() string {
-	if p.Kind == Withheld || p.Kind == Rejected {
+	if p.Kind == Withheld || p.Kind == Rejected || p.Kind == Unreadable {
 		return "user " + raftfsm.QuoteUserName(p.User) + " (" + p.Detail + ")"
 	}
 	return p.Detail

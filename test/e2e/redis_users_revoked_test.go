@@ -20,6 +20,7 @@ func TestRedisUsersStayRevoked(t *testing.T) {
 		"promoted": deletionAfterPromotionIsKept, "replica": deletionOnReplicaIsReported,
 		"file": deletionFromFileIsReported, "default": returnOfDefaultPasswordIsReported,
 		"unreadable": unreadableUsersAreWithheld, "diff": diffShowsPlainRules,
+		"existing": existingUnreadableUserIsReported,
 	} {
 		t.Run(name, func(t *testing.T) {
 			parallel(t)
@@ -99,6 +100,17 @@ func unreadableUsersAreWithheld(s *usersGroup) {
 	}
 }
 
+func existingUnreadableUserIsReported(s *usersGroup) {
+	s.acl(s.master, "SETUSER o'brien on")
+	s.start("set", s.Name, "replicate-users=yes", "--yes").expectExit(exit.Refused, "o'brien would be withheld")
+	for _, v := range s.Servers {
+		s.acl(v, "SETUSER o'brien on")
+	}
+	s.replicateUsers().waitWarning("users_unreadable", "user o'brien")
+	s.acl(s.master, "DELUSER o'brien")
+	s.waitFindingGone("users_unreadable")
+}
+
 func diffShowsPlainRules(s *usersGroup) {
 	s.acl(s.master, "SETUSER app on +get +set")
 	s.acl(s.replica, "SETUSER app on +get")
@@ -143,6 +155,7 @@ func TestRedisUsersInAnUpgrade(t *testing.T) {
 
 	s.waitSettled(s.master)
 	s.start("switchover", s.Name, "--to", s.replica.At).expectExit(exit.OK)
+	s.waitWarning("users_reinstated", "Redis user app was put back on "+s.replica.At)
 	upgrade(s.master)
 	waitRules(s.master, "~app:* -@all "+categories)
 	waitRules(s.replica, "~app:* -@all "+categories)

@@ -173,7 +173,7 @@ func (g *Group) updateCommandRules(ctx context.Context) {
 	isDelivered := len(g.problems) == 0
 	for _, in := range g.instances {
 		isDelivered = isDelivered && in.err == nil && in.received == m.RedisUsers.Version &&
-			!in.process.IsNewerThanSource(m)
+			!in.process.MayKeepCommands(m)
 	}
 	if c := g.instances[m.Address].process.UpdateCommandRules(m, isDelivered); c != nil {
 		_ = g.commit(ctx, m, c) // The next round tries again.

@@ -146,9 +146,6 @@ func (in *instance) connect(ctx context.Context, m *raftfsm.Master) error {
 	}
 	in.conn, in.connName, in.connOptions = conn, name, m.Options
 	if info.RunID != in.process.RunID {
-		if in.process.RunID != "" {
-			in.history = in.history.AfterRestart()
-		}
 		in.process = users.Process{Addr: in.addr, RunID: info.RunID, Release: info.Release()}
 		in.listed, in.isSaved, in.saveErr = redisacl.List{}, false, nil
 	}
@@ -263,7 +260,7 @@ func (in *instance) receive(ctx context.Context, m *raftfsm.Master) error {
 		return nil
 	}
 	c := in.process.MakeSource(m, plan)
-	c.Reinstated = users.LostRevocations(m, in.group.sourceChanges)
+	c.Reinstated = users.LostRevocations(m, plan, in.group.sourceChanges)
 	if err := in.group.commit(ctx, m, c); err != nil {
 		return err
 	}
