@@ -67,7 +67,10 @@ func (p *RestorePlan) resyncedReplica(m *sentinelv1.Master) (*sentinelv1.Address
 		}
 	}
 	if m.GetOdownAt() != nil {
-		return nil, fmt.Errorf("%s is down, and has the only copy of the restored data, so clients cannot write", p.target)
+		return nil, fmt.Errorf(
+			"%s is down, and has the only copy of the restored data, so clients cannot write",
+			p.target,
+		)
 	}
 	if render.InstanceAt(m, p.target.at).GetReplId() != p.promotedID {
 		return nil, fmt.Errorf("%s has restarted or resynced before a replica had the restored data", p.target)
