@@ -63,6 +63,14 @@ var settingsEntries = map[string]Entry{
 		Why:       "if the replica is promoted and reaches maxmemory, it may evict keys that the current master would keep, or reject writes",
 		Advice:    "set the same maxmemory-policy on all instances of {master}",
 	},
+	"keyspace_events_missing": {
+		Severity:  Warning,
+		Effect:    effectAfterFailover,
+		Condition: "The master sends keyspace notifications that the `notify-keyspace-events` of a replica omits.",
+		Why:       "if the replica is promoted, subscribers stop receiving those notifications",
+		Advice:    "set notify-keyspace-events to the master's value{persist-setting}",
+		Commands:  run("{redis-cli} CONFIG SET notify-keyspace-events {value}", configRewriteCommand),
+	},
 	"persistence_missing": {
 		Severity:  Problem,
 		Effect:    effectAfterFailover,

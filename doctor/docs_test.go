@@ -49,6 +49,7 @@ var placeholders = map[string][]string{
 	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
 	"SET_ASIDE_DIR": {"node_repaired"},
 	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all", "zone_quorum_lost", "zone_quorum_alone"},
+	"FLAGS":         {"keyspace_events_missing"},
 	"ZONE":          {"zone_majority", "zone_no_replica", "zone_strict_no_member", "zone_drained"},
 	"BYTES":         {"maxmemory_smaller", "master_full"},
 	"MASTER PORT":   {"replica_through_proxy"},

@@ -286,6 +286,11 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"eviction_worse", "master m", "allkeys-lru, but the master has noeviction", func(f *Facts) {
 			f.Groups[0].Instances[2].Settings["maxmemory-policy"] = "allkeys-lru"
 		}},
+		{"keyspace_events_missing", "master m", `r2:6379 has notify-keyspace-events "", but the master has "xE"`, func(f *Facts) {
+			for i, v := range []string{"xE", "", "AKE"} {
+				f.Groups[0].Instances[i].Settings["notify-keyspace-events"] = v
+			}
+		}},
 		{"eviction_differs", "master m", "r2:6379 has maxmemory-policy allkeys-lru, but the master has allkeys-lfu", func(f *Facts) {
 			for i, v := range []string{"allkeys-lfu", "allkeys-lru", "allkeys-lfu"} {
 				f.Groups[0].Instances[i].Settings["maxmemory-policy"] = v

@@ -195,7 +195,7 @@ func CheckCandidates(g Group) []Finding {
 }
 
 // checkReplicaAgainstMaster reports differences between a replica and its master in version, memory
-// limit, eviction policy and persistence.
+// limit, eviction policy, persistence and keyspace notifications.
 func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 	checkRelease(rep, master, in)
 	had, has, known := settingOfBoth(master, in, "maxmemory")
@@ -215,6 +215,7 @@ func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 		rep.addForInstance(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
 	}
 	checkPersistence(rep, master, in)
+	checkKeyspaceEvents(rep, master, in)
 }
 
 // checkRelease reports a replica that runs another release than its master.

@@ -49,11 +49,11 @@ var reportedSettings = []string{
 	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only",
 	"min-replicas-to-write",
 	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
-	"client-output-buffer-limit", "repl-timeout",
+	"client-output-buffer-limit", "repl-timeout", "notify-keyspace-events",
 }
 
-// Settings returns the instance's memory, persistence, replication and password settings, keyed by
-// their redis.conf names. A password is reported as "set", or as "" if there is none. Settings that
+// Settings returns the instance's memory, persistence, replication, notification and password settings,
+// keyed by their redis.conf names. A password is reported as "set", or as "" if there is none. Settings that
 // the instance does not report are omitted. If CONFIG GET is rejected, unknown is the reason, and
 // the result has only the settings that INFO shows.
 func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
