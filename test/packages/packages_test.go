@@ -54,6 +54,7 @@ var common = map[string]string{
 	"/usr/lib/systemd/system-preset/80-sentineld.preset":     "",
 	"/usr/lib/sysusers.d/sentineld.conf":                     "",
 	"/usr/share/sentineld/notify-reload.conf":                "",
+	"/usr/share/sentineld/sentineld.rules.yml":               "",
 	"/usr/share/man/man8/sentineld.8.gz":                     "",
 	"/usr/share/man/man5/sentineld.conf.5.gz":                "",
 	"/usr/share/man/man1/sentinelctl.1.gz":                   "",
