@@ -61,6 +61,17 @@ func Names() []string {
 	return names
 }
 
+// Named returns the option with the given name. It panics if the name is not in [Table].
+func Named(name string) *Option {
+	return table[slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })]
+}
+
+// IsDuration reports whether the option's value is a number of milliseconds.
+func (opt *Option) IsDuration() bool {
+	_, is := opt.Pointer(new(raftfsm.Options)).(*time.Duration)
+	return is
+}
+
 // Value returns the option's value in a message, in the text form that the state machine uses, and
 // reports whether the field is set. It does not support [Rename].
 func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
@@ -108,9 +119,9 @@ func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 // in plain text. Put panics if a name is not in [Table].
 func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (fields []string) {
 	for _, name := range names {
-		i := slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })
-		table[i].Put(to, &from)
-		fields = append(fields, table[i].Field)
+		opt := Named(name)
+		opt.Put(to, &from)
+		fields = append(fields, opt.Field)
 	}
 	return fields
 }
@@ -155,7 +166,7 @@ func Shown(o *sentinelv1.MasterOptions) (out [][2]string) {
 // Get returns the display value of an option in a message, or "" if the option has none. It panics
 // if name is not in [Table].
 func Get(o *sentinelv1.MasterOptions, name string) string {
-	return table[slices.IndexFunc(table, func(o *Option) bool { return o.Name == name })].displayValue(o)
+	return Named(name).displayValue(o)
 }
 
 // displayValue returns the option's value as text. It masks the password only if AuthPassSet is

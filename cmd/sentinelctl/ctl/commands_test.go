@@ -53,8 +53,24 @@ func TestSetAcceptsSentinelStyleOptionPairs(t *testing.T) {
 		}
 	}
 	o := &sentinelv1.MasterOptions{}
-	if _, err := setOptions(nil, o, []string{`rename-command=CONFIG ""`}); err == nil || len(o.GetRenameCommand()) > 0 {
+	_, err := setOptions(t.Context(), nil, o, []string{`rename-command=CONFIG ""`})
+	if err == nil || len(o.GetRenameCommand()) > 0 {
 		t.Errorf("an empty new name gives %v, %v; want an error", o.GetRenameCommand(), err)
+	}
+}
+
+func TestOnlyOptionsInMillisecondsAcceptDurations(t *testing.T) {
+	for _, tt := range []struct{ name, given, want string }{
+		{"down-after-milliseconds", "5s", "5000"},
+		{"down-after-milliseconds", "5", "5"},
+		{"down-after-milliseconds", "1500us", "1500us"},
+		{"failover-timeout", "1m30s", "90000"},
+		{"quorum", "2ms", "2ms"},
+		{"auth-pass", "5s", "5s"},
+	} {
+		if got := inMilliseconds(tt.name, tt.given); got != tt.want {
+			t.Errorf("%s=%s: got %s, want %s", tt.name, tt.given, got, tt.want)
+		}
 	}
 }
 

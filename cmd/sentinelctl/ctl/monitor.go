@@ -57,7 +57,7 @@ defaults to 0, which disables crash detection.`,
 			if q.Replicas, err = parseReplicas(q.GetAddress(), replicas); err != nil {
 				return err
 			}
-			if _, err := setOptions(a.console, q.GetOptions(),
+			if _, err := setOptions(cmd.Context(), a.console, q.GetOptions(),
 				append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
 				return err
 			}
@@ -143,7 +143,8 @@ func setCmd(a *app) *cobra.Command {
 
 Use OPTION=@FILE to read a value from a file, or OPTION=- to read it from stdin. The "OPTION VALUE"
 syntax of SENTINEL SET also works. Keywords may have any letter case, and a switch accepts both
-yes/no and on/off.
+yes/no and on/off. An option in milliseconds also accepts a duration, such as 5s. The command prints
+the previous values, except for the password.
 
 A change to auth-user, auth-pass or tls is first tested on every instance. If an instance rejects
 the new value, the change is refused unless you use --force. If Redis Sentinel still monitors the
@@ -171,7 +172,7 @@ replicate-users=yes replaces the Redis users of the replicas.
 			if err := loadRenamedCommands(cmd.Context(), a, q, pairs); err != nil {
 				return err
 			}
-			paths, err := setOptions(a.console, q.GetOptions(), pairs)
+			paths, err := setOptions(cmd.Context(), a.console, q.GetOptions(), pairs)
 			if err != nil {
 				return err
 			}
@@ -188,14 +189,35 @@ replicate-users=yes replaces the Redis users of the replicas.
 			if err := confirmUserReplication(cmd.Context(), a, q, yes); err != nil {
 				return err
 			}
-			return changeAndPrint(cmd.Context(), a.console, a.session.API.UpdateMaster, q,
-				"updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
+			return updateOptions(cmd.Context(), a, q)
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
 	cmd.Flags().BoolVar(&yes, "yes", false,
 		"skip the confirmations for quarantine=no and replicate-users=yes")
 	return cmd
+}
+
+// updateOptions sends q, and prints the outcome with the previous values. A user that may not read the master can
+// still change its options.
+func updateOptions(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest) error {
+	name := q.GetName()
+	before, err := a.session.Reader().Master(ctx, name)
+	if err != nil && status.Code(err) != codes.PermissionDenied {
+		return err
+	}
+	resp, err := a.session.API.UpdateMaster(ctx, q)
+	if err != nil {
+		return err
+	}
+	err = a.console.PrintChange(resp, "updated the options of "+name,
+		name+" already has these options; nothing was changed")
+	if resp.GetChanged() && !a.console.JSON {
+		for _, line := range describeChanges(before.GetMaster().GetOptions(), q) {
+			a.console.Linef("%s", render.Printable(line))
+		}
+	}
+	return err
 }
 
 // confirmUserReplication shows the users that the replicas would gain and lose if q turns replicate-users

@@ -1,8 +1,13 @@
 package ctl
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
@@ -19,7 +24,7 @@ import (
 //
 // The value @FILE is read from a file and the value - from stdin, which keeps passwords out of the
 // process list.
-func setOptions(out *console.Console, o *sentinelv1.MasterOptions, pairs []string) ([]string, error) {
+func setOptions(ctx context.Context, out *console.Console, o *sentinelv1.MasterOptions, pairs []string) ([]string, error) {
 	wanted := raftfsm.Options{RenameCommand: o.GetRenameCommand()}
 	var given []string
 	stdinRead := false
@@ -41,7 +46,7 @@ func setOptions(out *console.Console, o *sentinelv1.MasterOptions, pairs []strin
 			return nil, exit.Usagef("option %s: only one value can be read from stdin", as)
 		}
 		stdinRead = stdinRead || value == "-"
-		value, err := out.ReadValue(value)
+		value, err := readOptionValue(ctx, out, name, value)
 		if err != nil {
 			return nil, exit.Usagef("option %s: %w", as, err)
 		}
@@ -51,9 +56,43 @@ func setOptions(out *console.Console, o *sentinelv1.MasterOptions, pairs []strin
 		if words, err := config.Split(value); err == nil && name == options.Rename {
 			value = strings.Join(words, " ")
 		}
-		if wanted, err = wanted.Set(name, value); err != nil {
+		if wanted, err = wanted.Set(name, inMilliseconds(name, value)); err != nil {
 			return nil, exit.Usagef("%w", err)
 		}
 	}
 	return options.Put(o, wanted, given...), nil
+}
+
+// readOptionValue resolves @FILE and -. If a password is to be read from a terminal, it prompts without echo.
+func readOptionValue(ctx context.Context, out *console.Console, name, value string) (string, error) {
+	if value != "-" || !options.Named(name).Secret || !out.IsTerminal(out.In) {
+		return out.ReadValue(value)
+	}
+	password := out.ReadPassword(ctx, "Redis password: ")
+	if password == "" {
+		return "", fmt.Errorf("no password was entered; to remove the password, specify %s=", name)
+	}
+	return password, nil
+}
+
+// inMilliseconds converts a duration such as 5s for an option in milliseconds. Any other value is returned unchanged.
+func inMilliseconds(name, value string) string {
+	d, err := text.ParseDuration(value)
+	if err != nil || !options.Named(name).IsDuration() || d%time.Millisecond != 0 {
+		return value
+	}
+	return strconv.FormatInt(d.Milliseconds(), 10)
+}
+
+// describeChanges returns a line with the new and the previous value of each option that q changes, except passwords.
+func describeChanges(previous *sentinelv1.MasterOptions, q *sentinelv1.UpdateMasterRequest) (lines []string) {
+	for _, o := range options.Table() {
+		if previous == nil || o.Secret || !slices.Contains(q.GetUpdateMask().GetPaths(), o.Field) {
+			continue
+		}
+		if was, now := options.Get(previous, o.Name), options.Get(q.GetOptions(), o.Name); was != now {
+			lines = append(lines, fmt.Sprintf("  %s: %s (was %s)", o.Name, cmp.Or(now, "unset"), cmp.Or(was, "unset")))
+		}
+	}
+	return lines
 }

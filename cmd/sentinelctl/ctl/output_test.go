@@ -157,7 +157,8 @@ func TestOutputAndRequestsOfWriteCommands(t *testing.T) {
 			[]string{
 				"set", "cache", "auth-pass=", "quorum=1", "rename-command=KEYS NOKEYS", "rename-command=bgsave bgsave",
 			},
-			"updated the options of cache\n", "cache already has these options; nothing was changed\n",
+			"updated the options of cache\n  quorum: 1 (was 2)\n  rename-command: config CFG, keys NOKEYS (was bgsave BG, config CFG)\n",
+			"cache already has these options; nothing was changed\n",
 			`{"name":"cache","options":{"quorum":1,"down_after_ms":null,"failover_timeout_ms":null,"parallel_syncs":null,` +
 				`"auth_user":null,"auth_pass":"","auth_pass_set":false,"notification_script":null,"client_reconfig_script":null,` +
 				`"master_reboot_down_after_ms":null,"rename_command":{"config":"CFG","keys":"NOKEYS"},"tls":null,"failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null,"sync_replication":null,"announce_proxy":null,"home_zone":null,"failback_after_ms":null,"cross_zone_failover":null,"replicate_users":null,"config_rewrite":null},` +

@@ -66,7 +66,7 @@ func TestPasswordIsReadFromFileOrStdinAndNeverShown(t *testing.T) {
 	for value, want := range map[string]string{"@" + file: "from a file", "-": "from stdin"} {
 		fake := sample()
 		r := ctl(t.Context(), t, fake.serve(t), strings.NewReader("from stdin\r\n"), "set", "cache", "auth-pass="+value)
-		q, ok := fake.asked[0].(*sentinelv1.UpdateMasterRequest)
+		q, ok := fake.asked[len(fake.asked)-1].(*sentinelv1.UpdateMasterRequest)
 		if r.status != exit.OK || !ok || q.GetOptions().GetAuthPass() != want {
 			t.Errorf("%s: got exit %d, asked %v; want %d", value, r.status, fake.asked, exit.OK)
 		}
