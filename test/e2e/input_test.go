@@ -146,9 +146,9 @@ func TestSlowCommandsShowProgressAndCanBeInterrupted(t *testing.T) {
 	l.signalOnTerminal("Continue? [y/N]", syscall.SIGINT, "drill", s.Name, "--crash", "true $PORT")
 
 	l.must(replica.Client.ConfigSet(t.Context(), "replica-read-only", "no").Err())
-	for batch := range 60 { // Short scripts do not make the replica look unresponsive.
+	for batch := range 600 { // Short scripts do not make the replica look unresponsive.
 		l.must(
-			replica.Client.Eval(t.Context(), "for i = 1, 5000 do redis.call('SET', ARGV[1] .. ':' .. i, i) end return 0",
+			replica.Client.Eval(t.Context(), "for i = 1, 500 do redis.call('SET', ARGV[1] .. ':' .. i, i) end return 0",
 				nil, batch).
 				Err(),
 		)
