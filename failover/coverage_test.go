@@ -83,6 +83,7 @@ var irrelevantCommands = map[string]string{
 	"ReportProxy":      notAboutGroup,
 	"Diagnose":         readOnly,
 	"ExamineNode":      readOnly,
+	"ListProxyPorts":   readOnly,
 	"CollectBundle":    readOnly,
 	"CompareInstances": readOnly,
 }

@@ -426,7 +426,9 @@ type ExamineNodeResponse struct {
 	// The number of masters that have not responded to the node, but that it has not voted down either.
 	MastersUnjudged uint32 `protobuf:"varint,19,opt,name=masters_unjudged,json=mastersUnjudged,proto3" json:"masters_unjudged,omitempty"`
 	// The node's Raft log or snapshot is damaged, so it does not run Raft.
-	Damaged       bool `protobuf:"varint,20,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	Damaged bool `protobuf:"varint,20,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	// Unset if any node has a Sentinel port, or if the node's version does not track its gRPC clients.
+	GrpcClients   *ClientExamination `protobuf:"bytes,21,opt,name=grpc_clients,json=grpcClients,proto3" json:"grpc_clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -601,6 +603,129 @@ func (x *ExamineNodeResponse) GetDamaged() bool {
 	return false
 }
 
+func (x *ExamineNodeResponse) GetGrpcClients() *ClientExamination {
+	if x != nil {
+		return x.GrpcClients
+	}
+	return nil
+}
+
+// ClientExamination describes the applications and standalone proxies that use a node's gRPC API.
+type ClientExamination struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The masters that they watch, or have looked up recently.
+	Masters       []string `protobuf:"bytes,1,rep,name=masters,proto3" json:"masters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClientExamination) Reset() {
+	*x = ClientExamination{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClientExamination) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClientExamination) ProtoMessage() {}
+
+func (x *ClientExamination) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClientExamination.ProtoReflect.Descriptor instead.
+func (*ClientExamination) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ClientExamination) GetMasters() []string {
+	if x != nil {
+		return x.Masters
+	}
+	return nil
+}
+
+// EditedOption is an option that was edited in a node's configuration file, but has another value in the cluster. It is
+// never a secret.
+type EditedOption struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	FileValue     string                 `protobuf:"bytes,3,opt,name=file_value,json=fileValue,proto3" json:"file_value,omitempty"`
+	ClusterValue  string                 `protobuf:"bytes,4,opt,name=cluster_value,json=clusterValue,proto3" json:"cluster_value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EditedOption) Reset() {
+	*x = EditedOption{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EditedOption) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EditedOption) ProtoMessage() {}
+
+func (x *EditedOption) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EditedOption.ProtoReflect.Descriptor instead.
+func (*EditedOption) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *EditedOption) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *EditedOption) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EditedOption) GetFileValue() string {
+	if x != nil {
+		return x.FileValue
+	}
+	return ""
+}
+
+func (x *EditedOption) GetClusterValue() string {
+	if x != nil {
+		return x.ClusterValue
+	}
+	return ""
+}
+
 // ConfigExamination describes a node's effective configuration and the current contents of its configuration file.
 type ConfigExamination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -624,13 +749,15 @@ type ConfigExamination struct {
 	Proxies []*ProxyExamination `protobuf:"bytes,11,rep,name=proxies,proto3" json:"proxies,omitempty"`
 	// The certificate files in the effective configuration that the node can read.
 	CertificateFiles []*CertificateFile `protobuf:"bytes,12,rep,name=certificate_files,json=certificateFiles,proto3" json:"certificate_files,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The edits of per-master options that have not been applied to the cluster.
+	EditedOptions []*EditedOption `protobuf:"bytes,13,rep,name=edited_options,json=editedOptions,proto3" json:"edited_options,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConfigExamination) Reset() {
 	*x = ConfigExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +769,7 @@ func (x *ConfigExamination) String() string {
 func (*ConfigExamination) ProtoMessage() {}
 
 func (x *ConfigExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +782,7 @@ func (x *ConfigExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigExamination.ProtoReflect.Descriptor instead.
 func (*ConfigExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{5}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ConfigExamination) GetFile() string {
@@ -742,6 +869,13 @@ func (x *ConfigExamination) GetCertificateFiles() []*CertificateFile {
 	return nil
 }
 
+func (x *ConfigExamination) GetEditedOptions() []*EditedOption {
+	if x != nil {
+		return x.EditedOptions
+	}
+	return nil
+}
+
 // CertificateFile is a certificate file of a node.
 type CertificateFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -755,7 +889,7 @@ type CertificateFile struct {
 
 func (x *CertificateFile) Reset() {
 	*x = CertificateFile{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +901,7 @@ func (x *CertificateFile) String() string {
 func (*CertificateFile) ProtoMessage() {}
 
 func (x *CertificateFile) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +914,7 @@ func (x *CertificateFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateFile.ProtoReflect.Descriptor instead.
 func (*CertificateFile) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{6}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CertificateFile) GetPath() string {
@@ -813,7 +947,7 @@ type ProxyExamination struct {
 
 func (x *ProxyExamination) Reset() {
 	*x = ProxyExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +959,7 @@ func (x *ProxyExamination) String() string {
 func (*ProxyExamination) ProtoMessage() {}
 
 func (x *ProxyExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +972,7 @@ func (x *ProxyExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyExamination.ProtoReflect.Descriptor instead.
 func (*ProxyExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{7}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProxyExamination) GetMaster() string {
@@ -893,7 +1027,7 @@ type DiskExamination struct {
 
 func (x *DiskExamination) Reset() {
 	*x = DiskExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +1039,7 @@ func (x *DiskExamination) String() string {
 func (*DiskExamination) ProtoMessage() {}
 
 func (x *DiskExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +1052,7 @@ func (x *DiskExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskExamination.ProtoReflect.Descriptor instead.
 func (*DiskExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{8}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DiskExamination) GetDir() string {
@@ -998,7 +1132,7 @@ type PortExamination struct {
 
 func (x *PortExamination) Reset() {
 	*x = PortExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1144,7 @@ func (x *PortExamination) String() string {
 func (*PortExamination) ProtoMessage() {}
 
 func (x *PortExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1157,7 @@ func (x *PortExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortExamination.ProtoReflect.Descriptor instead.
 func (*PortExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{9}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PortExamination) GetRaftId() string {
@@ -1067,7 +1201,7 @@ type NameExamination struct {
 
 func (x *NameExamination) Reset() {
 	*x = NameExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1213,7 @@ func (x *NameExamination) String() string {
 func (*NameExamination) ProtoMessage() {}
 
 func (x *NameExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1226,7 @@ func (x *NameExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameExamination.ProtoReflect.Descriptor instead.
 func (*NameExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{10}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NameExamination) GetHost() string {
@@ -1131,7 +1265,7 @@ type InstanceExamination struct {
 
 func (x *InstanceExamination) Reset() {
 	*x = InstanceExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1277,7 @@ func (x *InstanceExamination) String() string {
 func (*InstanceExamination) ProtoMessage() {}
 
 func (x *InstanceExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1290,7 @@ func (x *InstanceExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceExamination.ProtoReflect.Descriptor instead.
 func (*InstanceExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{11}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *InstanceExamination) GetMaster() string {
@@ -1198,7 +1332,7 @@ type CollectBundleRequest struct {
 
 func (x *CollectBundleRequest) Reset() {
 	*x = CollectBundleRequest{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1344,7 @@ func (x *CollectBundleRequest) String() string {
 func (*CollectBundleRequest) ProtoMessage() {}
 
 func (x *CollectBundleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1357,7 @@ func (x *CollectBundleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectBundleRequest.ProtoReflect.Descriptor instead.
 func (*CollectBundleRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{12}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CollectBundleRequest) GetOwnOnly() bool {
@@ -1249,7 +1383,7 @@ type CollectBundleResponse struct {
 
 func (x *CollectBundleResponse) Reset() {
 	*x = CollectBundleResponse{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1395,7 @@ func (x *CollectBundleResponse) String() string {
 func (*CollectBundleResponse) ProtoMessage() {}
 
 func (x *CollectBundleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1408,7 @@ func (x *CollectBundleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectBundleResponse.ProtoReflect.Descriptor instead.
 func (*CollectBundleResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{13}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CollectBundleResponse) GetNodeId() string {
@@ -1319,7 +1453,7 @@ type CompareInstancesRequest struct {
 
 func (x *CompareInstancesRequest) Reset() {
 	*x = CompareInstancesRequest{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1465,7 @@ func (x *CompareInstancesRequest) String() string {
 func (*CompareInstancesRequest) ProtoMessage() {}
 
 func (x *CompareInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1478,7 @@ func (x *CompareInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareInstancesRequest.ProtoReflect.Descriptor instead.
 func (*CompareInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{14}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CompareInstancesRequest) GetConsistency() Consistency {
@@ -1389,7 +1523,7 @@ type CompareInstancesResponse struct {
 
 func (x *CompareInstancesResponse) Reset() {
 	*x = CompareInstancesResponse{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1535,7 @@ func (x *CompareInstancesResponse) String() string {
 func (*CompareInstancesResponse) ProtoMessage() {}
 
 func (x *CompareInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1548,7 @@ func (x *CompareInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareInstancesResponse.ProtoReflect.Descriptor instead.
 func (*CompareInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{15}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CompareInstancesResponse) GetClusterId() string {
@@ -1489,7 +1623,7 @@ type InstanceDifference struct {
 
 func (x *InstanceDifference) Reset() {
 	*x = InstanceDifference{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1635,7 @@ func (x *InstanceDifference) String() string {
 func (*InstanceDifference) ProtoMessage() {}
 
 func (x *InstanceDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1648,7 @@ func (x *InstanceDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceDifference.ProtoReflect.Descriptor instead.
 func (*InstanceDifference) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{16}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *InstanceDifference) GetInstance() string {
@@ -1559,7 +1693,7 @@ type ComparisonStep struct {
 
 func (x *ComparisonStep) Reset() {
 	*x = ComparisonStep{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[17]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1705,7 @@ func (x *ComparisonStep) String() string {
 func (*ComparisonStep) ProtoMessage() {}
 
 func (x *ComparisonStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[17]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1718,7 @@ func (x *ComparisonStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparisonStep.ProtoReflect.Descriptor instead.
 func (*ComparisonStep) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{17}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ComparisonStep) GetInstance() string {
@@ -1636,7 +1770,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\tinstances\x18\a \x01(\rR\tinstances\x12\x1a\n" +
 	"\bheadline\x18\b \x01(\tR\bheadline\"*\n" +
 	"\x12ExamineNodeRequest\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xaf\x06\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xf2\x06\n" +
 	"\x13ExamineNodeResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x18\n" +
@@ -1661,7 +1795,16 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x06braked\x18\x11 \x01(\tR\x06braked\x12%\n" +
 	"\x0emore_unreached\x18\x12 \x01(\bR\rmoreUnreached\x12)\n" +
 	"\x10masters_unjudged\x18\x13 \x01(\rR\x0fmastersUnjudged\x12\x18\n" +
-	"\adamaged\x18\x14 \x01(\bR\adamaged\"\x88\x04\n" +
+	"\adamaged\x18\x14 \x01(\bR\adamaged\x12A\n" +
+	"\fgrpc_clients\x18\x15 \x01(\v2\x1e.sentinel.v1.ClientExaminationR\vgrpcClients\"-\n" +
+	"\x11ClientExamination\x12\x18\n" +
+	"\amasters\x18\x01 \x03(\tR\amasters\"~\n" +
+	"\fEditedOption\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"file_value\x18\x03 \x01(\tR\tfileValue\x12#\n" +
+	"\rcluster_value\x18\x04 \x01(\tR\fclusterValue\"\xca\x04\n" +
 	"\x11ConfigExamination\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x16\n" +
 	"\x06faults\x18\x02 \x03(\tR\x06faults\x12\x1a\n" +
@@ -1676,7 +1819,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x0fcertificate_end\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x0ecertificateEnd\x127\n" +
 	"\aproxies\x18\v \x03(\v2\x1d.sentinel.v1.ProxyExaminationR\aproxies\x12I\n" +
-	"\x11certificate_files\x18\f \x03(\v2\x1c.sentinel.v1.CertificateFileR\x10certificateFiles\"D\n" +
+	"\x11certificate_files\x18\f \x03(\v2\x1c.sentinel.v1.CertificateFileR\x10certificateFiles\x12@\n" +
+	"\x0eedited_options\x18\r \x03(\v2\x19.sentinel.v1.EditedOptionR\reditedOptions\"D\n" +
 	"\x0fCertificateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
 	"\n" +
@@ -1769,7 +1913,7 @@ func file_proto_sentinel_v1_diagnose_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_diagnose_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
 	(PortKind)(0),                    // 0: sentinel.v1.PortKind
 	(*DiagnoseRequest)(nil),          // 1: sentinel.v1.DiagnoseRequest
@@ -1777,59 +1921,63 @@ var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
 	(*DiagnosisSummary)(nil),         // 3: sentinel.v1.DiagnosisSummary
 	(*ExamineNodeRequest)(nil),       // 4: sentinel.v1.ExamineNodeRequest
 	(*ExamineNodeResponse)(nil),      // 5: sentinel.v1.ExamineNodeResponse
-	(*ConfigExamination)(nil),        // 6: sentinel.v1.ConfigExamination
-	(*CertificateFile)(nil),          // 7: sentinel.v1.CertificateFile
-	(*ProxyExamination)(nil),         // 8: sentinel.v1.ProxyExamination
-	(*DiskExamination)(nil),          // 9: sentinel.v1.DiskExamination
-	(*PortExamination)(nil),          // 10: sentinel.v1.PortExamination
-	(*NameExamination)(nil),          // 11: sentinel.v1.NameExamination
-	(*InstanceExamination)(nil),      // 12: sentinel.v1.InstanceExamination
-	(*CollectBundleRequest)(nil),     // 13: sentinel.v1.CollectBundleRequest
-	(*CollectBundleResponse)(nil),    // 14: sentinel.v1.CollectBundleResponse
-	(*CompareInstancesRequest)(nil),  // 15: sentinel.v1.CompareInstancesRequest
-	(*CompareInstancesResponse)(nil), // 16: sentinel.v1.CompareInstancesResponse
-	(*InstanceDifference)(nil),       // 17: sentinel.v1.InstanceDifference
-	(*ComparisonStep)(nil),           // 18: sentinel.v1.ComparisonStep
-	(Consistency)(0),                 // 19: sentinel.v1.Consistency
-	(*Finding)(nil),                  // 20: sentinel.v1.Finding
-	(NodeRole)(0),                    // 21: sentinel.v1.NodeRole
-	(*timestamppb.Timestamp)(nil),    // 22: google.protobuf.Timestamp
-	(*Address)(nil),                  // 23: sentinel.v1.Address
+	(*ClientExamination)(nil),        // 6: sentinel.v1.ClientExamination
+	(*EditedOption)(nil),             // 7: sentinel.v1.EditedOption
+	(*ConfigExamination)(nil),        // 8: sentinel.v1.ConfigExamination
+	(*CertificateFile)(nil),          // 9: sentinel.v1.CertificateFile
+	(*ProxyExamination)(nil),         // 10: sentinel.v1.ProxyExamination
+	(*DiskExamination)(nil),          // 11: sentinel.v1.DiskExamination
+	(*PortExamination)(nil),          // 12: sentinel.v1.PortExamination
+	(*NameExamination)(nil),          // 13: sentinel.v1.NameExamination
+	(*InstanceExamination)(nil),      // 14: sentinel.v1.InstanceExamination
+	(*CollectBundleRequest)(nil),     // 15: sentinel.v1.CollectBundleRequest
+	(*CollectBundleResponse)(nil),    // 16: sentinel.v1.CollectBundleResponse
+	(*CompareInstancesRequest)(nil),  // 17: sentinel.v1.CompareInstancesRequest
+	(*CompareInstancesResponse)(nil), // 18: sentinel.v1.CompareInstancesResponse
+	(*InstanceDifference)(nil),       // 19: sentinel.v1.InstanceDifference
+	(*ComparisonStep)(nil),           // 20: sentinel.v1.ComparisonStep
+	(Consistency)(0),                 // 21: sentinel.v1.Consistency
+	(*Finding)(nil),                  // 22: sentinel.v1.Finding
+	(NodeRole)(0),                    // 23: sentinel.v1.NodeRole
+	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
+	(*Address)(nil),                  // 25: sentinel.v1.Address
 }
 var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
-	19, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
-	20, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
+	21, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
+	22, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
 	3,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
-	21, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
-	22, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
-	22, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
-	6,  // 6: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
-	9,  // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
-	10, // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
-	11, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
-	12, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
-	22, // 11: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
-	8,  // 12: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
-	7,  // 13: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
-	0,  // 14: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	23, // 15: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	23, // 16: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	19, // 17: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
-	17, // 18: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
-	18, // 19: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
-	1,  // 20: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	4,  // 21: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	13, // 22: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	15, // 23: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
-	2,  // 24: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	5,  // 25: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	14, // 26: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	16, // 27: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	23, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
+	24, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
+	24, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
+	8,  // 6: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
+	11, // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
+	12, // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
+	13, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
+	14, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
+	6,  // 11: sentinel.v1.ExamineNodeResponse.grpc_clients:type_name -> sentinel.v1.ClientExamination
+	24, // 12: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	10, // 13: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
+	9,  // 14: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
+	7,  // 15: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
+	0,  // 16: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
+	25, // 17: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	25, // 18: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	21, // 19: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
+	19, // 20: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
+	20, // 21: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
+	1,  // 22: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 23: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	15, // 24: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	17, // 25: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
+	2,  // 26: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 27: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	16, // 28: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	18, // 29: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
+	26, // [26:30] is the sub-list for method output_type
+	22, // [22:26] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }
@@ -1846,7 +1994,7 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_diagnose_proto_rawDesc), len(file_proto_sentinel_v1_diagnose_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
