@@ -15,10 +15,11 @@ import (
 type sentinelService struct {
 	sentinelv1.UnimplementedSentinelServiceServer
 
-	hub        *hub
-	reader     *stateReader
-	watchLoop  *watchLoop
-	standalone *standaloneProxies
+	hub          *hub
+	reader       *stateReader
+	watchLoop    *watchLoop
+	standalone   *standaloneProxies
+	applications *applications
 }
 
 // GetMaster returns one master with its replicas.
@@ -34,6 +35,7 @@ func (s *sentinelService) GetMaster(
 	if !ok {
 		return nil, masterNotFound(req.GetName())
 	}
+	s.applications.trackLookup(ctx, m.Name)
 	return &sentinelv1.GetMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.reader.view(st).master(m),
 	}, nil
@@ -54,6 +56,7 @@ func (s *sentinelService) ListMasters(
 	if err != nil {
 		return nil, err
 	}
+	s.applications.trackLookup(ctx, allMasters)
 	return &sentinelv1.ListMastersResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Masters: masters, NextPageToken: more,
 		Total: uint32(st.MasterCount()),
@@ -101,6 +104,7 @@ func (s *sentinelService) WatchMasters(
 			return apierror.Invalid("names: %v", err)
 		}
 	}
+	defer s.applications.trackWatch(stream.Context(), req.GetNames())()
 	defer s.standalone.trackWatch(stream.Context(), req)()
 	return s.watchLoop.run(stream.Context(), &masterWatch{
 		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(),

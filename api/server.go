@@ -153,7 +153,10 @@ func New(o Options) (*Server, error) {
 	s.bundle = &bundleWriter{node: o.Node, reader: s.reader, reporter: s.reporter}
 
 	standalone := newStandaloneProxies()
-	s.sentinel = &sentinelService{hub: newHub(), reader: s.reader, watchLoop: s.watchLoop, standalone: standalone}
+	s.sentinel = &sentinelService{
+		hub: newHub(), reader: s.reader, watchLoop: s.watchLoop, standalone: standalone,
+		applications: newApplications(o.FromNode),
+	}
 	s.cluster = &clusterService{
 		node: o.Node, version: o.Version, log: o.Log, errs: errs, reader: s.reader, committer: commits,
 		forwarder: peers, auth: s.auth, reporter: s.reporter,

@@ -9,6 +9,14 @@ var clusterEntries = map[string]Entry{
 		Advice:    "restart or reconnect nodes until a majority of the voters can reach each other",
 		Commands:  run("sentinelctl --local nodes"),
 	},
+	"no_sentinel_port": {
+		Severity: Warning, Effect: effectSomeClients,
+		Condition: "No node has a Sentinel port, and a master that is not paused or held has neither a proxy nor " +
+			"gRPC clients. A gRPC client counts while it watches the master, and for 10 minutes after a lookup. " +
+			"`sentinelctl` and the dashboard do not count.",
+		Why:    "Sentinel clients cannot find the master when they start, or after a failover",
+		Advice: "change port 0 to port 26379 in each node's configuration, and reload the node",
+	},
 	"no_majority": {
 		Severity: Problem,
 		Effect:   effectNoFailover,

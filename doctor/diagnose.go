@@ -75,6 +75,7 @@ func (g Group) keepsRemembered(f Finding) bool {
 func CheckNodes(f Facts) []Finding {
 	r := f.newReport()
 	checkCluster(r, f)
+	checkSentinelPort(r, f)
 	for _, n := range f.Nodes {
 		checkNode(r, f, n)
 	}

@@ -88,7 +88,7 @@ var guides = map[string][]string{
 	},
 	"[Replica selection](../concepts/replica-selection.md)":               {"no_promotable"},
 	"[Restart without data](../concepts/restart-without-data.md)":         {"restart_unsafe"},
-	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {"sentinels_active"},
+	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {"sentinels_active", "no_sentinel_port"},
 	"[Configuration drift](../guides/config-drift.md)": {
 		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing", "users_missing",
 	},

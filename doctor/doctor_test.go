@@ -150,6 +150,14 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"proxy_unknown", "node b", "a proxy on port 6379 for n", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "n", Port: "6379", Unknown: true}}
 		}},
+		{"no_sentinel_port", "cluster", "look up 1 master: m", func(f *Facts) {
+			f.Masters = []*raftfsm.Master{{Name: "m"}, {Name: "proxied"}, {Name: "watched"}}
+			f.Nodes[0].Config.Proxies = []Proxy{{Master: "proxied"}}
+			f.Nodes[1].MastersWithClients = []string{"watched"}
+			for i := range f.Nodes {
+				f.Nodes[i].ClientsKnown = true
+			}
+		}},
 		{"clock_differs", "node b", "2s ahead of", func(f *Facts) {
 			f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond}
 		}},

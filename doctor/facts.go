@@ -23,6 +23,8 @@ type Facts struct {
 	// Nodes lists the members, including the queried node.
 	Nodes  []Node
 	Groups []Group
+	// Masters lists the masters that the checks of the nodes cover.
+	Masters []*raftfsm.Master
 	// Proxies lists the cluster-wide proxies.
 	Proxies []raftfsm.Proxy
 	// SyncErrors has, by master name, the reason why the queried node's proxy cannot release replies.
@@ -69,6 +71,10 @@ type Node struct {
 	Probes        bool
 	Unreached     []Unreached
 	MoreUnreached bool
+	// MastersWithClients names the masters that have gRPC clients on the node. It is valid if ClientsKnown
+	// is set, which a node does only if no member has a Sentinel port.
+	MastersWithClients []string
+	ClientsKnown       bool
 }
 
 // Clock holds how far a node's clock is ahead of the queried node's clock, and the margin of error.

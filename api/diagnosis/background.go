@@ -107,7 +107,7 @@ func (s *Service) monitorNodes(ctx context.Context) {
 			return
 		}
 		facts := s.baseFacts(st)
-		facts.Nodes = s.examineAllNodes(ctx, st, nil)
+		facts.Nodes, facts.Masters = s.examineAllNodes(ctx, st, nil), slices.Collect(st.Masters())
 		found, withheld := suspected.confirm(doctor.CheckNodes(facts), now)
 		members, heard = nowMembers, nowHeard
 		switch {

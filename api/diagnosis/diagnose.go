@@ -90,6 +90,7 @@ func (s *Service) diagnose(
 	}
 	facts := s.baseFacts(st)
 	facts.SyncErrors = s.syncErrorsFor(masters...)
+	facts.Masters = masters
 	var wg sync.WaitGroup
 	wg.Go(func() { facts.Nodes = s.examineAllNodes(ctx, st, names) })
 	wg.Go(func() { facts.Groups = s.checkGroups(ctx, masters) })
@@ -203,6 +204,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			FsyncSamples: int(d.GetFsyncSamples()),
 		},
 		Probes: r.GetProbes(), MoreUnreached: r.GetMoreUnreached(),
+		ClientsKnown: r.GetGrpcClients() != nil, MastersWithClients: r.GetGrpcClients().GetMasters(),
 	}
 	if end := c.GetCertificateEnd(); end != nil {
 		out.Config.CertificateExpiry = end.AsTime()

@@ -69,6 +69,9 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 		wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID) })
 	}
 	wg.Go(func() { out.Unresolved = s.unresolvedHosts(ctx, out.GetConfig().GetClusterPeers(), masters) })
+	if !doctor.HasSentinelPort(st) && !self.Loading {
+		out.GrpcClients = &sentinelv1.ClientExamination{Masters: s.api.MastersWithClients(st)}
+	}
 	if out.GetProbes() {
 		out.Braked = s.fleet.WithholdReason()
 		out.Unreached, out.MoreUnreached = s.unreachableInstances(masters)

@@ -40,6 +40,7 @@ func newTestNode(t *testing.T, id string, role string) *fakenode.Node[api.Contac
 		n.Register(t, &raftlogv1.RegisterNode{
 			RaftId: id + "-1", NodeId: id, Version: "1.0",
 			Raft: &raftlogv1.Address{Host: host, Port: 26579}, Grpc: &raftlogv1.Address{Host: host, Port: 26479},
+			Resp: &raftlogv1.Address{Host: host, Port: 26379},
 		})
 	}
 	n.SetFeatureLevel(t, raftfsm.Level)

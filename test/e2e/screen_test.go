@@ -134,16 +134,23 @@ var erasedText = regexp.MustCompile(`(?m)^.*\r\x1b\[K`)
 // fits.
 func (s *group) onTerminal(command string) string {
 	s.t.Helper()
-	endpoint := s.Cluster.Running()[0].GRPCAddr()
-	shell := "stty cols 80 rows 24; exec " + paths.ctl + " --endpoints " + endpoint + " " + command
-	_, out, _ := execute(s.t, "script", "-qec", shell, os.DevNull)
-	out = strings.ReplaceAll(erasedText.ReplaceAllString(out, ""), "\r", "")
-	s.t.Logf("$ sentinelctl %s\n%s", command, out)
+	out := s.terminalOutput(command)
 	for line := range strings.SplitSeq(out, "\n") {
 		if len(line) > 80 {
 			s.t.Fatalf("%s: line has %d columns: %s", command, len(line), line)
 		}
 	}
+	return out
+}
+
+// terminalOutput is like [group.onTerminal], but allows long lines, such as commands with a path.
+func (s *group) terminalOutput(command string) string {
+	s.t.Helper()
+	endpoint := s.Cluster.Running()[0].GRPCAddr()
+	shell := "stty cols 80 rows 24; exec " + paths.ctl + " --endpoints " + endpoint + " " + command
+	_, out, _ := execute(s.t, "script", "-qec", shell, os.DevNull)
+	out = strings.ReplaceAll(erasedText.ReplaceAllString(out, ""), "\r", "")
+	s.t.Logf("$ sentinelctl %s\n%s", command, out)
 	return out
 }
 

@@ -75,8 +75,10 @@ func (s *Session) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The nodes use the agent to distinguish operators from applications.
+	agent := []grpc.DialOption{grpc.WithUserAgent("sentinelctl")}
 	c, err := client.Dial(s.Settings.EndpointList(),
-		slices.Concat(secure, login, s.unconfirmed.dialOptions(), s.Settings.DialOptions)...)
+		slices.Concat(agent, secure, login, s.unconfirmed.dialOptions(), s.Settings.DialOptions)...)
 	if err != nil {
 		return nil, exit.Usagef("%w", err)
 	}
