@@ -152,8 +152,8 @@ var allowed = map[string][]string{
 		"api", "api/client", "config", "proto/sentinel/v1", "proxy", "raftfsm", "raftfsm/node",
 	},
 	"cmd/sentineld/seeding": {
-		"api", "api/preflight", "cmd/sentineld/inspect", "config", "internal/text", "proto/raftlog/v1", "raftfsm",
-		"raftfsm/node",
+		"api", "api/preflight", "cmd/sentineld/inspect", "config", "doctor", "internal/atomicfile", "internal/text",
+		"proto/raftlog/v1", "raftfsm", "raftfsm/node",
 	},
 	"cmd/sentineld/setup": {"api/notify", "config", "internal/certs", "proxy", "raftfsm"},
 	"cmd/sentineld/standalone": {

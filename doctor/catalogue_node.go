@@ -156,6 +156,14 @@ var nodeEntries = map[string]Entry{
 		Advice:    "fix the configuration file on the host of node {node}, then validate it",
 		Commands:  run("sentineld --check-config {value}"),
 	},
+	"config_not_applied": {
+		Severity: Warning, Effect: effectNone,
+		Condition: "An option of a master was edited in a node's configuration file, and the cluster has another " +
+			"value. Passwords, `rename-command` and deleted lines are not checked.",
+		Why:      "the cluster's value takes precedence over the file, even after a reload or a restart",
+		Advice:   "on the host of node {node}, preview the changes and apply the file. Otherwise, revert the edit",
+		Commands: run("sentinelctl apply {value} --dry-run", "sentinelctl apply {value}"),
+	},
 	"config_warning": {
 		Severity:  Warning,
 		Effect:    effectNone,

@@ -76,6 +76,7 @@ func CheckNodes(f Facts) []Finding {
 	r := f.newReport()
 	checkCluster(r, f)
 	checkSentinelPort(r, f)
+	checkEditedOptions(r, f)
 	for _, n := range f.Nodes {
 		checkNode(r, f, n)
 	}

@@ -42,7 +42,7 @@ See [Health checks](../guides/health-checks.md) for how and when the checks run,
 
 // placeholders maps the text of {value} in the reference to the codes that use it.
 var placeholders = map[string][]string{
-	"FILE":          {"config_fault", "lost_writes"},
+	"FILE":          {"config_fault", "config_not_applied", "lost_writes"},
 	"PORT":          {"max_clients", "replica_max_clients"},
 	"HOST":          {"name_unresolved", "dns_unavailable"},
 	"USER":          {"users_reinstated"},

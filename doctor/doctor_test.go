@@ -158,6 +158,10 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 				f.Nodes[i].ClientsKnown = true
 			}
 		}},
+		{"config_not_applied", "node b", "on b, c is not in effect: quorum of m is 3 in the file", func(f *Facts) {
+			edits := []EditedOption{{Master: "m", Name: "quorum", File: "3", Cluster: "2"}}
+			f.Nodes[1].Config.EditedOptions, f.Nodes[2].Config.EditedOptions = edits, edits
+		}},
 		{"clock_differs", "node b", "2s ahead of", func(f *Facts) {
 			f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond}
 		}},

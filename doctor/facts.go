@@ -100,6 +100,8 @@ type Config struct {
 	// ReloadPending and RestartPending list the directives that have changed on disk, but need a
 	// reload or a restart to take effect.
 	ReloadPending, RestartPending []string
+	// EditedOptions lists the edits of per-master options that the cluster does not have.
+	EditedOptions []EditedOption
 	// The remaining fields are the values that are in effect.
 	ClusterName, RaftTiming string
 	BootstrapExpect         int

@@ -136,7 +136,7 @@ func configPassedText(c Config) string {
 // checkConfig reports errors and warnings in a node's configuration, proxies that do not work, and
 // changes that are not in effect yet.
 func checkConfig(rep *reporter, c Config) {
-	rep.skipped = c.ClusterName == ""
+	rep.skipped = c.ClusterName == "" || len(c.EditedOptions) > 0
 	for _, f := range c.Faults {
 		rep.withValue(c.File).add("config_fault", "%s", f)
 	}

@@ -213,6 +213,11 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 		out.Config.Proxies = append(out.Config.Proxies,
 			doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError()})
 	}
+	for _, e := range c.GetEditedOptions() {
+		out.Config.EditedOptions = append(out.Config.EditedOptions, doctor.EditedOption{
+			Master: e.GetMaster(), Name: e.GetName(), File: e.GetFileValue(), Cluster: e.GetClusterValue(),
+		})
+	}
 	if known, ok := st.Node(r.GetRaftId()); ok {
 		if !doctor.IsWitness(st, known) {
 			out.Drain = known.Drain

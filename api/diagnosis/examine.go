@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -224,6 +225,12 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 	for _, p := range c.Proxies {
 		out.Proxies = append(out.Proxies,
 			&sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError})
+	}
+	for _, e := range c.EditedOptions {
+		out.EditedOptions = append(out.EditedOptions, &sentinelv1.EditedOption{
+			Master: e.Master, Name: e.Name, FileValue: strings.ToValidUTF8(e.File, "?"),
+			ClusterValue: strings.ToValidUTF8(e.Cluster, "?"),
+		})
 	}
 	for _, f := range c.CertificateFiles {
 		out.CertificateFiles = append(out.CertificateFiles,

@@ -112,6 +112,7 @@ type Daemon struct {
 	diagnosis      *diagnosis.Service
 	sentinel       sentinelPort
 	seeder         *seeding.Seeder
+	edits          *seeding.Edits
 	scripts        *notify.Scripts
 	webhooks       *notify.Webhooks
 	web            *web.Server
@@ -360,6 +361,7 @@ func (d *Daemon) wire(o Options) error {
 		UserProblems: d.replicator.Problems,
 	})
 	d.seeder = seeding.New(self, inspector, d.log)
+	d.edits = &seeding.Edits{Dir: d.config.Dir, Log: d.log}
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{
 		Node: self, Dir: d.config.Dir, Permit: d.permitScript, Publish: d.sentinel.publish, Log: d.log,
 	})

@@ -87,6 +87,9 @@ func (h processInfo) Config() doctor.Config {
 	if err == nil {
 		out.ReloadPending, out.RestartPending = reloadableChanges(live, next), restartOnlyChanges(live, next)
 	}
+	if err == nil && loading == nil {
+		out.EditedOptions = h.d.edits.Check(next.Seeds, st)
+	}
 	return out
 }
 

@@ -89,6 +89,12 @@ func (d *Daemon) Run(ctx context.Context) error {
 	start(&workers, working, "examinations", func(ctx context.Context) error {
 		return d.node.Lead(ctx, d.diagnosis.Duties)
 	})
+	start(&workers, working, "file options", func(ctx context.Context) error {
+		if st, err := d.waitForState(ctx); err == nil {
+			d.edits.Check(d.config.Seeds, st) // This records the values for the next start.
+		}
+		return nil
+	})
 	start(&workers, working, "seeds", func(ctx context.Context) error {
 		d.seeder.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
 		return nil
