@@ -160,8 +160,9 @@ var nodeEntries = map[string]Entry{
 		Severity: Warning, Effect: effectNone,
 		Condition: "An option of a master was edited in a node's configuration file, and the cluster has another " +
 			"value. Passwords, `rename-command` and deleted lines are not checked.",
-		Why:      "the cluster's value takes precedence over the file, even after a reload or a restart",
-		Advice:   "on the host of node {node}, preview the changes and apply the file. Otherwise, revert the edit",
+		Why: "the cluster's value takes precedence over the file, even after a reload or a restart",
+		Advice: "on the host of node {node}, preview the changes first, because apply also reverts options and " +
+			"passwords that were changed without the file. Then apply the file, or revert the edit",
 		Commands: run("sentinelctl apply {value} --dry-run", "sentinelctl apply {value}"),
 	},
 	"config_warning": {

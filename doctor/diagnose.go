@@ -237,7 +237,7 @@ func NeedsEarlyRecheck(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		return f.Severity == Problem || slices.Contains([]string{
 			"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown", "readonly_errors",
-			"replica_max_clients", "sync_direct_clients",
+			"replica_max_clients", "sync_direct_clients", "config_not_applied",
 		}, f.Code)
 	})
 }

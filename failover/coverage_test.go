@@ -83,7 +83,6 @@ var irrelevantCommands = map[string]string{
 	"ReportProxy":      notAboutGroup,
 	"Diagnose":         readOnly,
 	"ExamineNode":      readOnly,
-	"ListProxyPorts":   readOnly,
 	"CollectBundle":    readOnly,
 	"CompareInstances": readOnly,
 }

@@ -43,6 +43,7 @@ func (e *Edits) Check(seeds []config.Seed, st *raftfsm.State) []doctor.EditedOpt
 			err = json.Unmarshal(stored, &e.known)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			e.known = nil // A part of the values would make the others look edited.
 			e.Log.Warn("cannot read the previous options of the configuration file", "path", path, "error", err)
 		}
 	}
@@ -62,7 +63,7 @@ func (e *Edits) Check(seeds []config.Seed, st *raftfsm.State) []doctor.EditedOpt
 func (b baseline) compare(seeds []config.Seed, st *raftfsm.State) (next baseline, edits []doctor.EditedOption) {
 	next = baseline{}
 	for _, seed := range seeds {
-		before, seen := b[seed.Name]
+		before := b[seed.Name]
 		m, monitored := st.Master(seed.Name)
 		values := map[string]string{}
 		for _, explicit := range seed.ExplicitOptions {
@@ -73,7 +74,7 @@ func (b baseline) compare(seeds []config.Seed, st *raftfsm.State) (next baseline
 			}
 			file := opt.Values(&seed.Options)[0]
 			values[opt.Name] = file
-			if !seen || !monitored || file == before[opt.Name] {
+			if before == nil || !monitored || file == before[opt.Name] {
 				continue
 			}
 			if cluster := opt.Values(&m.Options)[0]; cluster != file {
