@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -156,3 +157,29 @@ func (s *group) terminalOutput(command string) string {
 
 // unwrapped joins the lines of wrapped text.
 func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// waitFirstScreen waits until the first 24 lines that a command prints on a terminal have the phrases.
+func (s *group) waitFirstScreen(command string, phrases ...string) {
+	s.t.Helper()
+	s.eventually("the first screen of "+command, waitLimit, func(context.Context) error {
+		lines := strings.Split(s.terminalOutput(command), "\n")
+		screen := unwrapped(strings.Join(lines[:min(len(lines), 24)], "\n"))
+		for _, phrase := range phrases {
+			if !strings.Contains(screen, phrase) {
+				return fmt.Errorf("%q is missing", phrase)
+			}
+		}
+		return nil
+	})
+}
+
+// waitDoctorOmits waits until doctor finds no problem, and no warning with the code.
+func (s *group) waitDoctorOmits(code string) {
+	s.t.Helper()
+	s.eventually("doctor omits "+code, waitLimit, func(context.Context) error {
+		if out := s.sentinelctl("doctor", "-o", "json"); strings.Contains(out, code) {
+			return fmt.Errorf("it prints %s", out)
+		}
+		return nil
+	})
+}
