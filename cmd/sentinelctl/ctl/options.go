@@ -24,7 +24,12 @@ import (
 //
 // The value @FILE is read from a file and the value - from stdin, which keeps passwords out of the
 // process list.
-func setOptions(ctx context.Context, out *console.Console, o *sentinelv1.MasterOptions, pairs []string) ([]string, error) {
+func setOptions(
+	ctx context.Context,
+	out *console.Console,
+	o *sentinelv1.MasterOptions,
+	pairs []string,
+) ([]string, error) {
 	wanted := raftfsm.Options{RenameCommand: o.GetRenameCommand()}
 	var given []string
 	stdinRead := false
