@@ -299,7 +299,7 @@ func sameMaster(a, b *Master) bool {
 		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold &&
 		a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await &&
 		a.Unverified == b.Unverified && a.Sync == b.Sync && a.RedisUsers == b.RedisUsers &&
-		a.LastRestore == b.LastRestore &&
+		a.LastRestore == b.LastRestore && a.RevertedPromotion == b.RevertedPromotion &&
 		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed &&
 		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.FailbackSuspensions, b.FailbackSuspensions) &&
 		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) &&

@@ -484,6 +484,11 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 		in.TakenAtMs = [2]int64{d.header.GetProposedAtMs(), in.TakenAtMs[0]}
 		d.putInstance(d.edit(m.Name), in)
 	}
+	if c.RevertedBytes != nil {
+		d.edit(m.Name).RevertedPromotion = &RevertedPromotion{
+			Instance: a, AtMs: d.header.GetProposedAtMs(), DroppedBytes: c.GetRevertedBytes(),
+		}
+	}
 	if c.GetEpoch() != 0 {
 		d.amendFailoverLoss(d.edit(m.Name), c.GetEpoch(), a, loss, truncateText(c.GetKept()),
 			keptFilesOf(c.GetKeptFiles()))

@@ -218,4 +218,6 @@ const (
 	reopenedLossLevel = 14
 	// ReplacedDataLevel records the last data restore, and the instances that still have the replaced data.
 	ReplacedDataLevel = 14
+	// RevertedPromotionLevel records the demotion of a replica that had been promoted outside the cluster.
+	RevertedPromotionLevel = 14
 )

@@ -170,6 +170,8 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		}
 	case *raftlogv1.Command_Correct:
 		switch {
+		case op.Correct != nil && op.Correct.RevertedBytes != nil:
+			return RevertedPromotionLevel, "recording a reverted promotion"
 		case op.Correct.GetKeptFiles() != nil:
 			return TypedReasonsLevel, "the list of files with lost writes"
 		case op.Correct.GetKept() != "":

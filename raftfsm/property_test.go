@@ -212,6 +212,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		}
 		c := l.correct(name, port, raftlogv1.CorrectionKind(x%4))
 		c.GetCorrect().Taken = x > 100
+		if x%3 == 1 {
+			c.GetCorrect().RevertedBytes = new(int64(x))
+		}
 		return c
 	case 26:
 		if x%8 == 7 {

@@ -299,7 +299,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed, SyncSet: m.Sync.record(),
 		FailbackSuspensions: mapSlice(m.FailbackSuspensions, pauseRecord), RedisUsers: m.RedisUsers.record(),
 		RestoreLoadedReplId: m.LastRestore.LoadedReplID, RestorePromotedReplId: m.LastRestore.PromotedReplID,
-		RestoreReplacedReplId: m.LastRestore.ReplacedReplID,
+		RestoreReplacedReplId: m.LastRestore.ReplacedReplID, RevertedPromotion: m.RevertedPromotion.record(),
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
@@ -340,6 +340,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(), Sync: syncSetOf(r.GetSyncSet()),
 		FailbackSuspensions: mapSlice(r.GetFailbackSuspensions(), pauseOf),
 		RedisUsers:          redisUsersFromRecord(r.GetRedisUsers()),
+		RevertedPromotion:   revertedPromotionOf(r.GetRevertedPromotion()),
 		LastRestore: DataRestore{
 			LoadedReplID: r.GetRestoreLoadedReplId(), PromotedReplID: r.GetRestorePromotedReplId(),
 			ReplacedReplID: r.GetRestoreReplacedReplId(),

@@ -150,6 +150,8 @@ type Master struct {
 	Guessed bool
 	// LastRestore identifies the data of the last data restore.
 	LastRestore DataRestore
+	// RevertedPromotion is the last one in the group, or nil.
+	RevertedPromotion *RevertedPromotion
 	// OwnLimits holds the write limits that instances had before the fence changed them, in address
 	// order. A former master's record is kept when it leaves the group, because it may come back
 	// with the fence's limits.

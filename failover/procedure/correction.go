@@ -50,6 +50,9 @@ func (x *execution) recordCorrection(
 	}
 	x.group.corrected[a] = this
 	c.Master, c.Generation, c.Instance = x.group.name, m.Generation, a.Proto()
+	if o.reverted && x.cluster.State().FeatureLevel() >= raftfsm.RevertedPromotionLevel {
+		c.RevertedBytes = new(max(0, o.infoBefore.Offset-o.infoBefore.SecondOffset+1))
+	}
 	x.commitCorrection(ctx, correction{command: c, baseIndex: x.cluster.State().Index()})
 }
 

@@ -26,6 +26,7 @@ type repointResult struct {
 	infoBefore *detector.Info // its INFO before the command
 	demoted    bool
 	taken      bool // an outside master had taken it from this group
+	reverted   bool // the demotion has undone a promotion from outside the cluster
 	detail     string
 	kept       string // describes the writes that the demotion lost; "" if there were none
 	keptFiles  raftfsm.KeptFiles
@@ -186,6 +187,7 @@ func (x *execution) repointOnConn(
 	o.repointed, o.ended = true, x.clock.Now()
 	if demote {
 		o.infoBefore = withOffsetAtLeast(o.infoBefore, had)
+		o.reverted = !o.isolated && lineage.PromotedOutsideCluster(v, act.Addr, info, master)
 	}
 	if unsaved := rewriteFailure(rewriteErr); unsaved != "" {
 		o.detail += "; " + unsaved

@@ -4786,7 +4786,10 @@ type Correct struct {
 	// Level 7. Where the writes are kept that the old master of a past failover alone had, in words: the node, the file, and how much it is.
 	Kept string `protobuf:"bytes,9,opt,name=kept,proto3" json:"kept,omitempty"`
 	// Level 12. The files that kept describes.
-	KeptFiles     *KeptFiles `protobuf:"bytes,10,opt,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
+	KeptFiles *KeptFiles `protobuf:"bytes,10,opt,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
+	// Level 14. Set if the instance was a replica that had been promoted outside the cluster: the bytes that it has added
+	// to its replication stream since, which the demotion drops.
+	RevertedBytes *int64 `protobuf:"varint,11,opt,name=reverted_bytes,json=revertedBytes,proto3,oneof" json:"reverted_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4889,6 +4892,13 @@ func (x *Correct) GetKeptFiles() *KeptFiles {
 		return x.KeptFiles
 	}
 	return nil
+}
+
+func (x *Correct) GetRevertedBytes() int64 {
+	if x != nil && x.RevertedBytes != nil {
+		return *x.RevertedBytes
+	}
+	return 0
 }
 
 // KeptFiles lists the files with the lost writes of a failover.
@@ -8392,8 +8402,10 @@ type MasterRecord struct {
 	RestorePromotedReplId string `protobuf:"bytes,30,opt,name=restore_promoted_repl_id,json=restorePromotedReplId,proto3" json:"restore_promoted_repl_id,omitempty"`
 	// Level 14. The last replication history before that restore.
 	RestoreReplacedReplId string `protobuf:"bytes,31,opt,name=restore_replaced_repl_id,json=restoreReplacedReplId,proto3" json:"restore_replaced_repl_id,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// Level 14.
+	RevertedPromotion *RevertedPromotionRecord `protobuf:"bytes,32,opt,name=reverted_promotion,json=revertedPromotion,proto3" json:"reverted_promotion,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
@@ -8641,6 +8653,74 @@ func (x *MasterRecord) GetRestoreReplacedReplId() string {
 		return x.RestoreReplacedReplId
 	}
 	return ""
+}
+
+func (x *MasterRecord) GetRevertedPromotion() *RevertedPromotionRecord {
+	if x != nil {
+		return x.RevertedPromotion
+	}
+	return nil
+}
+
+// RevertedPromotionRecord is the last demotion of a replica that had been promoted outside the cluster.
+type RevertedPromotionRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Instance      *Address               `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	AtMs          int64                  `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	DroppedBytes  int64                  `protobuf:"varint,3,opt,name=dropped_bytes,json=droppedBytes,proto3" json:"dropped_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevertedPromotionRecord) Reset() {
+	*x = RevertedPromotionRecord{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevertedPromotionRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevertedPromotionRecord) ProtoMessage() {}
+
+func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevertedPromotionRecord.ProtoReflect.Descriptor instead.
+func (*RevertedPromotionRecord) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *RevertedPromotionRecord) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *RevertedPromotionRecord) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *RevertedPromotionRecord) GetDroppedBytes() int64 {
+	if x != nil {
+		return x.DroppedBytes
+	}
+	return 0
 }
 
 var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
@@ -8989,7 +9069,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x12-\n" +
 	"\aaddress\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12*\n" +
-	"\x06branch\x18\x05 \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"\xd6\x02\n" +
+	"\x06branch\x18\x05 \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"\x95\x03\n" +
 	"\aCorrect\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -9004,7 +9084,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04kept\x18\t \x01(\tR\x04kept\x124\n" +
 	"\n" +
 	"kept_files\x18\n" +
-	" \x01(\v2\x15.raftlog.v1.KeptFilesR\tkeptFiles\"L\n" +
+	" \x01(\v2\x15.raftlog.v1.KeptFilesR\tkeptFiles\x12*\n" +
+	"\x0ereverted_bytes\x18\v \x01(\x03H\x00R\rrevertedBytes\x88\x01\x01B\x11\n" +
+	"\x0f_reverted_bytes\"L\n" +
 	"\tKeptFiles\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\x12)\n" +
 	"\x10database_unknown\x18\x02 \x01(\bR\x0fdatabaseUnknown\"\xdf\x01\n" +
@@ -9349,8 +9431,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xe5\n" +
-	"\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xb9\v\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -9390,7 +9471,12 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"redisUsers\x123\n" +
 	"\x16restore_loaded_repl_id\x18\x1d \x01(\tR\x13restoreLoadedReplId\x127\n" +
 	"\x18restore_promoted_repl_id\x18\x1e \x01(\tR\x15restorePromotedReplId\x127\n" +
-	"\x18restore_replaced_repl_id\x18\x1f \x01(\tR\x15restoreReplacedReplId*\x9f\x01\n" +
+	"\x18restore_replaced_repl_id\x18\x1f \x01(\tR\x15restoreReplacedReplId\x12R\n" +
+	"\x12reverted_promotion\x18  \x01(\v2#.raftlog.v1.RevertedPromotionRecordR\x11revertedPromotion\"\x84\x01\n" +
+	"\x17RevertedPromotionRecord\x12/\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
+	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12#\n" +
+	"\rdropped_bytes\x18\x03 \x01(\x03R\fdroppedBytes*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +
@@ -9477,102 +9563,103 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
-	(Cause)(0),                    // 0: raftlog.v1.Cause
-	(ZoneSource)(0),               // 1: raftlog.v1.ZoneSource
-	(InstanceRole)(0),             // 2: raftlog.v1.InstanceRole
-	(FailoverKind)(0),             // 3: raftlog.v1.FailoverKind
-	(FailoverOutcome)(0),          // 4: raftlog.v1.FailoverOutcome
-	(LossKind)(0),                 // 5: raftlog.v1.LossKind
-	(CorrectionKind)(0),           // 6: raftlog.v1.CorrectionKind
-	(QuarantineCause)(0),          // 7: raftlog.v1.QuarantineCause
-	(QuarantineEnd)(0),            // 8: raftlog.v1.QuarantineEnd
-	(SkippedWrites)(0),            // 9: raftlog.v1.SkippedWrites
-	(Durability)(0),               // 10: raftlog.v1.Durability
-	(Waiver)(0),                   // 11: raftlog.v1.Waiver
-	(*Command)(nil),               // 12: raftlog.v1.Command
-	(*Header)(nil),                // 13: raftlog.v1.Header
-	(*Precondition)(nil),          // 14: raftlog.v1.Precondition
-	(*Address)(nil),               // 15: raftlog.v1.Address
-	(*OptionValue)(nil),           // 16: raftlog.v1.OptionValue
-	(*Mark)(nil),                  // 17: raftlog.v1.Mark
-	(*FoundCluster)(nil),          // 18: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),          // 19: raftlog.v1.RegisterNode
-	(*NodeRepair)(nil),            // 20: raftlog.v1.NodeRepair
-	(*SetFeatureLevel)(nil),       // 21: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),             // 22: raftlog.v1.DrainNode
-	(*Restore)(nil),               // 23: raftlog.v1.Restore
-	(*Monitor)(nil),               // 24: raftlog.v1.Monitor
-	(*Remove)(nil),                // 25: raftlog.v1.Remove
-	(*Set)(nil),                   // 26: raftlog.v1.Set
-	(*Reset)(nil),                 // 27: raftlog.v1.Reset
-	(*Forget)(nil),                // 28: raftlog.v1.Forget
-	(*Pause)(nil),                 // 29: raftlog.v1.Pause
-	(*Resume)(nil),                // 30: raftlog.v1.Resume
-	(*Hold)(nil),                  // 31: raftlog.v1.Hold
-	(*Settle)(nil),                // 32: raftlog.v1.Settle
-	(*Maintain)(nil),              // 33: raftlog.v1.Maintain
-	(*SetZone)(nil),               // 34: raftlog.v1.SetZone
-	(*DrainZone)(nil),             // 35: raftlog.v1.DrainZone
-	(*SuspendFailback)(nil),       // 36: raftlog.v1.SuspendFailback
-	(*Configure)(nil),             // 37: raftlog.v1.Configure
-	(*SetUser)(nil),               // 38: raftlog.v1.SetUser
-	(*SetProxy)(nil),              // 39: raftlog.v1.SetProxy
-	(*Verdict)(nil),               // 40: raftlog.v1.Verdict
-	(*Report)(nil),                // 41: raftlog.v1.Report
-	(*ExpireReports)(nil),         // 42: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),         // 43: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),            // 44: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),          // 45: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),          // 46: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),             // 47: raftlog.v1.Candidate
-	(*Step)(nil),                  // 48: raftlog.v1.Step
-	(*BeginFailover)(nil),         // 49: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),          // 50: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),            // 51: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),             // 52: raftlog.v1.MarkDrill
-	(*Loss)(nil),                  // 53: raftlog.v1.Loss
-	(*EndFailover)(nil),           // 54: raftlog.v1.EndFailover
-	(*Adopt)(nil),                 // 55: raftlog.v1.Adopt
-	(*Correct)(nil),               // 56: raftlog.v1.Correct
-	(*KeptFiles)(nil),             // 57: raftlog.v1.KeptFiles
-	(*Fence)(nil),                 // 58: raftlog.v1.Fence
-	(*WriteLimits)(nil),           // 59: raftlog.v1.WriteLimits
-	(*Await)(nil),                 // 60: raftlog.v1.Await
-	(*Branch)(nil),                // 61: raftlog.v1.Branch
-	(*QuarantineRecord)(nil),      // 62: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),            // 63: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),         // 64: raftlog.v1.EndQuarantine
-	(*Detach)(nil),                // 65: raftlog.v1.Detach
-	(*SetRedisUsers)(nil),         // 66: raftlog.v1.SetRedisUsers
-	(*CommandRules)(nil),          // 67: raftlog.v1.CommandRules
-	(*RedisUser)(nil),             // 68: raftlog.v1.RedisUser
-	(*UserDeviation)(nil),         // 69: raftlog.v1.UserDeviation
-	(*RevertedRedisUsers)(nil),    // 70: raftlog.v1.RevertedRedisUsers
-	(*ReinstatedUser)(nil),        // 71: raftlog.v1.ReinstatedUser
-	(*RedisUsersRecord)(nil),      // 72: raftlog.v1.RedisUsersRecord
-	(*Guess)(nil),                 // 73: raftlog.v1.Guess
-	(*SyncSet)(nil),               // 74: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),           // 75: raftlog.v1.SyncReplica
-	(*SetCompatibility)(nil),      // 76: raftlog.v1.SetCompatibility
-	(*InstanceCompatibility)(nil), // 77: raftlog.v1.InstanceCompatibility
-	(*Compatibility)(nil),         // 78: raftlog.v1.Compatibility
-	(*Delivered)(nil),             // 79: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),        // 80: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),                // 81: raftlog.v1.Backup
-	(*RaftServer)(nil),            // 82: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),        // 83: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),       // 84: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),            // 85: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),       // 86: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),           // 87: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),            // 88: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),        // 89: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),        // 90: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),           // 91: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),        // 92: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),          // 93: raftlog.v1.MasterRecord
+	(Cause)(0),                      // 0: raftlog.v1.Cause
+	(ZoneSource)(0),                 // 1: raftlog.v1.ZoneSource
+	(InstanceRole)(0),               // 2: raftlog.v1.InstanceRole
+	(FailoverKind)(0),               // 3: raftlog.v1.FailoverKind
+	(FailoverOutcome)(0),            // 4: raftlog.v1.FailoverOutcome
+	(LossKind)(0),                   // 5: raftlog.v1.LossKind
+	(CorrectionKind)(0),             // 6: raftlog.v1.CorrectionKind
+	(QuarantineCause)(0),            // 7: raftlog.v1.QuarantineCause
+	(QuarantineEnd)(0),              // 8: raftlog.v1.QuarantineEnd
+	(SkippedWrites)(0),              // 9: raftlog.v1.SkippedWrites
+	(Durability)(0),                 // 10: raftlog.v1.Durability
+	(Waiver)(0),                     // 11: raftlog.v1.Waiver
+	(*Command)(nil),                 // 12: raftlog.v1.Command
+	(*Header)(nil),                  // 13: raftlog.v1.Header
+	(*Precondition)(nil),            // 14: raftlog.v1.Precondition
+	(*Address)(nil),                 // 15: raftlog.v1.Address
+	(*OptionValue)(nil),             // 16: raftlog.v1.OptionValue
+	(*Mark)(nil),                    // 17: raftlog.v1.Mark
+	(*FoundCluster)(nil),            // 18: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),            // 19: raftlog.v1.RegisterNode
+	(*NodeRepair)(nil),              // 20: raftlog.v1.NodeRepair
+	(*SetFeatureLevel)(nil),         // 21: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),               // 22: raftlog.v1.DrainNode
+	(*Restore)(nil),                 // 23: raftlog.v1.Restore
+	(*Monitor)(nil),                 // 24: raftlog.v1.Monitor
+	(*Remove)(nil),                  // 25: raftlog.v1.Remove
+	(*Set)(nil),                     // 26: raftlog.v1.Set
+	(*Reset)(nil),                   // 27: raftlog.v1.Reset
+	(*Forget)(nil),                  // 28: raftlog.v1.Forget
+	(*Pause)(nil),                   // 29: raftlog.v1.Pause
+	(*Resume)(nil),                  // 30: raftlog.v1.Resume
+	(*Hold)(nil),                    // 31: raftlog.v1.Hold
+	(*Settle)(nil),                  // 32: raftlog.v1.Settle
+	(*Maintain)(nil),                // 33: raftlog.v1.Maintain
+	(*SetZone)(nil),                 // 34: raftlog.v1.SetZone
+	(*DrainZone)(nil),               // 35: raftlog.v1.DrainZone
+	(*SuspendFailback)(nil),         // 36: raftlog.v1.SuspendFailback
+	(*Configure)(nil),               // 37: raftlog.v1.Configure
+	(*SetUser)(nil),                 // 38: raftlog.v1.SetUser
+	(*SetProxy)(nil),                // 39: raftlog.v1.SetProxy
+	(*Verdict)(nil),                 // 40: raftlog.v1.Verdict
+	(*Report)(nil),                  // 41: raftlog.v1.Report
+	(*ExpireReports)(nil),           // 42: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),           // 43: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),              // 44: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),            // 45: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),            // 46: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),               // 47: raftlog.v1.Candidate
+	(*Step)(nil),                    // 48: raftlog.v1.Step
+	(*BeginFailover)(nil),           // 49: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),            // 50: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),              // 51: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),               // 52: raftlog.v1.MarkDrill
+	(*Loss)(nil),                    // 53: raftlog.v1.Loss
+	(*EndFailover)(nil),             // 54: raftlog.v1.EndFailover
+	(*Adopt)(nil),                   // 55: raftlog.v1.Adopt
+	(*Correct)(nil),                 // 56: raftlog.v1.Correct
+	(*KeptFiles)(nil),               // 57: raftlog.v1.KeptFiles
+	(*Fence)(nil),                   // 58: raftlog.v1.Fence
+	(*WriteLimits)(nil),             // 59: raftlog.v1.WriteLimits
+	(*Await)(nil),                   // 60: raftlog.v1.Await
+	(*Branch)(nil),                  // 61: raftlog.v1.Branch
+	(*QuarantineRecord)(nil),        // 62: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),              // 63: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),           // 64: raftlog.v1.EndQuarantine
+	(*Detach)(nil),                  // 65: raftlog.v1.Detach
+	(*SetRedisUsers)(nil),           // 66: raftlog.v1.SetRedisUsers
+	(*CommandRules)(nil),            // 67: raftlog.v1.CommandRules
+	(*RedisUser)(nil),               // 68: raftlog.v1.RedisUser
+	(*UserDeviation)(nil),           // 69: raftlog.v1.UserDeviation
+	(*RevertedRedisUsers)(nil),      // 70: raftlog.v1.RevertedRedisUsers
+	(*ReinstatedUser)(nil),          // 71: raftlog.v1.ReinstatedUser
+	(*RedisUsersRecord)(nil),        // 72: raftlog.v1.RedisUsersRecord
+	(*Guess)(nil),                   // 73: raftlog.v1.Guess
+	(*SyncSet)(nil),                 // 74: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),             // 75: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),        // 76: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil),   // 77: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),           // 78: raftlog.v1.Compatibility
+	(*Delivered)(nil),               // 79: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),          // 80: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                  // 81: raftlog.v1.Backup
+	(*RaftServer)(nil),              // 82: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),          // 83: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),         // 84: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),              // 85: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),         // 86: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),             // 87: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),              // 88: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),          // 89: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),          // 90: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),             // 91: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),          // 92: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),            // 93: raftlog.v1.MasterRecord
+	(*RevertedPromotionRecord)(nil), // 94: raftlog.v1.RevertedPromotionRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	13,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -9762,11 +9849,13 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	74,  // 184: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
 	91,  // 185: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
 	72,  // 186: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	187, // [187:187] is the sub-list for method output_type
-	187, // [187:187] is the sub-list for method input_type
-	187, // [187:187] is the sub-list for extension type_name
-	187, // [187:187] is the sub-list for extension extendee
-	0,   // [0:187] is the sub-list for field type_name
+	94,  // 187: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
+	15,  // 188: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
+	189, // [189:189] is the sub-list for method output_type
+	189, // [189:189] is the sub-list for method input_type
+	189, // [189:189] is the sub-list for extension type_name
+	189, // [189:189] is the sub-list for extension extendee
+	0,   // [0:189] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -9824,6 +9913,7 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[35].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[37].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[44].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[49].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[71].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
@@ -9839,7 +9929,7 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   82,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
