@@ -70,7 +70,7 @@ func TestNoCrashIsDetectedDuringShortFaults(t *testing.T) {
 			"dropped packets", 100,
 			func(round int) error {
 				if round%2 == 0 {
-					return net.Lose(masterHost)
+					return net.Lose(masterHost, 50)
 				}
 				return net.CutOff(masterHost, append(nodes[:3:3], replicaHost)...)
 			},

@@ -78,15 +78,20 @@ func (n *Network) BreakLink(a, b string) error {
 	return nft(nil, fmt.Sprintf("add element bridge lab links { %[1]s . %[2]s, %[2]s . %[1]s }", a, b))
 }
 
-// Lose drops half of the packets that a host sends and receives.
-func (n *Network) Lose(name string) error {
-	return nft(
-		nil,
-		fmt.Sprintf(
-			"add rule bridge lab loss iifname %[1]s numgen random mod 2 < 1 drop\nadd rule bridge lab loss oifname %[1]s numgen random mod 2 < 1 drop",
-			portOf(name),
-		),
-	)
+// Lose drops the given percentage of the packets that a host sends and receives.
+func (n *Network) Lose(name string, percent int) error {
+	return nft(nil, fmt.Sprintf("add rule bridge lab loss iifname %[1]s numgen random mod 100 < %[2]d drop\n"+
+		"add rule bridge lab loss oifname %[1]s numgen random mod 100 < %[2]d drop", portOf(name), percent))
+}
+
+// DropPort makes the firewall of a host drop all connections to a port, until [Network.Admit].
+func (n *Network) DropPort(name, port string) error {
+	return nft(On(name), fmt.Sprintf(`table ip firewall {
+		chain input {
+			type filter hook input priority 0;
+			tcp dport %s drop
+		}
+	}`, port))
 }
 
 // Heal undoes CutOff, Part, BreakLink and Lose.
