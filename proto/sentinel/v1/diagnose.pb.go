@@ -31,6 +31,8 @@ const (
 	PortKind_PORT_KIND_GRPC        PortKind = 2
 	PortKind_PORT_KIND_RAFT        PortKind = 3
 	PortKind_PORT_KIND_HTTP        PortKind = 4
+	// A proxy to which the node sends Sentinel clients (announce-proxy yes).
+	PortKind_PORT_KIND_PROXY PortKind = 5
 )
 
 // Enum value maps for PortKind.
@@ -41,6 +43,7 @@ var (
 		2: "PORT_KIND_GRPC",
 		3: "PORT_KIND_RAFT",
 		4: "PORT_KIND_HTTP",
+		5: "PORT_KIND_PROXY",
 	}
 	PortKind_value = map[string]int32{
 		"PORT_KIND_UNSPECIFIED": 0,
@@ -48,6 +51,7 @@ var (
 		"PORT_KIND_GRPC":        2,
 		"PORT_KIND_RAFT":        3,
 		"PORT_KIND_HTTP":        4,
+		"PORT_KIND_PROXY":       5,
 	}
 )
 
@@ -254,9 +258,12 @@ type DiagnosisSummary struct {
 	InstancesVisited uint32 `protobuf:"varint,6,opt,name=instances_visited,json=instancesVisited,proto3" json:"instances_visited,omitempty"`
 	Instances        uint32 `protobuf:"varint,7,opt,name=instances,proto3" json:"instances,omitempty"`
 	// A one-line human-readable summary, the same as in a status.
-	Headline      string `protobuf:"bytes,8,opt,name=headline,proto3" json:"headline,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Headline string `protobuf:"bytes,8,opt,name=headline,proto3" json:"headline,omitempty"`
+	// As in Verdict.
+	FailingMasters []string   `protobuf:"bytes,9,rep,name=failing_masters,json=failingMasters,proto3" json:"failing_masters,omitempty"`
+	CommonCauses   []*Finding `protobuf:"bytes,10,rep,name=common_causes,json=commonCauses,proto3" json:"common_causes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DiagnosisSummary) Reset() {
@@ -343,6 +350,20 @@ func (x *DiagnosisSummary) GetHeadline() string {
 		return x.Headline
 	}
 	return ""
+}
+
+func (x *DiagnosisSummary) GetFailingMasters() []string {
+	if x != nil {
+		return x.FailingMasters
+	}
+	return nil
+}
+
+func (x *DiagnosisSummary) GetCommonCauses() []*Finding {
+	if x != nil {
+		return x.CommonCauses
+	}
+	return nil
 }
 
 // ExamineNodeRequest requests the checks of one node.
@@ -940,7 +961,9 @@ type ProxyExamination struct {
 	// The listen address: PORT, or ADDRESS:PORT.
 	Port string `protobuf:"bytes,3,opt,name=port,proto3" json:"port,omitempty"`
 	// Why the port is not open; empty if it is open.
-	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// proxy-allow restricts the port to certain networks.
+	Restricted    bool `protobuf:"varint,5,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1001,6 +1024,13 @@ func (x *ProxyExamination) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *ProxyExamination) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
 }
 
 // DiskExamination describes the file system that contains a node's dir.
@@ -1124,8 +1154,11 @@ type PortExamination struct {
 	RaftId  string                 `protobuf:"bytes,1,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
 	Kind    PortKind               `protobuf:"varint,2,opt,name=kind,proto3,enum=sentinel.v1.PortKind" json:"kind,omitempty"`
 	Address *Address               `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Why the connection failed; empty if it succeeded.
-	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// Why the connection failed; empty if any attempt succeeded.
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// The number of connection attempts, and how many of them failed. Nodes before v0.16.0 do not set them.
+	Attempts      uint32 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Failures      uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1186,6 +1219,20 @@ func (x *PortExamination) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *PortExamination) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *PortExamination) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
 }
 
 // NameExamination is a host name that does not resolve.
@@ -1759,7 +1806,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x05local\x18\x04 \x01(\bR\x05local\x12\x17\n" +
 	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x120\n" +
 	"\bfindings\x18\x06 \x03(\v2\x14.sentinel.v1.FindingR\bfindings\x127\n" +
-	"\asummary\x18\a \x01(\v2\x1d.sentinel.v1.DiagnosisSummaryR\asummary\"\x86\x02\n" +
+	"\asummary\x18\a \x01(\v2\x1d.sentinel.v1.DiagnosisSummaryR\asummary\"\xea\x02\n" +
 	"\x10DiagnosisSummary\x12\x1a\n" +
 	"\bproblems\x18\x01 \x01(\rR\bproblems\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x01(\rR\bwarnings\x12\x16\n" +
@@ -1768,7 +1815,10 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x05nodes\x18\x05 \x01(\rR\x05nodes\x12+\n" +
 	"\x11instances_visited\x18\x06 \x01(\rR\x10instancesVisited\x12\x1c\n" +
 	"\tinstances\x18\a \x01(\rR\tinstances\x12\x1a\n" +
-	"\bheadline\x18\b \x01(\tR\bheadline\"*\n" +
+	"\bheadline\x18\b \x01(\tR\bheadline\x12'\n" +
+	"\x0ffailing_masters\x18\t \x03(\tR\x0efailingMasters\x129\n" +
+	"\rcommon_causes\x18\n" +
+	" \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\"*\n" +
 	"\x12ExamineNodeRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\xf2\x06\n" +
 	"\x13ExamineNodeResponse\x12\x17\n" +
@@ -1824,12 +1874,15 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x0fCertificateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
 	"\n" +
-	"public_key\x18\x02 \x01(\fR\tpublicKey\"n\n" +
+	"public_key\x18\x02 \x01(\fR\tpublicKey\"\x8e\x01\n" +
 	"\x10ProxyExamination\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\tR\x04port\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x8f\x02\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x05 \x01(\bR\n" +
+	"restricted\"\x8f\x02\n" +
 	"\x0fDiskExamination\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
@@ -1843,12 +1896,14 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x06inodes\x18\a \x01(\x03R\x06inodes\x12 \n" +
 	"\ffsync_p50_ms\x18\b \x01(\x01R\n" +
 	"fsyncP50Ms\x12#\n" +
-	"\rfsync_samples\x18\t \x01(\x03R\ffsyncSamples\"\x9b\x01\n" +
+	"\rfsync_samples\x18\t \x01(\x03R\ffsyncSamples\"\xd3\x01\n" +
 	"\x0fPortExamination\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.sentinel.v1.PortKindR\x04kind\x12.\n" +
 	"\aaddress\x18\x03 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"S\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1a\n" +
+	"\battempts\x18\x05 \x01(\rR\battempts\x12\x1a\n" +
+	"\bfailures\x18\x06 \x01(\rR\bfailures\"S\n" +
 	"\x0fNameExamination\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
@@ -1887,13 +1942,14 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x0eComparisonStep\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\tR\acommand\x12\x12\n" +
-	"\x04risk\x18\x03 \x01(\tR\x04risk*y\n" +
+	"\x04risk\x18\x03 \x01(\tR\x04risk*\x8e\x01\n" +
 	"\bPortKind\x12\x19\n" +
 	"\x15PORT_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12PORT_KIND_SENTINEL\x10\x01\x12\x12\n" +
 	"\x0ePORT_KIND_GRPC\x10\x02\x12\x12\n" +
 	"\x0ePORT_KIND_RAFT\x10\x03\x12\x12\n" +
-	"\x0ePORT_KIND_HTTP\x10\x042\xe9\x02\n" +
+	"\x0ePORT_KIND_HTTP\x10\x04\x12\x13\n" +
+	"\x0fPORT_KIND_PROXY\x10\x052\xe9\x02\n" +
 	"\x0fDiagnoseService\x12I\n" +
 	"\bDiagnose\x12\x1c.sentinel.v1.DiagnoseRequest\x1a\x1d.sentinel.v1.DiagnoseResponse0\x01\x12P\n" +
 	"\vExamineNode\x12\x1f.sentinel.v1.ExamineNodeRequest\x1a .sentinel.v1.ExamineNodeResponse\x12X\n" +
@@ -1946,38 +2002,39 @@ var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
 	21, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
 	22, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
 	3,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
-	23, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
-	24, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
-	24, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
-	8,  // 6: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
-	11, // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
-	12, // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
-	13, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
-	14, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
-	6,  // 11: sentinel.v1.ExamineNodeResponse.grpc_clients:type_name -> sentinel.v1.ClientExamination
-	24, // 12: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
-	10, // 13: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
-	9,  // 14: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
-	7,  // 15: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
-	0,  // 16: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	25, // 17: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	25, // 18: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	21, // 19: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
-	19, // 20: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
-	20, // 21: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
-	1,  // 22: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	4,  // 23: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	15, // 24: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	17, // 25: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
-	2,  // 26: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	5,  // 27: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	16, // 28: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	18, // 29: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
-	26, // [26:30] is the sub-list for method output_type
-	22, // [22:26] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	22, // 3: sentinel.v1.DiagnosisSummary.common_causes:type_name -> sentinel.v1.Finding
+	23, // 4: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
+	24, // 5: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
+	24, // 6: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
+	8,  // 7: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
+	11, // 8: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
+	12, // 9: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
+	13, // 10: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
+	14, // 11: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
+	6,  // 12: sentinel.v1.ExamineNodeResponse.grpc_clients:type_name -> sentinel.v1.ClientExamination
+	24, // 13: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	10, // 14: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
+	9,  // 15: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
+	7,  // 16: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
+	0,  // 17: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
+	25, // 18: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	25, // 19: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	21, // 20: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
+	19, // 21: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
+	20, // 22: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
+	1,  // 23: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 24: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	15, // 25: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	17, // 26: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
+	2,  // 27: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 28: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	16, // 29: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	18, // 30: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
+	27, // [27:31] is the sub-list for method output_type
+	23, // [23:27] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }

@@ -105,7 +105,19 @@ type Finding struct {
 	// The cluster is resolving the finding automatically and is not overdue, so no operator action is needed yet.
 	Settling bool `protobuf:"varint,13,opt,name=settling,proto3" json:"settling,omitempty"`
 	// The finding comes from the leader's last periodic check, which may be several minutes old.
-	Remembered    bool `protobuf:"varint,14,opt,name=remembered,proto3" json:"remembered,omitempty"`
+	Remembered bool `protobuf:"varint,14,opt,name=remembered,proto3" json:"remembered,omitempty"`
+	// Clients get errors or no replies now. It can depend on the situation, and does not follow from the severity. Nodes
+	// before v0.16.0 do not set it.
+	ClientsFailing *bool `protobuf:"varint,15,opt,name=clients_failing,json=clientsFailing,proto3,oneof" json:"clients_failing,omitempty"`
+	// The masters that a finding about a node or a common cause affects.
+	AffectedMasters []string `protobuf:"bytes,16,rep,name=affected_masters,json=affectedMasters,proto3" json:"affected_masters,omitempty"`
+	// The other node, in a finding about a connection between two nodes.
+	PeerNodeId string `protobuf:"bytes,17,opt,name=peer_node_id,json=peerNodeId,proto3" json:"peer_node_id,omitempty"`
+	// One sentence that introduces the commands, and names the data that they may lose. It is set only if the advice is
+	// longer.
+	BriefAdvice string `protobuf:"bytes,18,opt,name=brief_advice,json=briefAdvice,proto3" json:"brief_advice,omitempty"`
+	// The code of the common cause that explains this finding; empty if there is none.
+	Cause         string `protobuf:"bytes,19,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,10 +250,46 @@ func (x *Finding) GetRemembered() bool {
 	return false
 }
 
+func (x *Finding) GetClientsFailing() bool {
+	if x != nil && x.ClientsFailing != nil {
+		return *x.ClientsFailing
+	}
+	return false
+}
+
+func (x *Finding) GetAffectedMasters() []string {
+	if x != nil {
+		return x.AffectedMasters
+	}
+	return nil
+}
+
+func (x *Finding) GetPeerNodeId() string {
+	if x != nil {
+		return x.PeerNodeId
+	}
+	return ""
+}
+
+func (x *Finding) GetBriefAdvice() string {
+	if x != nil {
+		return x.BriefAdvice
+	}
+	return ""
+}
+
+func (x *Finding) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 // Verdict is the list of all current findings. Every interface that reports cluster health shows this list.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A one-line human-readable summary, such as "No problems found". It counts every problem.
+	// A one-line human-readable summary, such as "No problems found". Otherwise it begins with whether
+	// clients are failing.
 	Headline string `protobuf:"bytes,1,opt,name=headline,proto3" json:"headline,omitempty"`
 	// Findings, most severe first: problems with client impact, other problems, problems that resolve automatically, then
 	// warnings. At most 50 findings are listed per code.
@@ -252,7 +300,11 @@ type Verdict struct {
 	Problems uint32 `protobuf:"varint,4,opt,name=problems,proto3" json:"problems,omitempty"`
 	Warnings uint32 `protobuf:"varint,5,opt,name=warnings,proto3" json:"warnings,omitempty"`
 	// The number of problems that do not resolve automatically.
-	NeedOperator  uint32 `protobuf:"varint,6,opt,name=need_operator,json=needOperator,proto3" json:"need_operator,omitempty"`
+	NeedOperator uint32 `protobuf:"varint,6,opt,name=need_operator,json=needOperator,proto3" json:"need_operator,omitempty"`
+	// The masters whose clients are failing now, sorted by name, including those of omitted findings.
+	FailingMasters []string `protobuf:"bytes,7,rep,name=failing_masters,json=failingMasters,proto3" json:"failing_masters,omitempty"`
+	// Summaries of faults that explain several findings, such as an unreachable host. They are not counted as findings.
+	CommonCauses  []*Finding `protobuf:"bytes,8,rep,name=common_causes,json=commonCauses,proto3" json:"common_causes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,11 +381,25 @@ func (x *Verdict) GetNeedOperator() uint32 {
 	return 0
 }
 
+func (x *Verdict) GetFailingMasters() []string {
+	if x != nil {
+		return x.FailingMasters
+	}
+	return nil
+}
+
+func (x *Verdict) GetCommonCauses() []*Finding {
+	if x != nil {
+		return x.CommonCauses
+	}
+	return nil
+}
+
 var File_proto_sentinel_v1_finding_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"\n" +
-	"\x1fproto/sentinel/v1/finding.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\"\x8f\x03\n" +
+	"\x1fproto/sentinel/v1/finding.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\"\xd7\x04\n" +
 	"\aFinding\x121\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x15.sentinel.v1.SeverityR\bseverity\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -351,14 +417,23 @@ const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"\bsettling\x18\r \x01(\bR\bsettling\x12\x1e\n" +
 	"\n" +
 	"remembered\x18\x0e \x01(\bR\n" +
-	"remembered\"\xad\x02\n" +
+	"remembered\x12,\n" +
+	"\x0fclients_failing\x18\x0f \x01(\bH\x00R\x0eclientsFailing\x88\x01\x01\x12)\n" +
+	"\x10affected_masters\x18\x10 \x03(\tR\x0faffectedMasters\x12 \n" +
+	"\fpeer_node_id\x18\x11 \x01(\tR\n" +
+	"peerNodeId\x12!\n" +
+	"\fbrief_advice\x18\x12 \x01(\tR\vbriefAdvice\x12\x14\n" +
+	"\x05cause\x18\x13 \x01(\tR\x05causeB\x12\n" +
+	"\x10_clients_failing\"\x91\x03\n" +
 	"\aVerdict\x12\x1a\n" +
 	"\bheadline\x18\x01 \x01(\tR\bheadline\x120\n" +
 	"\bfindings\x18\x02 \x03(\v2\x14.sentinel.v1.FindingR\bfindings\x12;\n" +
 	"\aomitted\x18\x03 \x03(\v2!.sentinel.v1.Verdict.OmittedEntryR\aomitted\x12\x1a\n" +
 	"\bproblems\x18\x04 \x01(\rR\bproblems\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x01(\rR\bwarnings\x12#\n" +
-	"\rneed_operator\x18\x06 \x01(\rR\fneedOperator\x1a:\n" +
+	"\rneed_operator\x18\x06 \x01(\rR\fneedOperator\x12'\n" +
+	"\x0ffailing_masters\x18\a \x03(\tR\x0efailingMasters\x129\n" +
+	"\rcommon_causes\x18\b \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\x1a:\n" +
 	"\fOmittedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01*a\n" +
@@ -394,11 +469,12 @@ var file_proto_sentinel_v1_finding_proto_depIdxs = []int32{
 	4, // 1: sentinel.v1.Finding.instance:type_name -> sentinel.v1.Address
 	1, // 2: sentinel.v1.Verdict.findings:type_name -> sentinel.v1.Finding
 	3, // 3: sentinel.v1.Verdict.omitted:type_name -> sentinel.v1.Verdict.OmittedEntry
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	1, // 4: sentinel.v1.Verdict.common_causes:type_name -> sentinel.v1.Finding
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_finding_proto_init() }
@@ -407,6 +483,7 @@ func file_proto_sentinel_v1_finding_proto_init() {
 		return
 	}
 	file_proto_sentinel_v1_common_proto_init()
+	file_proto_sentinel_v1_finding_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
