@@ -102,7 +102,7 @@ var allowed = map[string][]string{
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/replay", "internal/certs",
 		"internal/terminal", "proto/sentinel/v1",
 	},
-	"cmd/sentinelctl/render": {"api/client", "doctor", "proto/sentinel/v1", "raftfsm"},
+	"cmd/sentinelctl/render": {"api/client", "doctor/incident", "proto/sentinel/v1", "raftfsm"},
 	"cmd/sentinelctl/replay": {"internal/lostwrites"},
 	"cmd/sentinelctl/roll":   {"cmd/sentinelctl/promotion", "internal/release", "proto/sentinel/v1"},
 	"cmd/sentinelctl/rolling": {
@@ -119,7 +119,7 @@ var allowed = map[string][]string{
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/render", "internal/certs",
 		"proto/sentinel/v1",
 	},
-	"cmd/sentinelctl/top": {"api/client", "cmd/sentinelctl/render", "proto/sentinel/v1"},
+	"cmd/sentinelctl/top": {"api/client", "cmd/sentinelctl/render", "doctor/incident", "proto/sentinel/v1"},
 
 	"cmd/sentineld": {
 		"api/client", "cmd/sentineld/daemon", "cmd/sentineld/kubernetes", "cmd/sentineld/setup",
@@ -201,18 +201,19 @@ var allowed = map[string][]string{
 		"internal/socket", "proto/sentinel/v1", "raftfsm",
 	},
 	"api/status": {
-		"api/message", "detector", "doctor", "failover", "proto/sentinel/v1", "raftfsm",
+		"api/message", "detector", "doctor", "doctor/incident", "failover", "proto/sentinel/v1", "raftfsm",
 	},
 	"api/web": {
 		"api", "api/access", "api/web/dashboard", "proto/sentinel/v1", "proxy", "raftfsm",
 	},
-	"api/web/dashboard": {"api", "api/access", "api/apierror", "config/options", "proto/sentinel/v1"},
+	"api/web/dashboard": {"api", "api/access", "api/apierror", "config/options", "doctor/incident", "proto/sentinel/v1"},
 	"api/zones": {
 		"api/apierror", "api/change", "api/message", "failover", "proto/raftlog/v1", "proto/sentinel/v1", "raftfsm",
 	},
 
 	"proxy": {"internal/socket"},
 
+	"doctor/incident": {"doctor", "proto/sentinel/v1", "raftfsm"},
 	"doctor": {
 		"detector", "failover", "failover/candidates", "failover/lineage", "failover/observed", "failover/users",
 		"internal/redisacl", "internal/release", "internal/text", "raftfsm",
@@ -311,7 +312,7 @@ var (
 		"failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl",
 		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/plan", "cmd/sentinelctl/roll",
 		"internal/text", "internal/frozen", "internal/release", "internal/redisacl", "failover/users",
-		"raftfsm/node/agreement", "cmd/sentinelctl/promotion",
+		"raftfsm/node/agreement", "cmd/sentinelctl/promotion", "doctor/incident",
 	}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec",

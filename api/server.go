@@ -281,6 +281,9 @@ func (s *Server) Findings(
 	return s.reporter.Findings(ctx, req, isForwarded(ctx))
 }
 
+// ExplainFindings calls [status.Reporter.Explain].
+func (s *Server) ExplainFindings(list *doctor.List, names []string) { s.reporter.Explain(list, names) }
+
 // Deployment returns [Options.Deployment].
 func (s *Server) Deployment() doctor.Deployment { return s.reporter.Deployment }
 

@@ -133,14 +133,14 @@ func reportNoReplica(rep *reporter, w MasterView, code, detail string) {
 func adviseOnBlocker(f *Finding, rep *reporter, w MasterView, b failover.Blocker) {
 	switch m := w.Master; {
 	case b.Code == failover.BlockMasterRole:
-		f.Effect = effectNoWrites
+		f.setEffect(effectNoWrites, true)
 		if !w.replicaWithReplacedData().IsZero() {
 			adviseOnLostRestore(f, w)
 		}
 	case b.Code == failover.BlockCrossZone:
 		adviseOnManualFailover(f, w, w.Ready.ManualChoice)
 	case b.Code == failover.BlockUnverified && w.Ready.NeedsManualAppointment:
-		f.Effect = effectNoWrites
+		f.setEffect(effectNoWrites, true)
 		f.setAdvice("start the missing master. If it is permanently gone, promote " + m.Address.String() +
 			", which loses the writes that it has not received: " + strings.Join(
 			rep.expandCommands(m.Address, "{redis-cli} REPLICAOF NO ONE", configRewriteCommand), " && "))

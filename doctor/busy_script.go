@@ -38,6 +38,7 @@ func adviseOnScript(f *Finding, rep *reporter, w MasterView) {
 	advice += ". The following command destroys the script's writes, and all data of this instance that is not " +
 		"in its AOF or RDB file: " + rep.expand(a, shutdown)
 	f.setAdvice(advice, rep.expandCommands(a, commands...)...)
+	f.Brief = "kill the script, which works only if it has not written yet"
 }
 
 // mayFailOver reports whether a is the master, and no lasting condition is known to block its failover.

@@ -1,6 +1,9 @@
 package doctor
 
-import "maps"
+import (
+	"maps"
+	"slices"
+)
 
 // Entry holds what all findings with one code have in common.
 //
@@ -15,6 +18,16 @@ type Entry struct {
 	Condition           string
 	Effect, Why, Advice string
 	Commands            []string
+	// Brief and ClientsFailing are the defaults for those fields of a [Finding].
+	Brief          string
+	ClientsFailing bool
+}
+
+// ClientsUsuallyFail returns [Finding.ClientsFailing] for a finding of a node before v0.16.0, which does
+// not send that field. Such a node marks the exceptions to the catalogue with another known effect.
+func ClientsUsuallyFail(code, effect string) bool {
+	entry := Catalogue[code]
+	return entry.ClientsFailing && (effect == entry.Effect || !slices.Contains(effects, effect))
 }
 
 // These texts describe the impact of a finding on clients.
@@ -53,6 +66,7 @@ const (
 
 // The advice for maxclients avoids redis-cli, which cannot connect either.
 const (
+	freeConnectionsBrief  = "on the Redis host, find the application with the most connections, and restart it"
 	freeConnectionsAdvice = "restart or fix the application that has the most connections; it may be leaking them. " +
 		"If all the connections are needed, raise maxclients as soon as redis-cli can connect again. " +
 		"To list the connections, run this command on the Redis host"

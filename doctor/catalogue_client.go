@@ -9,6 +9,9 @@ var clientEntries = map[string]Entry{
 		Advice: "if the hosts have enough memory, raise maxmemory on the master and its replicas. " +
 			"Otherwise, delete keys that you do not need{persist-setting}",
 		Commands: run("{redis-cli} CONFIG SET maxmemory {value}", configRewriteCommand),
+
+		ClientsFailing: true,
+		Brief:          "if the hosts have enough memory, raise maxmemory on the master and its replicas",
 	},
 	"writes_blocked": {
 		Severity: Problem, Effect: effectNoWrites,
@@ -18,6 +21,9 @@ var clientEntries = map[string]Entry{
 		Advice: "end the pause, unless a backup, a migration or a failover drill is running. " +
 			"Such a task relies on the pause, and may lose the writes that follow",
 		Commands: run("{redis-cli} CLIENT UNPAUSE"),
+
+		ClientsFailing: true,
+		Brief:          "end the pause, unless a backup, migration or drill relies on it and would lose the next writes",
 	},
 	"max_clients": {
 		Severity:  Problem,
@@ -26,6 +32,9 @@ var clientEntries = map[string]Entry{
 		Why:       "existing connections keep working, but new and restarted clients get errors, and replicas cannot reconnect",
 		Advice:    freeConnectionsAdvice,
 		Commands:  run(listConnectionsCommand),
+
+		ClientsFailing: true,
+		Brief:          freeConnectionsBrief,
 	},
 	"replica_max_clients": {
 		Severity: Warning, Effect: effectSomeClients,
@@ -33,14 +42,19 @@ var clientEntries = map[string]Entry{
 		Why:       "new clients cannot read from the replica. If it is promoted, they cannot write either",
 		Advice:    freeConnectionsAdvice,
 		Commands:  run(listConnectionsCommand),
+
+		ClientsFailing: true,
+		Brief:          freeConnectionsBrief,
 	},
 	"master_loading": {
 		Severity:  Problem,
 		Effect:    effectNoWrites,
 		Condition: "The master is loading its data from disk. The finding shows Redis's estimate of the progress and of the remaining time.",
 		Why:       "the master rejects reads and writes (LOADING) until it has loaded all its data",
-		Advice:    "wait until loading has finished. Do not restart Redis, because loading would start again from the beginning",
+		Advice:    "wait until loading has finished, because a restart of Redis would start it again from the beginning",
 		Commands:  run("{redis-cli} INFO persistence"),
+
+		ClientsFailing: true,
 	},
 	"readonly_errors": {
 		Severity: Warning,
@@ -48,8 +62,10 @@ var clientEntries = map[string]Entry{
 		Condition: "A replica keeps rejecting writes with `READONLY`. These errors are not reported in the first minute " +
 			"after a failover or a switchover.",
 		Why: "an application treats this replica as the master, so its writes fail",
-		Advice: "make the application look up the master through sentineld, or connect through a proxy. " +
-			"If it already does, restart it so that it reconnects",
+		Advice: "make the application look up the master through sentineld or connect through a proxy, or " +
+			"restart it if it already does",
 		Commands: run("sentinelctl get-master-addr {master}"),
+
+		ClientsFailing: true,
 	},
 }

@@ -131,6 +131,8 @@ var instanceEntries = map[string]Entry{
 		Why:       "the instance rejects all writes, and loses its unsaved data if it restarts",
 		Advice:    "check the instance's log, its disk, and the permissions of its data directory",
 		Commands:  run("{redis-cli} INFO persistence"),
+
+		ClientsFailing: true,
 	},
 	"rights_unknown": {
 		Severity:  Warning,
@@ -154,6 +156,8 @@ var instanceEntries = map[string]Entry{
 		Why:       "clients that verify certificates, including sentineld, cannot connect",
 		Advice:    "renew the certificate of the Redis instance, then run the checks again",
 		Commands:  run("sentinelctl doctor {master}"),
+
+		ClientsFailing: true,
 	},
 	"certificate_expires": {
 		Severity: Warning, Effect: effectNone,

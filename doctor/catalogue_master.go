@@ -74,6 +74,8 @@ var masterEntries = map[string]Entry{
 		Why:       "the group accepts no writes until the master recovers or is failed over",
 		Advice:    "check what is blocking the failover",
 		Commands:  run("sentinelctl explain {master}"),
+
+		ClientsFailing: true,
 	},
 	"master_unseen": {
 		Severity: Problem, Effect: effectNoWrites,
@@ -81,6 +83,8 @@ var masterEntries = map[string]Entry{
 		Why:       "clients are sent to an address where no node has found a Redis server",
 		Advice:    "start Redis at that address, or check the address, the port and the firewall",
 		Commands:  run("{redis-cli} PING"),
+
+		ClientsFailing: true,
 	},
 	"failover_open": {
 		Severity: Warning, Effect: effectNone,
@@ -97,6 +101,8 @@ var masterEntries = map[string]Entry{
 			"clients can write, but the replicas that have not been reconfigured do not receive those writes",
 		Advice:   "check which step of the failover or switchover has not finished",
 		Commands: run("sentinelctl history --steps {master}"),
+
+		ClientsFailing: true,
 	},
 	"failovers_repeat": {
 		Severity: Problem, Effect: effectLostWrites,
@@ -241,6 +247,17 @@ var masterEntries = map[string]Entry{
 		Advice:   "check the Redis log of the former master. The warning disappears an hour after the failover",
 		Commands: run("sentinelctl history {master}"),
 	},
+	"promotion_reverted": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "Within the last 15 minutes, the leader demoted a replica that had been promoted outside the " +
+			"cluster, for example with `REPLICAOF NO ONE`. The finding shows the size of the writes that the " +
+			"instance accepted in between. It needs feature level 14.",
+		Why: "the cluster allows only one master in a group. Writes to the second master are dropped by its resync",
+		Advice: "to move the master, use a switchover. To change the role of an instance yourself, first put it " +
+			"into maintenance mode",
+		Commands: run(switchoverCommand),
+	},
 	"master_silent": {
 		Severity: Problem, Effect: effectNoWrites,
 		Condition: "A master has sent no valid reply for more than 5 seconds, but is not considered down yet. " +
@@ -251,5 +268,8 @@ var masterEntries = map[string]Entry{
 		Advice: "check that Redis is running at that address. Then check which sentineld nodes can reach the " +
 			"master",
 		Commands: run("{redis-cli} PING", "sentinelctl explain {master}"),
+
+		ClientsFailing: true,
+		Brief:          "check that Redis is running, and which nodes can reach it",
 	},
 }

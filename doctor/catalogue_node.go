@@ -178,8 +178,10 @@ var nodeEntries = map[string]Entry{
 		Effect:    effectSomeClients,
 		Condition: "A node cannot listen on the port that is configured for one of its built-in proxies.",
 		Why:       "clients of the proxy cannot connect, or they reach another program that listens on that port",
-		Advice:    "on the host of node {node}, find the process that uses the port and stop it, or move the proxy to another port. The node retries automatically",
+		Advice:    "on the host of node {node}, find the process that uses the port and stop it, or move the proxy to another port; the node retries automatically",
 		Commands:  run("ss -ltnp"),
+
+		ClientsFailing: true,
 	},
 	"proxy_unknown": {
 		Severity:  Problem,
@@ -221,13 +223,25 @@ var nodeEntries = map[string]Entry{
 		Commands: run("timedatectl"),
 	},
 	"port_unreachable": {
-		Severity:  Problem,
-		Effect:    effectSomeClients,
-		Condition: "A node cannot connect to the Sentinel, gRPC, Raft or HTTP port of another node that is running.",
+		Severity: Problem,
+		Effect:   effectSomeClients,
+		Condition: "A node cannot connect to the Sentinel, gRPC, Raft or HTTP port of another node that is running. " +
+			"With `announce-proxy yes`, the first 32 proxy ports are checked too, unless `proxy-allow` or a listen " +
+			"address restricts them. If no other node reaches such a port, its clients count as failing.",
 		Why: "the port is unreachable from the node that reports this finding, and probably also from clients " +
 			"in the same part of the network",
 		Advice:   "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",
 		Commands: run("sentinelctl nodes"),
+	},
+	"host_unreliable": {
+		Severity: Problem,
+		Effect:   effectSomeClients,
+		Condition: "The ports of a node are open, but some connection attempts between this node and the others " +
+			"fail. Hosts without a node are not checked.",
+		Why: "packet loss delays the replies of the host's instances, and can cause elections and failovers",
+		Advice: "check the host's network interface, its link and its load. If the host runs Redis, this command " +
+			"moves its masters away until you run sentinelctl host undrain",
+		Commands: run("sentinelctl host drain {value}"),
 	},
 	"name_unresolved": {
 		Severity: Problem, Effect: effectNone,

@@ -160,6 +160,9 @@ var settingsEntries = map[string]Entry{
 			"configuration management generate that file, set it there. If the fence option is on, turn it off " +
 			"before you lower your own value",
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
+
+		ClientsFailing: true,
+		Brief:          "restore the replicas, or accept writes without them, which a failover may then lose",
 	},
 	"min_replicas_at_risk": {
 		Severity:  Warning,

@@ -22,7 +22,12 @@ var syncEntries = map[string]Entry{
 			"replies to reads",
 		Advice: restoreMemberAdvice + ". To serve clients before then, set sync-replication to on. " +
 			"Writes are then acknowledged without a second copy, and are lost if the master loses its data",
-		Commands: run("sentinelctl replicas {master}"),
+		// Without --force, the command would report an error, because no replica is in sync.
+		Commands: run("sentinelctl set --force {master} sync-replication=on"),
+
+		ClientsFailing: true,
+		Brief: "start or reconnect a replica, or acknowledge writes without a second copy, which are lost if " +
+			"the master loses its data",
 	},
 	"sync_no_suitable_member": {
 		Severity: Problem,
@@ -79,9 +84,11 @@ var syncEntries = map[string]Entry{
 			"state lasts if the members of the in-sync set are unreachable or need a manual failover, or if the " +
 			"master is paused.",
 		Why: "the restarted master may be missing acknowledged writes, so the proxies release none of its replies",
-		Advice: "wait for the cluster to promote a member or to accept the restarted master. If that does not " +
-			"happen, check what is blocking the failover",
+		Advice: "if the cluster neither promotes a member nor accepts the restarted master within seconds, check " +
+			"what is blocking the failover",
 		Commands: run("sentinelctl explain {master}"),
+
+		ClientsFailing: true,
 	},
 	"sync_reset": {
 		Severity: Warning,
@@ -104,6 +111,9 @@ var syncEntries = map[string]Entry{
 		Advice: "fix the cause that the finding names. The proxy of node {node} must reach the master and a leader, " +
 			"and all replicas in the in-sync set must acknowledge. Until then, send clients to another node",
 		Commands: run("sentinelctl doctor"),
+
+		ClientsFailing: true,
+		Brief:          "send clients to another node until you have fixed this cause",
 	},
 	"sync_no_proxy": {
 		Severity: Problem,

@@ -58,17 +58,20 @@ func checkWritePause(rep *reporter, m *raftfsm.Master, in Instance) {
 		waiting = "; waiting clients: " + describeCallers(in.Blocked)
 	}
 	if in.AwaitsFailover {
-		advice := "cancel the FAILOVER command; no data is lost. To move the master, use sentinelctl switchover"
+		brief := "cancel the FAILOVER command; no data is lost"
+		advice := brief + ". To move the master, use sentinelctl switchover"
 		if in.Role == raftfsm.RoleReplica {
+			brief = "first stop the target of the FAILOVER command, to prevent a split-brain, and then cancel the command"
 			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
 				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
 		}
 		if !rep.master.PausedOrHeld() {
 			advice += ". The leader cancels the command after failover-timeout, if it has the ACL permission +failover"
 		}
-		rep.addForInstance(in.Addr, "writes_blocked",
-			"blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
-			setAdvice(advice, rep.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))
+		f := rep.addForInstance(in.Addr, "writes_blocked",
+			"blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting)
+		f.setAdvice(advice, rep.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))
+		f.Brief = brief
 		return
 	}
 	rep.addForInstance(in.Addr, "writes_blocked", "blocks all writes (CLIENT PAUSE)%s", waiting)
@@ -171,10 +174,7 @@ func IsOutdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.O
 		f.Code == "writes_blocked" && isSwitchPending(m)
 }
 
-// HurtsClients reports whether any finding is a problem that keeps clients from writing or from
-// connecting. Other effects, such as lost writes, do not count.
+// HurtsClients reports whether any finding is a problem that makes clients fail.
 func HurtsClients(found []Finding) bool {
-	return slices.ContainsFunc(found, func(f Finding) bool {
-		return f.Severity == Problem && (f.Effect == effectNoWrites || f.Effect == effectNoConnections)
-	})
+	return slices.ContainsFunc(found, func(f Finding) bool { return f.Severity == Problem && f.ClientsFailing })
 }

@@ -44,7 +44,7 @@ See [Health checks](../guides/health-checks.md) for how and when the checks run,
 var placeholders = map[string][]string{
 	"FILE":          {"config_fault", "config_not_applied", "lost_writes"},
 	"PORT":          {"max_clients", "replica_max_clients"},
-	"HOST":          {"name_unresolved", "dns_unavailable"},
+	"HOST":          {"name_unresolved", "dns_unavailable", "host_unreliable"},
 	"USER":          {"users_reinstated"},
 	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
 	"SET_ASIDE_DIR": {"node_repaired"},

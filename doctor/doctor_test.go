@@ -451,6 +451,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 	}
 	for _, x := range slices.Concat(
 		userReplicationFindings(), reinstatedUserFindings(0), missingUserFindings(func(*Group) {}),
+		CheckNodes(losing(2, "ac")),
 	) {
 		covered[x.Code] = true
 	}

@@ -44,6 +44,7 @@ func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) b
 	}
 	f := rep.addVerbatim(m.Address, "master_down", "master %s at %s %s", m.Name, m.Address, how)
 	f.Exception = exception
+	f.ClientsFailing = w.isDownForMostClients()
 	f.What += faultSuffix(seen)
 	if len(blockers) > 0 {
 		why := "; failover is blocked: " + blockers[0].Detail
@@ -133,6 +134,7 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 	case has(failover.BlockPaused) && len(blockers) == 1:
 		f.setAdvice("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately",
 			resume)
+		f.Brief = "resume automatic failover, which promotes " + w.Successor().String() + " immediately"
 		return
 	}
 	master := w.Seen(m.Address)
@@ -140,6 +142,9 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		(cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "if Redis is still running, do not kill it: unblock it or fix the network. If it has exited, " +
 			f.Advice
+		if f.Brief != "" {
+			f.Brief = "if Redis has exited and does not just hang, " + f.Brief
+		}
 	}
 	if has(failover.BlockPaused) {
 		f.setAdvice(f.Advice+". Automatic failover is paused, so you must also resume it",
@@ -172,6 +177,8 @@ func adviseOnManualFailover(f *Finding, w MasterView, replica raftfsm.Addr) {
 	f.setAdvice("if "+m.Address.String()+" can return soon with its data, wait for it. Otherwise make sure that it "+
 		"accepts no writes, and promote "+replica.String()+". That permanently loses the writes that this replica "+
 		"is missing", "sentinelctl failover "+text.Args(m.Name, "--force", "--to", replica.String()))
+	f.Brief = "if " + m.Address.String() + " cannot return soon and accepts no writes, promote " + replica.String() +
+		", which permanently loses the writes that this replica is missing"
 }
 
 const setPriorityCommand = "{redis-cli} CONFIG SET replica-priority 100"
@@ -198,11 +205,14 @@ func overridePriorityAdvice(a raftfsm.Addr) string {
 func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
+	doNotStart := "do not start Redis on " + at.String() + ", because the replicas could lose their data; "
+	firstStep := "check why no replica can be promoted"
 	if w.Master.Sync != nil { // a replica cannot join the in-sync set while the master is down
 		instead = "promote a replica manually"
 	} else if a := w.bestZeroPriorityReplica(); !a.IsZero() {
 		instead = overridePriorityAdvice(a) + restorePriorityAdvice(rep)
 		commands = rep.expandCommands(a, setPriorityCommand)
+		firstStep = "allow the promotion of " + a.String() + ", although its priority of 0 is usually deliberate"
 	} else if a := w.zeroPriorityMaster(); !a.IsZero() {
 		instead = "promote " + a.String() + " in spite of its priority 0, which permanently loses the writes that it " +
 			"is missing: sentinelctl failover " + text.Args(w.Master.Name, "--force", "--to", a.String())
@@ -240,6 +250,7 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 				instead,
 			),
 			commands...)
+		f.Brief = doNotStart + firstStep
 		return
 	case o.Info.AOF:
 		f.Advice = start + fixReplicas + ". " +
@@ -266,6 +277,7 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 			),
 			commands...,
 		)
+		f.Brief = doNotStart + firstStep
 		return
 	}
 	backUpFirst(f, rep, w, uncompared)

@@ -17,6 +17,16 @@ func (w MasterView) hasMajorityAgainst(a raftfsm.Addr) bool {
 	return 2*w.State.DownVotes(w.Master, a) > w.State.Voters()
 }
 
+// isDownForMostClients reports whether a master that some node considers down is probably down for its
+// clients too. Without a majority, no vote can be committed, so this node's own probes decide.
+func (w MasterView) isDownForMostClients() bool {
+	m := w.Master
+	if m.IsODown() || w.hasMajorityAgainst(m.Address) {
+		return true
+	}
+	return w.Ready != nil && w.hasNoMajority() && w.Seen(m.Address).Down
+}
+
 // downByMinority returns the master, or else a possible successor, if that instance counts as down only
 // because the quorum is below the majority. Otherwise it returns the zero address. The master must be
 // objectively down.

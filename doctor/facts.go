@@ -116,6 +116,8 @@ type Proxy struct {
 	Unknown bool
 	// ListenError is the reason why the port is not open, or "" if it is open.
 	ListenError string
+	// Restricted is set if proxy-allow limits the clients of the port.
+	Restricted bool
 }
 
 // Disk describes the file system of a node's data directory.
@@ -139,8 +141,10 @@ type Port struct {
 	// Node is the name of the node that owns the port, and Kind is the port's purpose.
 	Node, Kind string
 	Addr       raftfsm.Addr
-	// DialError is the connection error, or "" if the connection succeeded.
+	// DialError is the connection error, or "" if any attempt succeeded.
 	DialError string
+	// Attempts counts the connection attempts, and Failures those that failed.
+	Attempts, Failures int
 }
 
 // UnresolvedHost is a host name that does not resolve. Master is "" for a name from cluster-peers.

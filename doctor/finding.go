@@ -52,6 +52,17 @@ type Finding struct {
 	// Commands say how to fix it. They are empty if the check passed.
 	Effect, Why, Advice string
 	Commands            []string
+	// Brief is one sentence that introduces the commands, and names the data that they may lose. It
+	// is set only if Advice is longer.
+	Brief string
+	// ClientsFailing is set if clients get errors or no replies now.
+	ClientsFailing bool
+	// Masters names the affected masters, if the subject is not a master.
+	Masters []string
+	// Peer is the other node, in a finding about a connection between two nodes.
+	Peer string
+	// Cause is the code of the common cause that explains the finding; see [List.FindCommonCauses].
+	Cause string
 	// Settling is set if the cluster is resolving the finding automatically, and is not overdue.
 	Settling bool
 	// Remembered is set if the finding comes from the leader's last examination.
@@ -62,7 +73,23 @@ type Finding struct {
 
 // setAdvice replaces the catalogue's advice and commands with ones that fit the specific cause.
 func (f *Finding) setAdvice(advice string, commands ...string) {
-	f.Advice, f.Commands = advice, commands
+	f.Advice, f.Brief, f.Commands = advice, "", commands
+}
+
+// setEffect replaces the catalogue's impact on clients.
+func (f *Finding) setEffect(effect string, clientsFailing bool) {
+	f.Effect, f.ClientsFailing = effect, clientsFailing
+}
+
+// failingMasters returns the masters whose clients are failing according to the finding.
+func (f *Finding) failingMasters() []string {
+	switch {
+	case !f.ClientsFailing:
+		return nil
+	case f.Subject.Master != "":
+		return []string{f.Subject.Master}
+	}
+	return f.Masters
 }
 
 // report collects findings. known indexes the findings that the nodes have reported without an
@@ -155,8 +182,8 @@ func (rep *reporter) addVerbatim(a raftfsm.Addr, code, format string, args ...an
 	entry, what := Catalogue[code], text.ShortenWords(fmt.Sprintf(format, args...), maxWordBytes)
 	f := Finding{
 		Severity: entry.Severity, Code: code, Subject: rep.subject, Instance: a, What: what, Text: what,
-		Effect: entry.Effect, Why: entry.Why,
-		Advice: rep.expand(a, entry.Advice),
+		Effect: entry.Effect, ClientsFailing: entry.ClientsFailing, Why: entry.Why,
+		Advice: rep.expand(a, entry.Advice), Brief: entry.Brief,
 	}
 	if rep.report.examination {
 		f.Exception = VerdictOnly

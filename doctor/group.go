@@ -223,16 +223,16 @@ func checkReachable(rep *reporter, f Facts, m *raftfsm.Master, in Instance) {
 		rep.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.ConnectError)
 	case in.ConnectError != "":
 		why := in.ConnectError
-		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool {
-			return n == f.QueriedNode
-		}); len(others) > 0 {
+		others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool { return n == f.QueriedNode })
+		if len(others) > 0 {
 			why += "; it is reachable from " + strings.Join(others, ", ")
 		}
 		code := "instance_silent"
 		if in.Addr == m.Address {
 			code = "master_silent"
 		}
-		rep.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.QueriedNode, why)
+		rep.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.QueriedNode, why).
+			ClientsFailing = in.Addr == m.Address && len(others) == 0
 	case in.TLSFailed:
 		rep.addForInstance(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.AuthError)
 	case in.AuthError != "":
@@ -295,15 +295,15 @@ func reportSaveFailure(rep *reporter, a raftfsm.Addr, role raftfsm.Role, parked 
 	switch {
 	case a == rep.master.Address:
 	case role == raftfsm.RoleMaster:
-		f.Effect = effectSomeClients
+		f.setEffect(effectSomeClients, true)
 	case parked && !rep.master.Quarantined(a):
-		f.Effect = effectNoFailover
+		f.setEffect(effectNoFailover, false)
 		f.Text += "; until it can, it waits as a replica of the unused address " + raftfsm.QuarantineAddr.String()
 		f.setAdvice("free disk space, or fix the cause that the instance's log names. Then start a save. "+
 			"The instance replicates from the master again once a save has succeeded",
 			rep.expand(a, "{redis-cli} BGSAVE"))
 	default:
-		f.Effect = effectAfterFailover
+		f.setEffect(effectAfterFailover, false)
 	}
 }
 
@@ -324,11 +324,11 @@ func checkCertificate(rep *reporter, f Facts, in Instance) {
 	switch {
 	case in.Expired:
 		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s",
-			in.ConnectError)
+			in.ConnectError).ClientsFailing = in.Addr == rep.master.Address
 	case in.CertificateExpiry.IsZero():
 	case left <= 0:
 		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s",
-			formatDate(in.CertificateExpiry))
+			formatDate(in.CertificateExpiry)).ClientsFailing = in.Addr == rep.master.Address
 	case left < certificateWarn:
 		rep.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days",
 			formatDate(in.CertificateExpiry), int(left.Hours()/24))

@@ -2,12 +2,9 @@ package doctor
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
-	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -21,6 +18,10 @@ type List struct {
 	OmittedSettling int
 	// Partial is set if the list lacks the findings of the leader's examinations.
 	Partial bool
+	// OmittedFailing names the masters whose clients are failing according to the omitted findings.
+	OmittedFailing []string
+	// CommonCauses holds the results of [List.FindCommonCauses].
+	CommonCauses []Finding
 	// health holds the result of [List.HealthFindings].
 	health []Finding
 }
@@ -98,24 +99,28 @@ func (f *Finding) rank() int {
 		effect = Catalogue[f.Code].Effect
 	}
 	switch {
-	case f.Severity != Problem && f.leavesNoReplica():
-		return 7
-	case f.Severity != Problem:
-		return 8
-	case f.Settling:
-		return 6
-	case f.Code == "paused": // An operator asked for the pause.
-		return 5
-	case f.Code == "no_majority", f.Code == "no_leader":
+	case f.ClientsFailing && f.Severity == Problem && !f.Settling:
 		return 0
-	case f.Code == "master_down", effect == effectNoWrites, effect == effectNoConnections, effect == effectNoReplies:
+	case f.ClientsFailing:
 		return 1
-	case effect == effectLostWrites:
+	case f.Severity != Problem && f.leavesNoReplica():
+		return 9
+	case f.Severity != Problem:
+		return 10
+	case f.Settling:
+		return 8
+	case f.Code == "paused": // An operator asked for the pause.
+		return 7
+	case f.Code == "no_majority", f.Code == "no_leader":
 		return 2
-	case effect != effectNone:
+	case f.Code == "master_down":
 		return 3
+	case effect == effectLostWrites:
+		return 4
+	case effect != effectNone:
+		return 5
 	}
-	return 4
+	return 6
 }
 
 // noReplicaCodes are the warnings that a master has no replica that could take over.
@@ -150,11 +155,22 @@ func (l *List) Truncate() {
 			return false
 		}
 		l.Omitted[f.Code]++
+		l.OmittedFailing = append(l.OmittedFailing, f.failingMasters()...)
 		if f.Severity == Problem && f.Settling {
 			l.OmittedSettling++
 		}
 		return true
 	})
+}
+
+// FailingMasters returns the sorted names of the masters whose clients are failing.
+func (l *List) FailingMasters() []string {
+	names := slices.Clone(l.OmittedFailing)
+	for i := range l.Findings {
+		names = append(names, l.Findings[i].failingMasters()...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Count holds the numbers of findings in a list. NeedOperator counts the problems that the cluster
@@ -175,70 +191,4 @@ func (l *List) Count() Count {
 		}
 	}
 	return Count{Problems: by[Problem], NeedOperator: by[Problem] - settling, Warnings: by[Warning], Passed: by[OK]}
-}
-
-// Headline returns a one-line summary of the problems and then the warnings. If there are no
-// problems and healthy is false, the summary is "No problems found so far", unless the list is
-// partial.
-func (l *List) Headline(healthy bool) string {
-	c := l.Count()
-	line := l.summarizeProblems(c, healthy)
-	if c.Warnings > 0 {
-		line += "; " + text.Count(c.Warnings, "warning")
-	}
-	if c.Problems == 0 {
-		line += l.caveats()
-	}
-	if c.Problems == 0 && l.Partial {
-		line += "; run sentinelctl doctor for a full check"
-	}
-	return line
-}
-
-// caveats returns a suffix in parentheses for a headline without problems, about masters without a
-// usable replica and unchecked instances. It returns "" if there are none.
-func (l *List) caveats() string {
-	masters, unchecked := 0, false
-	for _, code := range noReplicaCodes {
-		masters += l.Omitted[code]
-	}
-	for _, f := range l.Findings {
-		if f.leavesNoReplica() {
-			masters++
-		}
-		unchecked = unchecked || f.Code == "not_examined" || f.Code == "instance_unvisited"
-	}
-	var all []string
-	if masters > 0 {
-		all = append(all, "no usable replica for "+text.Count(masters, "master"))
-	}
-	if unchecked {
-		all = append(all, "some Redis instances not checked yet")
-	}
-	if len(all) == 0 {
-		return ""
-	}
-	return " (" + strings.Join(all, ", ") + ")"
-}
-
-// summarizeProblems returns the first part of the headline. A cluster that is not healthy and has
-// no problem is waiting for something, such as a node that joins.
-func (l *List) summarizeProblems(c Count, healthy bool) string {
-	problems, need := text.Count(c.Problems, "problem"), "need"
-	if c.NeedOperator == 1 {
-		need = "needs"
-	}
-	switch {
-	case c.Problems == 0 && l.Partial:
-		return "No problems known to this node"
-	case c.Problems == 0 && (!healthy || slices.ContainsFunc(l.Findings, func(f Finding) bool { return f.Settling })):
-		return "No problems found so far"
-	case c.Problems == 0:
-		return "No problems found"
-	case c.NeedOperator == 0:
-		return problems + ", which the cluster is resolving automatically"
-	case c.NeedOperator == c.Problems:
-		return fmt.Sprintf("%s %s attention", problems, need)
-	}
-	return fmt.Sprintf("%s, %d %s attention", problems, c.NeedOperator, need)
 }

@@ -87,6 +87,7 @@ func CheckMaster(w MasterView) []Finding {
 		checkSlowMembers(rep, w)
 		checkMasterZones(rep, w)
 		checkReinstatedUsers(rep, m, w.Now)
+		checkRevertedPromotion(rep, w)
 	}
 	for i, f := range rep.report.findings {
 		if m.IsODown() && f.Effect == effectNoFailover {
@@ -199,11 +200,13 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 		if b.Code == failover.BlockInProgress {
 			stuck := rep.addVerbatim(raftfsm.Addr{}, "failover_stuck",
 				"master %s has still not been replaced: %s", m.Name, b.Detail)
+			stuck.ClientsFailing = !f.Switched
 			if w.Ready.PromotionFailed {
 				stuck.setAdvice("fix the error on "+f.To.String()+". If it is NOPERM, grant the permission to "+
 					"sentineld's user, and persist it "+text.HowToPersistACL(rep.allowsConfigRewrite())+
 					". The failover then continues",
 					rep.withACLRules("replicaof", "slaveof").expand(f.To, "{redis-cli} ACL SETUSER {value}"))
+				stuck.Brief = "if the error is NOPERM, grant the permission, so that the failover continues"
 			}
 		}
 	}
@@ -216,6 +219,7 @@ func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker)
 	}
 	open := rep.addVerbatim(raftfsm.Addr{}, code, "%s %d of master %s is still in progress", what, f.Epoch, m.Name)
 	open.Settling, open.Exception = !w.failoverOverdue(), exception
+	open.ClientsFailing = w.failoverOverdue() && !f.Switched
 }
 
 // failoverOverdue reports whether the open failover is taking too long: more than usualFailoverTime

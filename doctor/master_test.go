@@ -116,7 +116,7 @@ func masterCases() []findingCase {
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
 	const dead = "master_down/master_down"
 	others := slices.Concat(quarantineCases(), proxiedReplicaCases(), portlessClientCases(), busyScriptCases(),
-		announcedAddressCases())
+		announcedAddressCases(), revertedPromotionCases())
 	return append(others, []findingCase{
 		{"healthy", masterFindings(), "", ""},
 		{"loading", masterFindings(func(s *scene) {
@@ -407,7 +407,7 @@ func TestMostImportantFindingIsListedFirst(t *testing.T) {
 			t.Errorf("%s: got the effect %q for a master that is down", f.Code, f.Effect)
 		}
 	}
-	if want := "no_leader master_down no_promotable paused"; strings.Join(got, " ") != want {
+	if want := "master_down no_leader no_promotable paused"; strings.Join(got, " ") != want {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }
@@ -417,7 +417,10 @@ func TestMostImportantFindingIsListedFirst(t *testing.T) {
 func TestOrderIgnoresWording(t *testing.T) {
 	var l List
 	for _, code := range []string{"disk_full", "no_promotable", "lost_writes", "master_full"} {
-		l.Add([]Finding{{Severity: Problem, Code: code, Effect: "the wording of another version"}})
+		const effect = "the wording of another version"
+		l.Add([]Finding{
+			{Severity: Problem, Code: code, Effect: effect, ClientsFailing: ClientsUsuallyFail(code, effect)},
+		})
 	}
 	l.PruneAndSort()
 	var got []string

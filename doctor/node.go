@@ -40,20 +40,8 @@ func checkNode(r *report, f Facts, n Node) {
 	})
 	r.runCheck(subject, "disk", diskPassedText(n.Disk), func(rep *reporter) { checkDisk(rep, n.Disk) })
 	r.runCheck(subject, "ports", "can reach every port of the other nodes", func(rep *reporter) {
-		rep.skipped = true
-		cutOff := checkZoneLinks(rep, f, n)
-		for _, p := range n.Ports {
-			switch {
-			case cutOff[f.node(p.Node).Zone]:
-			case f.isDead(f.node(p.Node)): // The dead node has a finding of its own.
-			case p.Kind == "raft" && f.node(p.Node).Damaged: // So has the damaged node.
-			case p.DialError == "":
-				rep.skipped = false
-			default:
-				rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node,
-					p.Addr, p.DialError)
-			}
-		}
+		checkPorts(rep, f, n)
+		checkPacketLoss(rep, f, n)
 	})
 	r.runCheck(subject, "names", "can resolve all required host names", func(rep *reporter) {
 		rep.skipIfKnown("dns_unavailable")
@@ -145,7 +133,8 @@ func checkConfig(rep *reporter, c Config) {
 	}
 	for _, p := range c.Proxies {
 		if p.ListenError != "" {
-			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.ListenError)
+			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.ListenError).
+				Masters = []string{p.Master}
 		}
 		if p.Unknown {
 			rep.add("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)

@@ -244,7 +244,9 @@ var kubernetesAdvice = map[string]string{
 }
 
 // secretCodes are the findings that a changed Secret causes. secretAdvice precedes their advice.
-var secretCodes = []string{"login_rejected", "former_login", "masterauth_wrong", "cluster_secret_differs"}
+var secretCodes = []string{
+	"login_rejected", "former_login", "masterauth_wrong", "cluster_secret_differs", causeCredentials,
+}
 
 const secretAdvice = "the Kubernetes Secret may have changed. Pods of the Helm chart apply a change within about " +
 	"90 s, and other pods when they restart. If the Secret has not changed, "

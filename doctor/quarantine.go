@@ -60,7 +60,7 @@ func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 		return b.Code == failover.BlockWritesRefused
 	}) {
 		facts += ". The master rejects writes (NOREPLICAS), because min-replicas-to-write needs this replica"
-		f.Effect = effectNoWrites
+		f.setEffect(effectNoWrites, true)
 	}
 	if allReplicasQuarantined(m) {
 		facts += ". If the master fails, no replica can take over automatically"

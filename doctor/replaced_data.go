@@ -35,4 +35,6 @@ func adviseOnLostRestore(f *Finding, w MasterView) {
 		"Otherwise promote "+replica.String()+", and run sentinelctl data restore again. The promotion brings back "+
 		"the replaced data, and loses all writes since the restore",
 		"sentinelctl failover "+text.Args(m.Name, "--force", "--to", replica.String()))
+	f.Brief = "if no instance can start with the restored data, promote " + replica.String() + ", which brings " +
+		"back the replaced data and loses all writes since the restore"
 }

@@ -176,7 +176,7 @@ func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 		formatMemoryLimit(intOrZero(had)), hadPolicy)
 	f.Commands = commands
 	if master.atMaxMemory() {
-		f.Effect = effectNoWrites
+		f.setEffect(effectNoWrites, true)
 	}
 }
 
@@ -281,7 +281,7 @@ func checkMinReplicas(rep *reporter, g Group, in Instance) {
 		f := rep.addForInstance(in.Addr, "min_replicas_unmet",
 			"has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
 		if in.Addr != g.Master.Address {
-			f.Effect = effectAfterFailover
+			f.setEffect(effectAfterFailover, false)
 		}
 	case least > others-1:
 		rep.addForInstance(in.Addr, "min_replicas_after_failover",

@@ -70,15 +70,6 @@ func reportNoMember(rep *reporter, w MasterView, causes []failover.Blocker) {
 		"master %s has no member in its in-sync set, so %s%s", m.Name, impact, causeSuffix(causes))
 	f.Settling = elapsedSince(m.Sync.NoMemberSinceMs, w.Now) < UsualJoinTime &&
 		slices.ContainsFunc(m.Replicas(), w.mayJoinSyncSet)
-	if m.Options.SyncReplication == raftfsm.SyncStrict {
-		f.Advice += relaxStrictCommand(m)
-	}
-}
-
-// relaxStrictCommand ends the advice of sync_strict_no_member. Without --force, the command would report
-// an error, because no replica is in sync.
-func relaxStrictCommand(m *raftfsm.Master) string {
-	return ": sentinelctl set --force " + text.Args(m.Name) + " sync-replication=on"
 }
 
 // mayAcknowledge reports whether the master gets acknowledgements from a member. If the master's INFO
@@ -101,11 +92,10 @@ func (w MasterView) mayAcknowledge(r raftfsm.SyncReplica) bool {
 
 // reportStalledMembers reports a strict master whose last members have stopped acknowledging.
 func reportStalledMembers(rep *reporter, w MasterView, causes []failover.Blocker) {
-	f := rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member",
+	rep.addVerbatim(raftfsm.Addr{}, "sync_strict_no_member",
 		"every member of the in-sync set of master %s has stopped acknowledging (%s), so its proxies release no "+
 			"replies (sync-replication strict)%s", w.Master.Name, joinMembers(w.Master.Sync.Members()),
 		causeSuffix(causes))
-	f.Advice += relaxStrictCommand(w.Master)
 }
 
 // causeSuffix returns a colon and the most specific of the causes, or "" if there is none. The faults of
@@ -143,6 +133,8 @@ func reportSyncRestart(rep *reporter, w MasterView, causes []failover.Blocker) {
 			"Its zone or its priority rules out an automatic failover. The promotion replaces the data of the "+
 			"restarted master", member),
 			"sentinelctl failover "+text.Args(m.Name, "--force", "--to", member.String()))
+		f.Brief = "promote " + member.String() + ", which has every acknowledged write and replaces the data of " +
+			"the restarted master"
 	case len(causes) > 0 && len(m.Sync.Members()) > 0:
 		why := "; " + causes[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
@@ -156,6 +148,8 @@ func reportSyncRestart(rep *reporter, w MasterView, causes []failover.Blocker) {
 		f.setAdvice("resume automatic failover, so that a member is promoted. If you restarted the master with "+
 			"other data on purpose, wait until the replicas have resynced instead",
 			rep.expand(m.Address, "sentinelctl resume {master}"))
+		f.Brief = "unless you restarted the master with other data on purpose, resume automatic failover, which " +
+			"replaces that data"
 	default:
 		f.Settling = m.Hold == nil && w.Seen(m.Address).Info.Uptime < usualFailoverTime
 	}

@@ -28,11 +28,12 @@ type BlockedProxy struct {
 // CheckBlockedProxies returns at most one finding, about the proxies of a node that have been
 // blocked for too long. It omits the masters whose own findings explain that.
 func CheckBlockedProxies(st *raftfsm.State, node string, blocked []BlockedProxy, now time.Time) []Finding {
-	var each, grants []string
+	var masters, each, grants []string
 	configRewrite := true
 	for _, p := range blocked {
 		m, known := st.Master(p.Master)
 		if known && now.Sub(p.Since) >= proxyBlockedTooLong && !explainsHeldReplies(m) && !isRunningScript(p.Seen) {
+			masters = append(masters, p.Master)
 			each = append(each, fmt.Sprintf("master %s (%s)", p.Master, p.Reason))
 			grants = append(grants, barrierGrantCommands(m, p.Reason)...)
 			configRewrite = configRewrite && m.Options.ConfigRewrite
@@ -43,11 +44,13 @@ func CheckBlockedProxies(st *raftfsm.State, node string, blocked []BlockedProxy,
 	}
 	rep := &reporter{report: &report{}, subject: Subject{Node: node}}
 	f := rep.add("sync_proxy_blocked", "its proxy cannot release the replies of %s", text.JoinFirstFew(each, ", "))
+	f.Masters = masters
 	if len(grants) > 0 {
 		f.setAdvice("grant the ACL permissions for synchronous mode to sentineld's user on the master, and persist "+
 			"them "+text.HowToPersistACL(configRewrite)+
 			". Do the same on the replicas, which need them after a failover",
 			grants...)
+		f.Brief = "grant the ACL permissions for synchronous mode to sentineld's user on the master"
 	}
 	return rep.report.findings
 }

@@ -116,9 +116,8 @@ func (s *State) zoneFor(in Instance) (string, ZoneSource) {
 // nodeZonesOnHost returns the distinct zones of the nodes on an instance's host, and whether that
 // host has any node.
 func (s *State) nodeZonesOnHost(in Instance) (zones []string, hasNode bool) {
-	names := []string{canonicalHost(in.Addr.Host), canonicalHost(in.resolvedAddr().Host)}
 	for n := range s.Nodes() {
-		if !slices.Contains(names, canonicalHost(n.Raft.Host)) && !slices.Contains(names, canonicalHost(n.RESP.Host)) {
+		if !n.SharesHostWith(in) {
 			continue
 		}
 		hasNode = true

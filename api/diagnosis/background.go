@@ -11,9 +11,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// nodeCheckInterval is how often the nodes are examined. While they have an urgent finding,
-// checkInterval applies instead.
-const nodeCheckInterval = time.Minute
+const (
+	// nodeCheckInterval is how often the nodes are examined. While they have an urgent finding,
+	// checkInterval applies instead.
+	nodeCheckInterval = time.Minute
+	// proxyCheckInterval replaces it if the nodes send clients to their own proxies, so that a blocked
+	// port raises an alert within 90 s.
+	proxyCheckInterval = 20 * time.Second
+)
 
 // everySecond calls do once a second until ctx is done.
 func everySecond(ctx context.Context, do func(now time.Time)) {
@@ -115,6 +120,8 @@ func (s *Service) monitorNodes(ctx context.Context) {
 			next = now.Add(confirmAfter)
 		case doctor.NeedsEarlyRecheck(found):
 			next = now.Add(checkInterval)
+		case slices.ContainsFunc(facts.Masters, announcesOwnProxy):
+			next = now.Add(proxyCheckInterval)
 		default:
 			next = now.Add(nodeCheckInterval)
 		}

@@ -99,7 +99,7 @@ func (s *Service) diagnose(
 	s.cache.invalidate(masters)
 	facts.Known = known.Findings
 	list := doctor.Diagnose(facts)
-	s.api.Deployment().Adapt(st, list.Findings)
+	s.api.ExplainFindings(list, names)
 	return list.Findings, summarize(facts, list, current.GetHealthy())
 }
 
@@ -210,8 +210,10 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 		out.Config.CertificateExpiry = end.AsTime()
 	}
 	for _, p := range c.GetProxies() {
-		out.Config.Proxies = append(out.Config.Proxies,
-			doctor.Proxy{Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError()})
+		out.Config.Proxies = append(out.Config.Proxies, doctor.Proxy{
+			Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError(),
+			Restricted: p.GetRestricted(),
+		})
 	}
 	for _, e := range c.GetEditedOptions() {
 		out.Config.EditedOptions = append(out.Config.EditedOptions, doctor.EditedOption{
@@ -228,6 +230,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			Node: st.NodeName(p.GetRaftId()),
 			Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
 			Addr: addrFromMessage(p.GetAddress()), DialError: p.GetError(),
+			Attempts: int(p.GetAttempts()), Failures: int(p.GetFailures()),
 		})
 	}
 	for _, n := range r.GetUnresolved() {
@@ -249,10 +252,11 @@ func addrFromMessage(a *sentinelv1.Address) raftfsm.Addr {
 
 // summarize counts the findings, and the nodes and instances that a diagnosis covered.
 func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.DiagnosisSummary {
-	c := list.Count()
+	c, verdict := list.Count(), status.VerdictMessage(list, healthy)
 	out := &sentinelv1.DiagnosisSummary{
 		Nodes: uint32(len(f.Nodes)), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings),
-		Passed: uint32(c.Passed), Headline: list.Headline(healthy),
+		Passed: uint32(c.Passed), Headline: verdict.GetHeadline(), FailingMasters: verdict.GetFailingMasters(),
+		CommonCauses: verdict.GetCommonCauses(),
 	}
 	for _, n := range f.Nodes {
 		if !n.Unregistered && cmp.Or(n.RequestError, n.CheckError) == "" {

@@ -67,7 +67,8 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	var wg sync.WaitGroup
 	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.ownFiles(self).Disk)
 	if !self.Integrity.IsDamaged() {
-		wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID) })
+		proxyPorts := announcedProxyPorts(out.GetConfig().GetProxies(), masters)
+		wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID, proxyPorts) })
 	}
 	wg.Go(func() { out.Unresolved = s.unresolvedHosts(ctx, out.GetConfig().GetClusterPeers(), masters) })
 	if !doctor.HasSentinelPort(st) && !self.Loading {
@@ -84,42 +85,6 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	}
 	wg.Wait()
 	out.AnsweredAt = timestamppb.Now()
-	return out
-}
-
-// checkPorts tries to connect to each port of every other registered member, in parallel. It
-// returns a result for every port, including the reachable ones.
-func (s *Service) checkPorts(ctx context.Context, st *raftfsm.State, self string) []*sentinelv1.PortExamination {
-	var out []*sentinelv1.PortExamination
-	var wg sync.WaitGroup
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-	defer cancel()
-	for n := range st.Nodes() {
-		if n.RaftID == self {
-			continue
-		}
-		for _, p := range []struct {
-			kind sentinelv1.PortKind
-			at   raftfsm.Addr
-		}{
-			{sentinelv1.PortKind_PORT_KIND_SENTINEL, n.RESP},
-			{sentinelv1.PortKind_PORT_KIND_GRPC, n.GRPC},
-			{sentinelv1.PortKind_PORT_KIND_RAFT, n.Raft},
-			{sentinelv1.PortKind_PORT_KIND_HTTP, n.HTTP},
-		} {
-			if p.at.IsZero() {
-				continue
-			}
-			one := &sentinelv1.PortExamination{RaftId: n.RaftID, Kind: p.kind, Address: message.Address(p.at)}
-			out = append(out, one)
-			wg.Go(func() {
-				if err := s.process.Reach(ctx, p.at); err != nil {
-					one.Error = err.Error()
-				}
-			})
-		}
-	}
-	wg.Wait()
 	return out
 }
 
@@ -223,8 +188,9 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 		ClusterPeers: c.Peers,
 	}
 	for _, p := range c.Proxies {
-		out.Proxies = append(out.Proxies,
-			&sentinelv1.ProxyExamination{Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError})
+		out.Proxies = append(out.Proxies, &sentinelv1.ProxyExamination{
+			Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError, Restricted: p.Restricted,
+		})
 	}
 	for _, e := range c.EditedOptions {
 		out.EditedOptions = append(out.EditedOptions, &sentinelv1.EditedOption{

@@ -5,6 +5,7 @@ package diagnosis
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -115,6 +116,8 @@ type Service struct {
 	version   string
 	log       *slog.Logger
 	cache     findingCache
+	// sawPacketLoss is set if the last check of the other nodes' ports had both failures and successes for a port.
+	sawPacketLoss atomic.Bool
 
 	dnsFailures  func() map[string]error
 	syncErrors   func() map[string]string

@@ -1,10 +1,12 @@
 package status
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/api/message"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/doctor/incident"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -17,8 +19,8 @@ func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
 		Severity: sentinelv1.Severity(f.Severity), Code: f.Code, Subject: f.Subject.String(), NodeId: f.Subject.Node,
 		Master: f.Subject.Master, Instance: message.Address(f.Instance),
 		What: valid(f.What), Text: valid(f.Text), Effect: f.Effect, Why: f.Why,
-		Advice:   f.Advice,
-		Settling: f.Settling, Remembered: f.Remembered,
+		Advice: f.Advice, BriefAdvice: f.Brief, Settling: f.Settling, Remembered: f.Remembered,
+		ClientsFailing: new(f.ClientsFailing), AffectedMasters: f.Masters, PeerNodeId: f.Peer, Cause: f.Cause,
 	}
 	for _, command := range f.Commands {
 		out.Commands = append(out.Commands, valid(command))
@@ -26,13 +28,12 @@ func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
 	return out
 }
 
-// verdictMessage converts a list of findings to the Verdict message of a status.
-func verdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
+// VerdictMessage converts a list of findings to the Verdict message of a status.
+func VerdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	c := l.Count()
 	out := &sentinelv1.Verdict{
-		Headline: l.Headline(healthy), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings),
-		NeedOperator: uint32(c.NeedOperator),
-		Omitted:      map[string]uint32{},
+		Problems: uint32(c.Problems), Warnings: uint32(c.Warnings), NeedOperator: uint32(c.NeedOperator),
+		Omitted: map[string]uint32{}, FailingMasters: l.FailingMasters(),
 	}
 	for _, f := range l.Findings {
 		out.Findings = append(out.Findings, FindingMessage(f))
@@ -40,6 +41,10 @@ func verdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	for code, n := range l.Omitted {
 		out.Omitted[code] = uint32(n)
 	}
+	for _, f := range l.CommonCauses {
+		out.CommonCauses = append(out.CommonCauses, FindingMessage(f))
+	}
+	out.Headline = l.Headline(healthy, incident.Count(incident.Group(out)))
 	return out
 }
 
@@ -78,7 +83,8 @@ func nodeFindingsFromProblems(problems []*sentinelv1.Problem) []doctor.Finding {
 	return l.Findings
 }
 
-// listFromVerdict is the inverse of verdictMessage. A nil verdict gives an empty list.
+// listFromVerdict is the inverse of VerdictMessage, without the common causes, which each queried node
+// finds itself. A nil verdict gives an empty list.
 func listFromVerdict(v *sentinelv1.Verdict) *doctor.List {
 	l := &doctor.List{Omitted: map[string]int{}}
 	for _, f := range v.GetFindings() {
@@ -88,8 +94,15 @@ func listFromVerdict(v *sentinelv1.Verdict) *doctor.List {
 			Instance: raftfsm.Addr{Host: f.GetInstance().GetHost(), Port: uint16(f.GetInstance().GetPort())},
 			What:     f.GetWhat(), Text: f.GetText(),
 			Effect: f.GetEffect(), Why: f.GetWhy(), Advice: f.GetAdvice(), Commands: f.GetCommands(),
-			Settling: f.GetSettling(), Remembered: f.GetRemembered(),
+			Settling: f.GetSettling(), Remembered: f.GetRemembered(), Brief: f.GetBriefAdvice(),
+			ClientsFailing: incident.FailsClients(f), Masters: f.GetAffectedMasters(), Peer: f.GetPeerNodeId(),
 		})
+	}
+	listed := l.FailingMasters()
+	for _, name := range v.GetFailingMasters() {
+		if _, isListed := slices.BinarySearch(listed, name); !isListed {
+			l.OmittedFailing = append(l.OmittedFailing, name)
+		}
 	}
 	for code, n := range v.GetOmitted() {
 		l.Omitted[code] = int(n)

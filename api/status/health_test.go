@@ -23,12 +23,13 @@ func TestVerdictCountsOmittedFindings(t *testing.T) {
 	leader := &doctor.List{}
 	leader.Add(found)
 	leader.Truncate()
-	other := findingsFromStatus(&sentinelv1.GetStatusResponse{Verdict: verdictMessage(leader, false)})
+	other := findingsFromStatus(&sentinelv1.GetStatusResponse{Verdict: VerdictMessage(leader, false)})
 	other.Add(found[150:])
 	other.Truncate()
-	if v := verdictMessage(other, false); v.GetHeadline() != "200 problems, 60 need attention" ||
+	if v := VerdictMessage(other, false); v.GetProblems() != 200 || v.GetNeedOperator() != 60 ||
 		len(v.GetFindings()) != doctor.MaxFindingsPerCode {
-		t.Errorf("got %q with %d findings; want all problems counted", v.GetHeadline(), len(v.GetFindings()))
+		t.Errorf("got %d problems, %d for an operator, and %d findings; want 200, 60 and 50", v.GetProblems(),
+			v.GetNeedOperator(), len(v.GetFindings()))
 	}
 }
 

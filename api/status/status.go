@@ -79,6 +79,9 @@ func (r *Reporter) Status(
 	if !req.GetAllFindings() || !forwarded {
 		list.PruneAndSort()
 	}
+	if !forwarded {
+		r.Explain(list, req.GetNames())
+	}
 	if !req.GetAllFindings() {
 		list.Truncate()
 	}
@@ -86,11 +89,20 @@ func (r *Reporter) Status(
 	if level := r.Node.State().FeatureLevel(); forwarded && level > 0 && level < raftfsm.TypedReasonsLevel {
 		list.UseFrozenEffects()
 	}
-	if !forwarded {
-		r.Deployment.Adapt(r.Node.State(), list.Findings)
-	}
-	out.Verdict = verdictMessage(list, out.GetHealthy())
+	out.Verdict = VerdictMessage(list, out.GetHealthy())
 	return out
+}
+
+// Explain finds the common causes in a pruned list, and adapts its advice to this node's platform. names
+// are the masters that the list covers, or empty for all.
+func (r *Reporter) Explain(list *doctor.List, names []string) {
+	st := r.Node.State()
+	if len(names) == 0 && !r.Node.Status().Integrity.NeedsRepair() {
+		list.FindCommonCauses(
+			doctor.ClusterView{Now: time.Now(), State: st, Platform: r.Deployment.Platform, Seen: r.observe})
+	}
+	r.Deployment.Adapt(st, list.Findings)
+	r.Deployment.Adapt(st, list.CommonCauses)
 }
 
 // Findings returns the status without its Verdict field, and the unsorted findings for that field.

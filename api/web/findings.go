@@ -18,6 +18,9 @@ var findingFamilies = []*family{
 	nodeMetric("sentineld_finding",
 		"Number of findings by code, master and node, as listed by sentinelctl status. Absent if there are none.",
 		addFindingCounts),
+	nodeMetric("sentineld_finding_clients_failing",
+		"Number of findings that report failing clients, by code and affected master. Absent if there are none.",
+		addFailingCounts),
 	nodeMetric("sentineld_findings", "Total number of findings by severity.", func(s *scrape, add addSample) {
 		if s.verdict != nil {
 			add(float64(s.verdict.GetProblems()), "severity", "problem")
@@ -40,18 +43,50 @@ func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
 // so that a failover does not interrupt a series. Findings that the verdict omitted count as
 // warnings without a master or node.
 func addFindingCounts(s *scrape, add addSample) {
-	counts := map[[5]string]uint32{}
+	counts := findingCounts{}
 	for _, f := range s.verdict.GetFindings() {
-		severity := "warning"
-		if f.IsProblem() {
-			severity = "problem"
-		}
-		counts[[5]string{f.GetCode(), f.GetMaster(), f.GetNodeId(), strconv.FormatBool(f.GetSettling()), severity}]++
+		counts[labelsOf(f, f.GetMaster())]++
 	}
 	for code, n := range s.verdict.GetOmitted() {
-		counts[[5]string{code, "", "", "false", "warning"}] += n
+		counts[findingLabels{code, "", "", "false", "warning"}] += n
 	}
-	for _, l := range slices.SortedFunc(maps.Keys(counts), func(a, b [5]string) int {
+	counts.addTo(add)
+}
+
+// addFailingCounts adds the findings that report failing clients. A finding about a node counts once for each
+// master that it affects.
+func addFailingCounts(s *scrape, add addSample) {
+	counts := findingCounts{}
+	for _, f := range s.verdict.GetFindings() {
+		masters := f.GetAffectedMasters()
+		if f.GetMaster() != "" {
+			masters = []string{f.GetMaster()}
+		}
+		for _, master := range masters {
+			if f.GetClientsFailing() {
+				counts[labelsOf(f, master)]++
+			}
+		}
+	}
+	counts.addTo(add)
+}
+
+// findingLabels are the values of the labels code, master, node, settling and severity.
+type findingLabels [5]string
+
+func labelsOf(f *sentinelv1.Finding, master string) findingLabels {
+	severity := "warning"
+	if f.IsProblem() {
+		severity = "problem"
+	}
+	return findingLabels{f.GetCode(), master, f.GetNodeId(), strconv.FormatBool(f.GetSettling()), severity}
+}
+
+// findingCounts holds the number of findings for each set of labels.
+type findingCounts map[findingLabels]uint32
+
+func (counts findingCounts) addTo(add addSample) {
+	for _, l := range slices.SortedFunc(maps.Keys(counts), func(a, b findingLabels) int {
 		return slices.Compare(a[:], b[:])
 	}) {
 		add(float64(counts[l]), "code", l[0], "master", l[1], "node", l[2], "settling", l[3], "severity", l[4])

@@ -151,7 +151,7 @@ const scenarios = {
     await see("No problems found")
     await see("Recent failovers")
     const node = await lab("kill-other")
-    await page.locator(".nodes li.bad", { hasText: node }).waitFor()
+    await page.locator(".nodes li.busy", { hasText: node }).waitFor()
     await see("1 problem needs attention")
     await see(`node ${node} is unreachable`)
     await look("node-lost")
@@ -282,7 +282,7 @@ const scenarios = {
       const headline = ["No problems found", "1 problem needs attention"][n] ?? `${n} problems need attention`
       return tell("overview", {
         who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
-        worst: Object.fromEntries(problems.map(p => [p.master, p])),
+        incidents: { entries: findings, more: 0 }, worst: Object.fromEntries(problems.map(p => [p.master, p])),
         status: { cluster_name: "prod", node_id: "n1", leader_node_id, masters: 3, uptime_ms: 9e6, age_ms, verdict: { headline, findings, problems: n, warnings: findings.length - n, need_operator: n } },
       })
     }
@@ -506,7 +506,7 @@ const scenarios = {
       assert.ok(await page.locator(".rows .row").evaluateAll(rows => rows.some(r => r.getBoundingClientRect().top > innerHeight / 2)), "rows are missing")
     })
     await costs("an update", () => lab("down"), name => page.locator(".rows .row", { hasText: name }).locator(".badge.bad").waitFor())
-    await see("5 problems need attention")
+    await see("and 2 more are failing")
     await look("many")
     await costs("a search", i => page.getByRole("searchbox").fill("master-0777" + i), () => see("1 of 10,000 masters"))
   },

@@ -18,6 +18,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
+const oneProblem = "No client failures seen; 1 problem needs attention"
+
 // TestFindingsForDownNodeAndFullDisk checks the findings when a node is down while the quorum is 3, and
 // then when another node's disk fills up.
 func TestFindingsForDownNodeAndFullDisk(t *testing.T) {
@@ -107,7 +109,7 @@ func TestExpiredNodeCertificateIsReportedAndRenewed(t *testing.T) {
 	for _, surface := range []string{"status", "doctor"} {
 		f.eventually(surface+" names the certificate", waitLimit, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
-			if !strings.HasPrefix(out, "1 problem needs attention\n") || !strings.Contains(out, renewCommand+"\n") ||
+			if !strings.HasPrefix(out, oneProblem+"\n") || !strings.Contains(out, renewCommand+"\n") ||
 				!strings.Contains(out,
 					"node n3: its certificate expired on "+expiry.UTC().Format("2006-01-02 15:04")) {
 				return fmt.Errorf("it prints:\n%s", out)
@@ -116,7 +118,7 @@ func TestExpiredNodeCertificateIsReportedAndRenewed(t *testing.T) {
 		})
 	}
 	f.eventually("masters counts the problem", waitLimit, func(context.Context) error {
-		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, "1 problem needs attention; ") {
+		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, oneProblem+"; ") {
 			return fmt.Errorf("masters prints:\n%s", out)
 		}
 		return nil

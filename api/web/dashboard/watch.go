@@ -337,36 +337,13 @@ func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	incidents := incidentsJSON(s.GetVerdict())
 	worst, err := json.Marshal(trimFindings(s.GetVerdict(), w.master))
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, `{"who":%s,"status":%s,"worst":%s,"nodes":%s,"failovers":%s}`, who, sentinelv1.JSON(s),
-		worst, sentinelv1.JSON(nodes),
-		sentinelv1.JSON(last)), nil
-}
-
-// problem is the part of a finding that the list of all masters needs.
-type problem struct {
-	Code     string `json:"code"`
-	Settling bool   `json:"settling"`
-}
-
-// trimFindings modifies v to keep only its first maxFindings findings and those about the given
-// master. It returns the worst problem of every master that has one, determined before trimming.
-func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
-	worst := map[string]problem{}
-	for name, f := range v.WorstProblems() {
-		worst[name] = problem{f.GetCode(), f.GetSettling()}
-	}
-	var kept []*sentinelv1.Finding
-	for i, f := range v.GetFindings() {
-		if i < maxFindings || master != "" && f.GetMaster() == master {
-			kept = append(kept, f)
-		}
-	}
-	v.Findings = kept
-	return worst
+	return fmt.Appendf(nil, `{"who":%s,"status":%s,"incidents":%s,"worst":%s,"nodes":%s,"failovers":%s}`, who,
+		sentinelv1.JSON(s), incidents, worst, sentinelv1.JSON(nodes), sentinelv1.JSON(last)), nil
 }
 
 // detail returns JSON with the page's master, its options and its recent failovers.

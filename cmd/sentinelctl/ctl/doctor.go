@@ -18,7 +18,7 @@ import (
 // doctorCmd returns "doctor", which runs health checks on the nodes and the Redis instances. It
 // fails if they find a problem, but not for warnings.
 func doctorCmd(a *app) *cobra.Command {
-	var all bool
+	var all, flat bool
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor [NAME...]",
@@ -33,6 +33,10 @@ and works even if the cluster has no leader. It checks:
   - Whether the quorum of every master can be reached.
 
 If you specify master names, only those masters are checked. The sentineld nodes are always checked.
+
+The first line reports whether clients are failing. Findings with a common cause, such as an
+unreachable host, are shown as one incident, and so is the same finding about several masters. JSON
+output and --flat list every finding.
 
 Each finding is a problem or a warning. A problem means that something does not work, or will not
 work when it is needed. A warning means that something works now, but is degraded or could fail in
@@ -63,7 +67,7 @@ only warnings.`,
 			if a.console.JSON {
 				err = a.console.Print(d, nil)
 			} else {
-				err = printDiagnosis(a.console, d, args)
+				err = printDiagnosis(a.console, d, args, flat)
 			}
 			if n := d.GetSummary().GetProblems(); err == nil && n > 0 {
 				return exit.Checkf("found %s", text.Count(n, "problem"))
@@ -72,14 +76,16 @@ only warnings.`,
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
+	cmd.Flags().BoolVar(&flat, "flat", false, "list every finding, instead of one entry for each incident")
 	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Second, "maximum time for all checks")
 	return cmd
 }
 
 // printDiagnosis writes the findings, grouped by subject, followed by the totals. names are the
 // masters that were checked, or empty for all.
-func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names []string) error {
+func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names []string, flat bool) error {
 	screen, s := findingsScreen(out), d.GetSummary()
+	screen.Ungrouped = flat
 	screen.Redundant = func(f *sentinelv1.Finding, command string) bool { return repeatsDoctor(names, f, command) }
 	var lines []string
 	if s.GetHeadline() != "" {
@@ -89,7 +95,8 @@ func printDiagnosis(out *console.Console, d *sentinelv1.DiagnoseResponse, names 
 		text.Count(s.GetProblems(), "problem"), text.Count(s.GetWarnings(), "warning"),
 		text.Count(s.GetPassed(), "check"), s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
 		s.GetInstancesVisited(), text.Count(s.GetInstances(), "instance"))
-	lines = slices.Concat(lines, screen.Diagnosis(d.GetFindings()), render.Wrap("", totals, screen.Width))
+	verdict := &sentinelv1.Verdict{Findings: d.GetFindings(), CommonCauses: s.GetCommonCauses()}
+	lines = slices.Concat(lines, screen.Diagnosis(verdict), render.Wrap("", totals, screen.Width))
 	_, err := fmt.Fprintln(out.Out, strings.Join(lines, "\n"))
 	return err
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -24,9 +25,9 @@ func statusCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show cluster status",
-		Long: `Show the status of the cluster, as reported by its nodes. The first line gives the number of
-problems. Each problem is then listed with its client impact, the fix and the commands to run next.
-To see the impact and the fix for warnings as well, run "sentinelctl doctor".
+		Long: `Show the status of the cluster, as reported by its nodes. The first line reports whether clients
+are failing, and counts the problems. Each problem is then listed with its client impact, the fix
+and the commands to run next. To see the fix for warnings as well, run "sentinelctl doctor".
 
 The findings of one incident are grouped under their cause, and a three-line summary follows them.
 With --verbose, each finding is listed separately, and the summary also shows the cluster ID, the
@@ -72,6 +73,9 @@ failed over. The "masters" row of the output shows how many masters have no repl
 			s, err := ask(cmd.Context())
 			if err != nil {
 				return err
+			}
+			if len(s.GetVerdict().GetOmitted()) > 0 && !a.console.JSON {
+				s.Verdict = cmp.Or(a.session.CompleteVerdict(cmd.Context()), s.GetVerdict())
 			}
 			if s.GetLocal() {
 				defer a.console.NoteLocalState(s.GetAgeMs())

@@ -1,12 +1,14 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/charmbracelet/x/ansi"
 
+	"github.com/raftsentinel/raftsentinel/doctor/incident"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -42,39 +44,39 @@ type Screen struct {
 // that the text shows. It never truncates a problem, but starts no further problem after a
 // screenful. Warnings are shown without advice, and only while they fit the screen.
 func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1.Finding) {
-	lines, repeated, warnings := Wrap("", v.GetHeadline(), s.Width), 0, 0
-	for _, in := range s.group(v.GetFindings()) {
-		next := s.finding(Enum(in.cause.GetSeverity())+"  ", in.cause, "")
-		if !in.cause.IsProblem() {
+	lines, covered, warnings := Wrap("", v.GetHeadline(), s.Width), 0, 0
+	for _, in := range s.group(v) {
+		next := s.finding(Enum(in.Cause.GetSeverity())+"  ", in.Cause.Finding, "")
+		if !in.Cause.IsProblem() {
 			if warnings++; warnings > maxWarnings || !fits(lines, next) {
 				break
 			}
 		} else if len(lines) >= screenful {
 			break
 		}
-		lines, shown = append(lines, next...), append(shown, in.cause)
-		if len(in.repeated) > 0 {
-			lines = append(lines, Wrap(indent, "also reported as: "+codes(in.repeated), s.Width)...)
-			repeated += len(in.repeated)
+		lines, shown = append(lines, next...), append(shown, in.Cause.Finding)
+		covered += in.Cause.Size() + len(in.Repeated)
+		if len(in.Repeated) > 0 {
+			lines = append(lines, Wrap(indent, "also reported as: "+codes(in.Repeated), s.Width)...)
 		}
-		for i, f := range in.related {
-			next := s.finding(indent+"also: ", f, in.cause.GetEffect())
+		for i, e := range in.Related {
+			next := s.finding(indent+"also: ", e.Finding, in.Cause.GetEffect())
 			if i > 0 && !fits(lines, next) {
 				warnings = maxWarnings
 				break
 			}
-			lines, shown = append(lines, next...), append(shown, f)
+			lines, shown, covered = append(lines, next...), append(shown, e.Finding), covered+e.Size()
 		}
-		for _, f := range in.deferred {
+		for _, f := range in.Deferred {
 			next := Wrap(indent+"also: ", f.GetText()+" (fix the problem above first)", s.Width)
 			if s.Width <= 0 || fits(lines, next) {
-				lines, shown = append(lines, next...), append(shown, f)
+				lines, shown, covered = append(lines, next...), append(shown, f), covered+1
 			} else {
 				warnings = maxWarnings // A warning must not take the place of an omitted problem.
 			}
 		}
 	}
-	if more := OmittedFindings(v, len(shown)+repeated); more != "" {
+	if more := OmittedFindings(v, covered); more != "" {
 		lines = append(lines, Wrap("", more, s.Width)...)
 	}
 	return strings.Join(lines, "\n") + "\n", shown
@@ -84,10 +86,10 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 // problem, and refers to a command for the fixes and the other findings.
 func (s Screen) Causes(v *sentinelv1.Verdict, command string) (text string, shown []*sentinelv1.Finding) {
 	lines := Wrap("", v.GetHeadline(), s.Width)
-	for _, in := range s.group(v.GetFindings()) {
-		next := Wrap(Enum(in.cause.GetSeverity())+"  ", in.cause.GetText(), s.Width)
-		if in.cause.IsProblem() && (len(shown) == 0 || fits(lines, next)) {
-			lines, shown = append(lines, next...), append(shown, in.cause)
+	for _, in := range s.group(v) {
+		next := Wrap(Enum(in.Cause.GetSeverity())+"  ", in.Cause.GetText(), s.Width)
+		if in.Cause.IsProblem() && (len(shown) == 0 || fits(lines, next)) {
+			lines, shown = append(lines, next...), append(shown, in.Cause.Finding)
 		}
 	}
 	lines = append(lines, Wrap("", "for all findings and their fixes, run: "+command, s.Width)...)
@@ -105,40 +107,46 @@ func fits(lines, next []string) bool { return len(lines)+len(next) <= screenful-
 
 // group groups findings into incidents, or makes each finding an incident of its own if Ungrouped
 // is set.
-func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
+func (s Screen) group(v *sentinelv1.Verdict) (all []*incident.Incident) {
 	if !s.Ungrouped {
-		return incidents(findings)
+		return incident.Group(v)
 	}
-	all := make([]*incident, len(findings))
-	for i, f := range findings {
-		all[i] = &incident{cause: f}
+	for _, f := range v.GetFindings() {
+		all = append(all, &incident.Incident{Cause: incident.Entry{Finding: f}})
 	}
 	return all
 }
 
-// finding returns the text of a finding after prefix. For a problem, it adds the impact, the fix
-// and the commands. An impact that equals knownEffect is omitted.
+// finding returns the text of a finding after prefix. For a problem, and if clients are failing, it adds
+// the impact, the fix and the commands. An impact that equals knownEffect is omitted.
 func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string) []string {
-	lines := Wrap(prefix, f.GetText(), s.Width)
-	if !f.IsProblem() {
-		return lines
+	if !f.IsProblem() && !incident.FailsClients(f) {
+		return Wrap(prefix, f.GetText(), s.Width)
 	}
-	advice := s.advice(strings.Repeat(" ", len(prefix)), f, knownEffect)
-	if s.Width > 0 && len(lines)+len(advice) > maxProblemLines {
-		advice = s.advice(minMargin, f, knownEffect)
+	parts := Describe(f, knownEffect)
+	lines := Wrap(prefix, parts.Fact, s.Width)
+	advice := s.advice(strings.Repeat(" ", len(prefix)), f, parts)
+	tooLong := func() bool { return s.Width > 0 && len(lines)+len(advice) > maxProblemLines }
+	if tooLong() {
+		advice = s.advice(minMargin, f, parts)
+	}
+	if tooLong() && parts.Details != "" {
+		parts.Details = "for details, run sentinelctl doctor"
+		advice = s.advice(minMargin, f, parts)
 	}
 	return append(lines, advice...)
 }
 
-// advice returns the impact, the fix and the commands of a problem, indented by margin. An impact
-// that equals knownEffect is omitted.
-func (s Screen) advice(margin string, f *sentinelv1.Finding, knownEffect string) (lines []string) {
-	for _, l := range Advice(f) {
-		if l != knownEffect {
-			lines = append(lines, Wrap(margin, l, s.Width)...)
-		}
+// advice returns the lines that follow the fact of a finding, indented by margin.
+func (s Screen) advice(margin string, f *sentinelv1.Finding, parts Description) (lines []string) {
+	for _, l := range parts.Advice {
+		lines = append(lines, Wrap(margin, l, s.Width)...)
 	}
-	return append(lines, s.commands(margin+"  ", f)...)
+	lines = append(lines, s.commands(margin+"  ", f)...)
+	if parts.Details != "" {
+		lines = append(lines, Wrap(margin, parts.Details, s.Width)...)
+	}
+	return lines
 }
 
 // commands returns the commands of a finding that are not [Screen.Redundant], one per line after
@@ -172,21 +180,42 @@ func codes(findings []*sentinelv1.Finding) string {
 	return strings.Join(all, ", ")
 }
 
-// Advice returns the lines between a finding and its commands: the client impact and the fix. For a
-// settling finding, the fix says that the cluster is resolving it automatically.
-func Advice(f *sentinelv1.Finding) (lines []string) {
-	if f.GetEffect() != "" {
-		lines = append(lines, f.GetEffect())
+// Description holds the sentences about a finding, in the order in which they are shown.
+type Description struct {
+	Fact string
+	// Advice precedes the commands, and Details follows them. Details may be empty.
+	Advice  []string
+	Details string
+}
+
+// Describe returns the fact, the client impact and the fix of a finding. An impact that equals knownEffect
+// is omitted. If clients are failing, only two sentences precede the commands, and the rest of the advice
+// follows them.
+func Describe(f *sentinelv1.Finding, knownEffect string) Description {
+	d, failing := Description{Fact: f.GetText()}, incident.FailsClients(f)
+	switch effect := f.GetEffect(); {
+	case effect == "", effect == knownEffect:
+	case failing:
+		d.Fact += "; " + effect
+	default:
+		d.Advice = []string{effect}
+	}
+	fix := f.GetAdvice()
+	if failing && len(f.GetCommands()) > 0 {
+		fix = cmp.Or(f.GetBriefAdvice(), fix)
+	}
+	if rest := strings.TrimPrefix(strings.TrimPrefix(f.GetAdvice(), fix+"."), " "); fix != f.GetAdvice() {
+		d.Details = "details: " + rest
 	}
 	switch {
-	case f.GetSettling() && f.GetAdvice() == "":
-		lines = append(lines, "the cluster is resolving this automatically")
+	case f.GetSettling() && fix == "":
+		d.Advice = append(d.Advice, "the cluster is resolving this automatically")
 	case f.GetSettling():
-		lines = append(lines, "the cluster is resolving this automatically; if it persists: "+f.GetAdvice())
-	case f.GetAdvice() != "":
-		lines = append(lines, "fix: "+f.GetAdvice())
+		d.Advice = append(d.Advice, "the cluster is resolving this automatically; if it persists: "+fix)
+	case fix != "":
+		d.Advice = append(d.Advice, "fix: "+fix)
 	}
-	return lines
+	return d
 }
 
 // OmittedFindings returns a line such as "and 3 more; ...", given the number of findings that are

@@ -55,8 +55,8 @@ func TestVerdictGroupsIncidents(t *testing.T) {
 		},
 		"cause listed after its consequence": {
 			verdictOf(quorum, down, deadNode("n1")),
-			"problem  n1 is down\n         fix: repair node_silent\n" +
-				"         also: no quorum\n               fix: repair quorum_unheard\n" + cause,
+			cause + "problem  n1 is down\n         fix: repair node_silent\n" +
+				"         also: no quorum\n               fix: repair quorum_unheard\n",
 		},
 		"ambiguous cause": {
 			verdictOf(quorum, deadNode("n1"), deadNode("n2")),
@@ -93,7 +93,7 @@ func TestCommandsAreNotWrapped(t *testing.T) {
 	command := strings.Repeat("word ", 30) + "end"
 	v := verdictOf(problem("master_down", "m", "m is down", command))
 	status, _ := Screen{Width: 80}.Verdict(v)
-	doctor := strings.Join(Screen{Width: 80}.Diagnosis(v.GetFindings()), "\n")
+	doctor := strings.Join(Screen{Width: 80}.Diagnosis(v), "\n")
 	if !strings.Contains(status, command) || !strings.Contains(doctor, command) {
 		t.Errorf("got\n%s\n%s\nwant the command on one line", status, doctor)
 	}

@@ -78,6 +78,24 @@ func (s *Session) Status(ctx context.Context) (*sentinelv1.GetStatusResponse, er
 	return resp, err
 }
 
+// maxCompleteStatus limits a status with all findings, in bytes. It can exceed gRPC's default of 4 MiB.
+const maxCompleteStatus = 128 << 20
+
+// CompleteVerdict returns a verdict that omits no finding, so that its incidents have exact counts. It
+// returns nil if the request fails.
+func (s *Session) CompleteVerdict(ctx context.Context) *sentinelv1.Verdict {
+	c, err := s.Client()
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := s.WithTimeout(ctx)
+	defer cancel()
+	resp, _ := sentinelv1.NewClusterServiceClient(c).GetStatus(ctx,
+		&sentinelv1.GetStatusRequest{Consistency: s.Consistency(), AllFindings: true},
+		grpc.MaxCallRecvMsgSize(maxCompleteStatus))
+	return resp.GetVerdict()
+}
+
 // Diagnose makes the cluster run the doctor's checks, and merges the streamed parts into one
 // response. limit replaces the request timeout. If the stream finishes without a summary, the error
 // is [exit.ErrIncomplete].

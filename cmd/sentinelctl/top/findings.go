@@ -2,11 +2,13 @@ package top
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/doctor/incident"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -26,7 +28,7 @@ func (m *Model) headline() line {
 		}
 	case v == nil:
 		return line{busy, " Querying the nodes"}
-	case v.GetNeedOperator() > 0:
+	case slices.ContainsFunc(v.GetFindings(), incident.FailsClients):
 		return line{bad, text}
 	case v.GetProblems() > 0:
 		return line{busy, text}
@@ -34,34 +36,38 @@ func (m *Model) headline() line {
 	return line{good, text}
 }
 
-// topProblems returns the problems to show above the master list, in up to a third of the screen.
-// If findings remain, a last line counts them and names the first.
+// topProblems returns the problems to show above the master list. The first may fill the screen, and further
+// ones are added up to a third of it. If findings remain, a last line counts them and names the first.
 func (m *Model) topProblems() (out []line) {
-	left := m.verdict.GetProblems() + m.verdict.GetWarnings()
-	for _, f := range m.verdict.GetFindings() {
-		lines := m.findingLines(f)
-		if !f.IsProblem() || len(out)+len(lines) > m.height/3 {
+	left := int(m.verdict.GetProblems() + m.verdict.GetWarnings())
+	for i, e := range m.entries {
+		lines, room := m.findingLines(e.Finding), m.height/3
+		if i == 0 {
+			room = m.height - len(m.footer()) - 2 // The headline and the count of the rest need a line each.
+		}
+		if !e.IsProblem() && !incident.FailsClients(e.Finding) || len(out)+len(lines) > room {
 			// Never show a command without its advice, which warns of possible data loss.
-			return append(out, line{lines[0].style, fmt.Sprintf(" %d more (F5): %s", left, render.Printable(label(f)))})
+			more := fmt.Sprintf(" %d more (F5): %s: %s", left, render.Enum(e.GetSeverity()), e.GetText())
+			return append(out, line{lines[0].style, render.Printable(more)})
 		}
 		out = append(out, lines...)
-		left--
+		left -= e.Size()
 	}
 	return out
 }
 
 // findingsPage returns the page of problems and warnings, most severe first. It shows at most
-// maxFindings of them, and counts the rest.
+// maxFindings entries, and counts the remaining findings.
 func (m *Model) findingsPage() []line {
-	out, all := []line{{head, " PROBLEMS AND WARNINGS, most severe first"}}, m.verdict.GetFindings()
-	if len(all) == 0 {
+	out := []line{{head, " PROBLEMS AND WARNINGS, most severe first"}}
+	if len(m.entries) == 0 {
 		return append(out, line{plain, " none"})
 	}
-	all = all[:min(len(all), maxFindings)]
-	for _, f := range all {
-		out = append(out, m.findingLines(f)...)
+	shown := 0
+	for _, e := range m.entries[:min(len(m.entries), maxFindings)] {
+		out, shown = append(out, m.findingLines(e.Finding)...), shown+e.Size()
 	}
-	return append(out, line{plain, " " + render.OmittedFindings(m.verdict, len(all))})
+	return append(out, line{plain, " " + render.OmittedFindings(m.verdict, shown)})
 }
 
 // problemsOf returns the lines for the problems of one master.
@@ -74,20 +80,22 @@ func (m *Model) problemsOf(master string) (out []line) {
 	return out
 }
 
-func label(f *sentinelv1.Finding) string { return render.Enum(f.GetSeverity()) + ": " + f.GetText() }
-
-// findingLines returns the lines for a finding, with its advice and commands.
+// findingLines returns the lines for a finding, with its advice and commands. Only a finding with failing
+// clients is red.
 func (m *Model) findingLines(f *sentinelv1.Finding) []line {
-	s := busy
-	if f.IsProblem() && !f.GetSettling() {
+	s, parts := busy, render.Describe(f, "")
+	if incident.FailsClients(f) {
 		s = bad
 	}
-	out := m.wrap(s, 1, label(f))
-	for _, l := range render.Advice(f) {
+	out := m.wrap(s, 1, render.Enum(f.GetSeverity())+": "+parts.Fact)
+	for _, l := range parts.Advice {
 		out = append(out, m.wrap(plain, 3, l)...)
 	}
 	for _, c := range f.GetCommands() {
 		out = append(out, m.wrapCommand(c)...)
+	}
+	if parts.Details != "" {
+		out = append(out, m.wrap(plain, 3, parts.Details)...)
 	}
 	return out
 }

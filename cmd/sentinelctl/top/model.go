@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/doctor/incident"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -77,7 +78,7 @@ type row struct {
 	problem *sentinelv1.Finding
 
 	name, status, address, replicas, note string
-	// rank orders rows by urgency. 0 is the most urgent.
+	// rank orders rows by urgency. 0 is the most urgent, and means that clients are failing.
 	rank int
 	// text is the lower-case text that searches and filters match against.
 	text string
@@ -95,8 +96,10 @@ type Model struct {
 	checks   map[string]*sentinelv1.FailoverCheck
 	events   []*sentinelv1.Event // Oldest first.
 	lastPoll PollResult
-	// verdict is from the last status, and worst maps each master to its worst problem in it.
+	// verdict is from the last status, entries are its incidents, and worst maps each master to its
+	// worst problem in it.
 	verdict *sentinelv1.Verdict
+	entries []incident.Entry
 	worst   map[string]*sentinelv1.Finding
 	// failingSince is when polls began to fail, or zero while they succeed. pollError is the last
 	// error.
@@ -190,7 +193,7 @@ func (m *Model) applyPoll(a PollResult) (changed bool) {
 		return false
 	}
 	m.failingSince, m.lastPoll, m.verdict = time.Time{}, a, sentinelv1.VerdictOf(a.Status)
-	m.worst = m.verdict.WorstProblems()
+	m.entries, m.worst = incident.Entries(m.verdict), m.verdict.WorstProblems()
 	m.checks = map[string]*sentinelv1.FailoverCheck{}
 	for _, c := range a.Checks {
 		m.checks[c.GetName()] = c
@@ -234,7 +237,7 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sent
 		r.replicas = fmt.Sprintf("%d/%d", up, m.GetReplicaCount())
 	}
 	r.rank = slices.Index([]bool{
-		m.GetHold() != nil, r.status == "odown", m.GetFailover() != nil || r.status == "silent",
+		r.status == "odown" || incident.FailsClients(problem), m.GetHold() != nil, m.GetFailover() != nil || r.status == "silent",
 		!r.isUp(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
 	}, true)
 	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note + " " + m.GetZone())

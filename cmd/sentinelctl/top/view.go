@@ -38,7 +38,8 @@ func (m *Model) View() string {
 	top, body, end := []line{m.headline()}, m.pageLines(), m.footer()
 	if m.page == pageMasters {
 		top, body = slices.Concat(top, m.topProblems(), m.clusterSummary()), m.masterList()
-		end = append(m.lastEvents(m.height/5), end...)
+		end = append(m.lastEvents(), end...)
+		top = top[:min(len(top), max(1, m.height-len(end)))]
 	} else {
 		body = body[min(m.scroll, len(body)):]
 	}
@@ -153,7 +154,7 @@ func (m *Model) clusterSummary() []line {
 				render.Age((time.Duration(n.GetUptimeMs()) * time.Millisecond).Truncate(time.Second))
 		}
 		if missing(n) {
-			s = bad
+			s = busy
 		}
 		rows = append(rows, []string{
 			cmp.Or(n.GetNodeId(), n.GetRaftId()), n.GetZone(), render.Member(n), heard, lag, uptime,
@@ -175,7 +176,7 @@ func (m *Model) masterList() []line {
 	}
 	rows, styles := [][]string{heads}, []style{head}
 	for i, r := range part {
-		s := []style{bad, bad, busy, bad, bad, busy, plain, plain}[r.rank]
+		s := []style{bad, busy, busy, busy, busy, busy, plain, plain}[r.rank]
 		name := "  " + truncate(r.name, max(8, m.width/3))
 		if m.scroll+i == at {
 			name, s = "> "+name[2:], marked
@@ -199,14 +200,18 @@ func (m *Model) masterList() []line {
 func (m *Model) bodyHeight() int {
 	used := 1 + len(m.footer())
 	if m.page == pageMasters {
-		used += len(m.topProblems()) + len(m.clusterSummary()) + 1 + len(m.lastEvents(m.height/5))
+		used += len(m.topProblems()) + len(m.clusterSummary()) + 1 + len(m.lastEvents())
 	}
 	return max(1, m.height-used)
 }
 
-// lastEvents returns a heading and the n newest events, oldest first. Blank lines stand in for
-// missing events.
-func (m *Model) lastEvents(n int) []line {
+// lastEvents returns a heading and the newest events, oldest first, in a fifth of the screen. Blank lines
+// stand in for missing events. A long problem takes precedence.
+func (m *Model) lastEvents() []line {
+	if len(m.topProblems()) > m.height/3+1 {
+		return nil
+	}
+	n := m.height / 5
 	out := []line{{head, " EVENTS"}}
 	for _, e := range m.events[max(0, len(m.events)-n):] {
 		out = append(out, line{plain, eventText(e)})

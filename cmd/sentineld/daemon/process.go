@@ -61,7 +61,9 @@ func (h processInfo) Config() doctor.Config {
 	}
 	st, _, loading := h.d.node.Local()
 	for _, s := range h.d.proxy.Status() {
-		p := doctor.Proxy{Master: s.Name, Port: s.Address(), ListenError: s.ListenError}
+		p := doctor.Proxy{
+			Master: s.Name, Port: s.Address(), ListenError: s.ListenError, Restricted: len(live.Proxy.Allow) > 0,
+		}
 		if loading == nil {
 			_, known := st.Master(s.Name)
 			p.Unknown = !known && !h.d.options.ProxiesAwaitMasters

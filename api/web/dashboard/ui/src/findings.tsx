@@ -6,13 +6,16 @@ import { count } from "./format"
 
 export const isProblem = (f: Finding) => f.severity === "SEVERITY_PROBLEM"
 
-export const colour = (of: Finding[]) => (of.some(f => isProblem(f) && !f.settling) ? "bad" : of.some(isProblem) ? "busy" : "good")
+const isUrgent = (f: Finding) => isProblem(f) || f.clients_failing
+
+/** Only failing clients are red. */
+export const colour = (of: Finding[]) => (of.some(f => f.clients_failing) ? "bad" : of.some(isProblem) ? "busy" : "good")
 
 /** Lists the problems, then the warnings in a collapsed section. If linked is set, each finding links to its master. */
 export function Findings({ of, linked = false }: { of: Finding[]; linked?: boolean }) {
-  const warnings = of.filter(f => !isProblem(f))
+  const warnings = of.filter(f => !isUrgent(f))
   return <>
-    <List of={of.filter(isProblem)} linked={linked} />
+    <List of={of.filter(isUrgent)} linked={linked} />
     {warnings.length > 0 && <details><summary>{count(warnings.length, "warning")}</summary><List of={warnings} linked={linked} /></details>}
   </>
 }
@@ -23,13 +26,21 @@ const few = 5
 function List({ of, linked }: { of: Finding[]; linked: boolean }) {
   const [all, setAll] = useState(false)
   return of.length === 0 ? null : <>
-    <ul class="findings">{(all ? of : of.slice(0, few)).map(f => <li>
-      <p><b>{f.text}</b>{linked && f.master && <> <a href={masterLink(f.master)}>View {f.master}</a></>}</p>
-      {f.effect && <p>{f.effect[0]!.toUpperCase() + f.effect.slice(1)}.</p>}
-      {f.settling && <p>The cluster is resolving this automatically.</p>}
-      {f.advice && <p>{f.settling ? "If it persists" : "Fix"}: {f.advice}</p>}
-      {f.commands.map(c => <pre>{c}</pre>)}
-    </li>)}</ul>
+    <ul class="findings">{(all ? of : of.slice(0, few)).map(f => <Entry f={f} linked={linked} />)}</ul>
     {of.length > few && !all && <button onClick={() => setAll(true)}>Show {of.length - few} more</button>}
   </>
+}
+
+/** Shows one finding. If clients are failing, the commands follow the first sentence of the advice. */
+function Entry({ f, linked }: { f: Finding; linked: boolean }) {
+  const fix = f.clients_failing && f.commands.length > 0 && f.brief_advice || f.advice
+  const details = f.advice.startsWith(fix + ". ") ? f.advice.slice(fix.length + 2) : f.advice
+  return <li class={f.clients_failing ? "failing" : ""}>
+    <p><b>{f.text}{f.clients_failing && f.effect && "; " + f.effect}</b>{linked && f.master && <> <a href={masterLink(f.master)}>View {f.master}</a></>}</p>
+    {f.effect && !f.clients_failing && <p>{f.effect[0]!.toUpperCase() + f.effect.slice(1)}.</p>}
+    {f.settling && <p>The cluster is resolving this automatically.</p>}
+    {fix && <p>{f.settling ? "If it persists" : "Fix"}: {fix}</p>}
+    {f.commands.map(c => <pre>{c}</pre>)}
+    {fix !== f.advice && <p class="dim">Details: {details}</p>}
+  </li>
 }

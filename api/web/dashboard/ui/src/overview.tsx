@@ -16,12 +16,12 @@ export function OverviewPage({ route }: { route: Route }) {
 /** Shows the node's health report: whether an operator must act, and on what. */
 function Verdict({ o }: { o: Overview }) {
   const v = o.status.verdict
-  const more = v.problems + v.warnings - v.findings.length
+  const { entries, more } = o.incidents
   return <section class={"verdict " + (live.lost ? "busy" : colour(v.findings))} aria-live="polite">
     <h1>{live.lost ? "Status unknown: this page is not connected" : v.headline}</h1>
     {live.lost && <p>Last known status: {v.headline}.</p>}
     {o.status.masters === 0 && <p>No masters are monitored yet. To add one, run <code>sentinelctl monitor NAME HOST PORT QUORUM</code></p>}
-    <Findings of={v.findings} linked />
+    <Findings of={entries} linked />
     {more > 0 && <p>Run <code>sentinelctl doctor</code> to see {count(more, "more finding")}.</p>}
   </section>
 }
@@ -32,11 +32,11 @@ function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {
     <ul class="nodes">{nodes.map(n => {
       const lost = isLost(n)
       const fault = n.damaged ? "damaged" : n.diverged ? "diverged" : ""
-      const [kind, state] = fault ? ["bad", fault]
-        : lost ? ["bad", n.heard === false ? "unreachable" : "no response"] : !led ? ["busy", "no leader"]
+      const [kind, state] = fault ? ["busy", fault]
+        : lost ? ["busy", n.heard === false ? "unreachable" : "no response"] : !led ? ["busy", "no leader"]
         : ["good", n.leader ? "leader" : n.voter ? "follower" : "observer"]
       const name = n.node_id || n.raft_id
-      return <li key={n.raft_id} class={lost || fault ? "bad" : ""}>
+      return <li key={n.raft_id} class={lost || fault ? "busy" : ""}>
         <b>{n.http && !n.self ? <a href={`${location.protocol}//${n.http.host.includes(":") ? `[${n.http.host}]` : n.http.host}:${n.http.port}/`}>{name}</a> : name}</b>
         <span class={"badge " + kind}>{state}</span>
         <small>{n.zone && <>zone {n.zone}<br /></>}{lost ? (n.last_contact_ms === null ? "" : `last contact ${span(n.last_contact_ms)} ago`)

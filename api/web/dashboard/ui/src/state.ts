@@ -8,17 +8,19 @@ const names: Record<string, string> = { master_down: "down", master_silent: "unr
 
 /** Returns a short description of a master's state, or otherwise of its worst problem. */
 export function stateOf(m: Row, p: Problem | undefined): State {
-  if (m.held !== null) return { rank: 0, text: "held", kind: "bad" }
-  if (m.moving !== null) return p?.code === "failover_stuck" ? { rank: 1, text: "failover stuck", kind: "bad" } : { rank: 2, text: "switching", kind: "busy" }
+  // Only failing clients are red.
+  const kind = p?.clients_failing ? "bad" : "busy"
+  if (m.held !== null) return { rank: 1, text: "held", kind }
+  if (m.moving !== null) return p?.code === "failover_stuck" ? { rank: 0, text: "failover stuck", kind } : { rank: 2, text: "switching", kind: "busy" }
   switch (m.status) {
-    case "odown": return { rank: 1, text: "down", kind: "bad" }
-    case "sdown": return { rank: 3, text: `${m.votes} of ${m.quorum} down votes`, kind: p && !p.settling ? "bad" : "busy" }
-    case "auth_rejected": return { rank: 4, text: "auth failed", kind: "bad" }
-    case "unknown": return { rank: 5, text: "never reached", kind: "bad" }
+    case "odown": return { rank: 0, text: "down", kind: "bad" }
+    case "sdown": return { rank: 3, text: `${m.votes} of ${m.quorum} down votes`, kind }
+    case "auth_rejected": return { rank: 4, text: "auth failed", kind }
+    case "unknown": return { rank: 5, text: "never reached", kind }
   }
   if (p) {
     const down = p.code === "master_down"
-    return { rank: down ? 1 : p.settling ? 7 : 6, text: names[p.code] ?? p.code.replaceAll("_", " "), kind: p.settling ? "busy" : "bad", down }
+    return { rank: down || p.clients_failing ? 0 : p.settling ? 7 : 6, text: names[p.code] ?? p.code.replaceAll("_", " "), kind, down }
   }
   if (m.paused !== null) return { rank: 8, text: "paused", kind: "busy" }
   if (m.down > 0) return { rank: 9, text: "replica down", kind: "busy" }

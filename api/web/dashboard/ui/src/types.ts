@@ -32,10 +32,10 @@ export interface Refusal { reason: string; error: string }
 
 export interface Pause { actor: string; reason: string; since: string | null; until: string | null }
 
-/** The worst problem of a master: problem in watch.go. */
-export interface Problem { code: string; settling: boolean }
+/** The worst problem of a master: problem in findings.go. */
+export interface Problem { code: string; settling: boolean; clients_failing: boolean }
 
-export interface Finding extends Problem { severity: string; master: string; text: string; effect: string; advice: string; commands: string[] }
+export interface Finding extends Problem { severity: string; master: string; text: string; effect: string; advice: string; brief_advice: string; commands: string[] }
 
 export interface Verdict { headline: string; findings: Finding[]; problems: number; warnings: number; need_operator: number }
 
@@ -74,6 +74,8 @@ export interface ClusterNode {
 export interface Overview {
   who: { user: string; may: string[]; login: boolean }
   status: Status
+  /** The findings, grouped by cause: incidentsJSON in findings.go. */
+  incidents: { entries: Finding[]; more: number }
   worst: Record<string, Problem>
   nodes: { nodes: ClusterNode[] }
   failovers: { failovers: Failover[] }
