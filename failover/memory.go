@@ -48,6 +48,7 @@ func rememberMaster(v observed.View) observed.Master {
 	mem.MinoritySince = observed.TrueSince(inMinority(v, v.Master.Address) && !v.Master.IsODown(),
 		mem.MinoritySince, v.Now)
 	mem.FailoverCommandSince = observed.TrueSince(runsFailoverCommand(v), mem.FailoverCommandSince, v.Now)
+	mem.VotedDownRivalSince = observed.TrueSince(hasVotedDownRival(v), mem.VotedDownRivalSince, v.Now)
 	mem.Absence = rememberAbsence(v, mem.Absence)
 	return mem
 }

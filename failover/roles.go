@@ -254,6 +254,12 @@ const restartedAsReplicaWait = time.Second
 // responds again to be withdrawn. Clients are sent to a replica during that time.
 const voteWithdrawalWait = 10 * time.Second
 
+// hasVotedDownRival reports whether the committed master is a replica, and another master responds to this node
+// although a quorum has voted it down.
+func hasVotedDownRival(v observed.View) bool {
+	return v.MasterIsReplica() && slices.ContainsFunc(lineage.OtherMasters(v), v.DownByQuorum)
+}
+
 // racedFailoverWait is how long the leader waits before it acts on a master that was demoted
 // manually during a failover, or within racedFailoverWindow of its end. That command was meant for
 // the previous roles. A new master is read at least every 2 s, so writes fail for less than 3 s.
@@ -291,7 +297,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return step
 	}
 	if slices.ContainsFunc(masters, v.DownByQuorum) && !m.Enforce &&
-		v.Now.Sub(v.Memory.Master.ReplicaSince) < voteWithdrawalWait {
+		v.Now.Sub(v.Memory.Master.VotedDownRivalSince) < voteWithdrawalWait {
 		return steps.Measure{
 			Instances: masters, Reason: "an instance responds again, so its down votes may soon be withdrawn",
 			For: v.ProbePeriod(),

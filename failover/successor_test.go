@@ -2,6 +2,7 @@ package failover_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -70,4 +71,34 @@ func TestAbandonedCandidateIsAdoptedAfterASafeRestart(t *testing.T) {
 	if got := is[steps.Adopt](t, s.next()).Address; got != f.To {
 		t.Errorf("got %s adopted; want %s", got, f.To)
 	}
+}
+
+// The target of a FAILOVER command can hang for minutes. When it takes over, the leader may read it before the down
+// votes are withdrawn.
+func TestTargetOfFailoverCommandIsAdoptedAfterALongHang(t *testing.T) {
+	wakeUp := func() *scene {
+		s := newScene(t, 2)
+		s.down(addr(2), "a", "b")
+		s.see(addr(1), func(o *detector.Observation) {
+			o.Info.Role, o.Info.FailoverState = raftfsm.RoleReplica, failoverInProgress
+			o.Info.MasterHost, o.Info.MasterPort = addr(2).Host, int(addr(2).Port)
+		})
+		s.fact(addr(1), raftfsm.RoleReplica, replID, "")
+		s.next()
+		s.pass(time.Minute)
+		s.promoted(addr(2), 1001)
+		s.see(addr(2), func(o *detector.Observation) { o.Down = false })
+		is[steps.Measure](t, s.next())
+		return s
+	}
+
+	s := wakeUp()
+	s.up(addr(2), "a", "b")
+	if got := is[steps.Adopt](t, s.next()).Address; got != addr(2) {
+		t.Errorf("got %s adopted; want %s", got, addr(2))
+	}
+
+	s = wakeUp()
+	s.pass(10 * time.Second) // The votes remain.
+	is[steps.Hold](t, s.next())
 }

@@ -60,6 +60,9 @@ type Master struct {
 	Absence       Absence
 	// FailoverCommandSince is when the master was first seen to run Redis's own FAILOVER command, or zero.
 	FailoverCommandSince time.Time
+	// VotedDownRivalSince is when, with the master reporting the replica role, another master was first seen to
+	// respond although a quorum has voted it down. It is zero if there is no such instance.
+	VotedDownRivalSince time.Time
 	// RunIDWithKeys is the run ID of the master's last process that was seen as a master with keys.
 	RunIDWithKeys string
 }
