@@ -38,10 +38,22 @@ func IsIntactMember(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 }
 
 // SyncAllowsAdoption reports whether the instance at a may be adopted as the master. In synchronous
-// mode, it must have every acknowledged write, unless an operator has chosen it.
+// mode, it must have every acknowledged write. An operator's choice is accepted too, unless a member has
+// writes that the instance is missing: the target of FAILOVER ... FORCE takes over however far it lags.
 func SyncAllowsAdoption(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
-	return v.Master.Sync == nil || HasAcknowledgedWrites(v, a, o.Info) || promotedByOperator(v, a)
+	return v.Master.Sync == nil || HasAcknowledgedWrites(v, a, o.Info) ||
+		promotedByOperator(v, a) && !isBehindAMember(v, o.Info)
+}
+
+// isBehindAMember reports whether a member of the in-sync set has writes beyond the point at which the
+// instance with the INFO promoted left the master's history.
+func isBehindAMember(v observed.View, promoted *detector.Info) bool {
+	return slices.ContainsFunc(v.Master.Sync.Members(), func(r raftfsm.SyncReplica) bool {
+		i, _ := v.Info(r.Addr)
+		return HasAcknowledgedWrites(v, r.Addr, i) && promoted.History().PromotedFrom(i.ReplID) &&
+			i.Offset >= promoted.SecondOffset
+	})
 }
 
 // SyncRejectsSuccessor reports whether the instance at a is the [PromotedSuccessor], and synchronous

@@ -163,7 +163,7 @@ var mutants = []mutant{
 	},
 	{
 		"a former master is adopted in synchronous mode, as if an operator had promoted it", "failover/lineage/sync.go",
-		"|| promotedByOperator(v, a)", "|| o.Start != nil && o.Start.Promoted",
+		"promotedByOperator(v, a) && !isBehindAMember(v, o.Info)", "o.Start != nil && o.Start.Promoted",
 	},
 	{
 		"a barrier counts acknowledgements instead of checking the replicas by name", "proxy/barrier.go",
