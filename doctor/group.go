@@ -291,7 +291,11 @@ func checkPermissions(rep *reporter, g Group, in Instance) {
 // reportSaveFailure reports a Redis instance that cannot save its data, and therefore rejects writes with
 // MISCONF. role is the role that it reports, and parked is true for a replica of the unused address.
 func reportSaveFailure(rep *reporter, a raftfsm.Addr, role raftfsm.Role, parked bool) {
-	f := rep.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)")
+	what := "cannot save its data and rejects writes (MISCONF)"
+	if parked {
+		what = "cannot save its data"
+	}
+	f := rep.addForInstance(a, "saving_fails", "%s", what)
 	switch {
 	case a == rep.master.Address:
 	case role == raftfsm.RoleMaster:
