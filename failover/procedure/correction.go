@@ -41,18 +41,19 @@ type retryCorrection struct{ steps.Rest }
 // recordCorrection completes the command c, and commits that the instance at address a was
 // reconfigured. If that fails, the commit is retried later. Further corrections of the instance are
 // not recorded until it is seen to replicate from the master, it restarts, or the master changes.
+// A demotion that drops writes is always recorded.
 func (x *execution) recordCorrection(
 	ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, o repointResult, c *raftlogv1.Correct,
 ) {
+	if o.reverted && x.cluster.State().FeatureLevel() >= raftfsm.RevertedPromotionLevel {
+		c.RevertedBytes = new(max(0, o.infoBefore.Offset-o.infoBefore.SecondOffset+1))
+	}
 	this := repointing{runID: o.infoBefore.RunID, master: m.Address}
-	if x.group.corrected[a] == this {
+	if x.group.corrected[a] == this && c.GetRevertedBytes() == 0 {
 		return
 	}
 	x.group.corrected[a] = this
 	c.Master, c.Generation, c.Instance = x.group.name, m.Generation, a.Proto()
-	if o.reverted && x.cluster.State().FeatureLevel() >= raftfsm.RevertedPromotionLevel {
-		c.RevertedBytes = new(max(0, o.infoBefore.Offset-o.infoBefore.SecondOffset+1))
-	}
 	x.commitCorrection(ctx, correction{command: c, baseIndex: x.cluster.State().Index()})
 }
 
