@@ -44,7 +44,7 @@ func group(t *testing.T, v *sentinelv1.Verdict) []Entry {
 
 func TestSameFindingOfManyMastersIsOneEntry(t *testing.T) {
 	for masters, want := range map[int]string{
-		3:    "maxmemory_smaller of m0; the same applies to 2 other masters: m1, m2",
+		3:    "maxmemory_smaller of m0; 2 other masters have a similar finding: m1, m2",
 		40:   "m37, m38, m39",
 		9000: "m41, m42 and 8957 more",
 	} {

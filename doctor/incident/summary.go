@@ -125,7 +125,7 @@ func summarizeSimilar(findings []*sentinelv1.Finding, omitted map[string]uint32)
 	if omitted[s.GetCode()] > 0 {
 		count = "at least " + count
 	}
-	suffix := "; the same applies to " + count + ": " + joinNames(others)
+	suffix := "; " + count + " have a similar finding: " + joinNames(others)
 	s.What, s.Text = s.GetWhat()+suffix, s.GetText()+suffix
 	if FailsClients(s) {
 		s.BriefAdvice = cmp.Or(s.GetBriefAdvice(), s.GetAdvice())

@@ -81,7 +81,7 @@ func TestUnreachableZoneIsOneIncident(t *testing.T) {
 	}
 	s.waitIncident("Clients of queue0 are failing; 1 incident needs attention",
 		"zone east is unreachable, with 4 instances; 1 master is down, 2 masters were failed over",
-		"for master queue0")
+		"sentinelctl explain queue0")
 }
 
 func TestPacketLossIsNotReportedAsFirewall(t *testing.T) {
@@ -165,9 +165,9 @@ func TestSameWrongSettingIsOneEntry(t *testing.T) {
 	for _, s := range groups {
 		l.must(s.Servers[1].Client.ConfigSet(t.Context(), "maxmemory", "50mb").Err())
 	}
-	groups[0].waitFirstScreen("doctor", "the same applies to 3 other masters: cache1, cache2, cache3")
+	groups[0].waitFirstScreen("doctor", "3 other masters have a similar finding: cache1, cache2, cache3")
 	groups[0].waitIncident("1 incident needs attention", "has maxmemory 50.0 MiB",
-		"the same applies to 3 other masters: cache1, cache2, cache3")
+		"3 other masters have a similar finding: cache1, cache2, cache3")
 }
 
 func TestRevertedPromotionIsReportedWithItsLoss(t *testing.T) {
