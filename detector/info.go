@@ -195,6 +195,10 @@ func (i *Info) setField(name, value []byte) {
 		i.Uptime = max(0, parseSeconds(value, 0))
 	case "used_memory_dataset":
 		i.Size = parseNumber(value, 0)
+	case "used_memory":
+		i.UsedMemory = parseNumber(value, 0)
+	case "maxmemory":
+		i.MaxMemory = parseNumber(value, 0)
 	case "expired_keys":
 		i.Expired = parseNumber(value, 0)
 	case "number_of_libraries":

@@ -230,8 +230,8 @@ type Info struct {
 	Clients       Clients
 	// LimitsWrites is true if the instance, as a master, rejects writes while it has fewer than
 	// min-replicas-to-write replicas in sync. GoodReplicas is then the number of such replicas.
-	LimitsWrites bool
 	GoodReplicas int
+	LimitsWrites bool
 	// Saving is true during a background RDB save. Rewriting is true if an AOF rewrite is running
 	// or scheduled.
 	Saving    bool
@@ -243,14 +243,14 @@ type Info struct {
 	// whole dataset.
 	AOF         bool
 	AOFComplete bool
+	// Untouched is true if this reading alone shows that the process has received no write since it
+	// started. See [Observation.Untouched].
+	Untouched bool
 	// AOFSize is the size of a complete AOF in bytes, and otherwise 0. It only shrinks in a rewrite.
 	AOFSize int64
 	// AOFBaseSize is the part of AOFSize that the last rewrite has written. It is 0 before Redis 7.0, which does
 	// not remember that after a restart.
 	AOFBaseSize int64
-	// Untouched is true if this reading alone shows that the process has received no write since it
-	// started. See [Observation.Untouched].
-	Untouched bool
 	// Changes equals Written, without any expiries, if Untouched may be inconclusive, and is 0 otherwise.
 	// Untouched is conclusive without an AOF, and before Redis 7.0 if no keys expire.
 	Changes int64
@@ -284,6 +284,9 @@ type Info struct {
 	// Size is the approximate memory use of the data in bytes, or 0 if it was not read. StatisticsSize
 	// has been subtracted from it, and is 0 if the section commandstats was not read.
 	Size, StatisticsSize int64
+	// UsedMemory is used_memory, or 0 if the section memory was not read. MaxMemory is maxmemory, and is read
+	// together with it. Both are only displayed.
+	UsedMemory, MaxMemory int64
 	// Libraries counts the function libraries. It is read together with Size.
 	Libraries int64
 

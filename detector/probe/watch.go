@@ -39,6 +39,8 @@ type watch struct {
 	loop            watchdog.Loop // loop rests during waits for a timer or the network.
 	tried           atomic.Bool   // tried is set once a connection attempt has finished.
 	redialRequested atomic.Bool   // Set while a refresh is waiting for a connection.
+	// memoryReadingsLeft counts the coming INFO readings that include the memory: see [Fleet.ReadMemory].
+	memoryReadingsLeft atomic.Int32
 
 	mu            sync.Mutex
 	plan          *plan
@@ -275,6 +277,9 @@ func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detecto
 	if kind == detector.ProbePing {
 		r.class, r.err = ping(ctx)
 		return r
+	}
+	if !late {
+		conn.RequestMemoryInfo(w.takeMemoryReading())
 	}
 	r.info, r.err = info(ctx)
 	switch refusal, refused := errors.AsType[redisconn.ReplyError](r.err); {

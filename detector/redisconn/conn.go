@@ -46,6 +46,8 @@ type Conn struct {
 	pendingReplies int
 	// multiSectionInfo is true if the instance accepts several sections in one INFO command.
 	multiSectionInfo bool
+	// memoryRequested is the value of [Conn.RequestMemoryInfo].
+	memoryRequested bool
 	// skipMemoryInfo is true if the next INFO omits the memory section, and skipStatistics if it omits
 	// the section commandstats.
 	skipMemoryInfo, skipStatistics bool

@@ -56,6 +56,10 @@ const fewKeys = 1000
 // the memory section is requested.
 func (c *Conn) nextInfoCommands() [][]string {
 	switch {
+	case c.multiSectionInfo && c.skipMemoryInfo && c.memoryRequested:
+		return infoCommandWithMemory
+	case c.skipMemoryInfo && c.memoryRequested:
+		return infoCommandsWithMemory
 	case c.multiSectionInfo && c.skipMemoryInfo:
 		return infoCommand
 	case c.multiSectionInfo && c.skipStatistics:
@@ -69,6 +73,10 @@ func (c *Conn) nextInfoCommands() [][]string {
 	}
 	return infoCommandsWithStatistics
 }
+
+// RequestMemoryInfo sets whether every reading has [detector.Info.UsedMemory] and its limit. No other field is
+// affected. It must not be called between [Conn.Info] and [Conn.InfoLate].
+func (c *Conn) RequestMemoryInfo(on bool) { c.memoryRequested = on }
 
 // Info reads and parses INFO. If the instance rejects the command, the error is a [ReplyError].
 func (c *Conn) Info(ctx context.Context) (*detector.Info, error) {
@@ -125,6 +133,10 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 		return nil, c.wrapError(infoCommands[0], err)
 	}
 	info.Text = detector.KeepText(text)
+	if c.skipMemoryInfo && c.memoryRequested {
+		// Failover decisions use these fields, and must not depend on whether an operator lists the instances.
+		info.Size, info.Libraries = 0, 0
+	}
 	c.multiSectionInfo = detector.IsRedis7OrLater(info.Version)
 	c.skipMemoryInfo = !info.Loading && info.Role != raftfsm.RoleReplica && (info.Keys <= 0 || info.Keys > fewKeys)
 	used := info.Size + info.StatisticsSize
