@@ -47,7 +47,7 @@ var allowed = map[string][]string{
 		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/rolling", "cmd/sentinelctl/rotate",
 		"cmd/sentinelctl/session", "cmd/sentinelctl/top", "config", "config/files", "config/options", "doctor",
 		"internal/acl", "internal/certs", "internal/podsecret", "internal/terminal", "internal/version",
-		"proto/sentinel/v1", "raftfsm",
+		"api/inventory", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/data": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll", "config",
@@ -102,7 +102,7 @@ var allowed = map[string][]string{
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/replay", "internal/certs",
 		"internal/terminal", "proto/sentinel/v1",
 	},
-	"cmd/sentinelctl/render": {"api/client", "doctor/incident", "proto/sentinel/v1", "raftfsm"},
+	"cmd/sentinelctl/render": {"api/client", "api/inventory", "doctor/incident", "proto/sentinel/v1", "raftfsm"},
 	"cmd/sentinelctl/replay": {"internal/lostwrites"},
 	"cmd/sentinelctl/roll":   {"cmd/sentinelctl/promotion", "internal/release", "proto/sentinel/v1"},
 	"cmd/sentinelctl/rolling": {
@@ -117,7 +117,7 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentinelctl/session": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/render", "internal/certs",
-		"proto/sentinel/v1",
+		"api/inventory", "proto/sentinel/v1",
 	},
 	"cmd/sentinelctl/top": {"api/client", "cmd/sentinelctl/render", "doctor/incident", "proto/sentinel/v1"},
 
@@ -167,7 +167,7 @@ var allowed = map[string][]string{
 		"api/access", "api/apierror", "api/change", "api/drain", "api/maintenance", "api/message", "api/policy",
 		"api/preflight", "api/request", "api/status", "api/zones", "config/options", "detector", "doctor", "failover",
 		"failover/candidates", "failover/lineage", "failover/observed", "internal/acl", "proto/raftlog/v1",
-		"proto/sentinel/v1", "proxy", "raftfsm",
+		"api/inventory", "proto/sentinel/v1", "proxy", "raftfsm",
 	},
 	"api/access":         {"internal/acl"},
 	"api/apierror":       {"proto/sentinel/v1"},
@@ -180,8 +180,11 @@ var allowed = map[string][]string{
 	},
 	"api/drain": {
 		"api/apierror", "api/change", "api/maintenance", "api/message", "api/policy", "api/request", "api/zones",
-		"detector", "doctor", "failover/candidates", "proto/raftlog/v1", "proto/sentinel/v1", "raftfsm",
+		"api/hostmatch", "detector", "doctor", "failover/candidates", "proto/raftlog/v1", "proto/sentinel/v1",
+		"raftfsm",
 	},
+	"api/hostmatch": {"api/apierror", "raftfsm"},
+	"api/inventory": {"api/apierror", "api/hostmatch", "detector", "internal/release", "proto/sentinel/v1"},
 	"api/maintenance": {
 		"api/apierror", "api/change", "api/policy", "api/request", "failover/candidates", "proto/raftlog/v1",
 		"proto/sentinel/v1", "raftfsm",

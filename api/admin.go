@@ -45,6 +45,8 @@ type adminService struct {
 	users           *userManager
 	proxyChecker    *proxyChecker
 	standalone      *standaloneProxies
+	// readMemory is [Options.ReadMemory].
+	readMemory func(context.Context, []raftfsm.Addr)
 	// examiner is nil unless [Server.SetExaminer] was called.
 	examiner Examiner
 }

@@ -58,6 +58,7 @@ var requiredCommands = map[string]string{
 	sentinelv1.AdminService_ListUsers_FullMethodName:         "acl|list",
 	sentinelv1.AdminService_SetUser_FullMethodName:           "acl|setuser",
 	sentinelv1.AdminService_RemoveUser_FullMethodName:        "acl|deluser",
+	sentinelv1.AdminService_ListInstances_FullMethodName:     "sentinel|masters",
 	sentinelv1.AdminService_ListProxies_FullMethodName:       "sentinel|masters",
 	sentinelv1.AdminService_AddProxy_FullMethodName:          "sentinel|config",
 	sentinelv1.AdminService_RemoveProxy_FullMethodName:       "sentinel|config",

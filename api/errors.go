@@ -18,10 +18,7 @@ import (
 // ShortenReason cuts a text to the maximum length of a reason.
 func ShortenReason(s string) string { return text.Shorten(s, request.MaxReason) }
 
-func masterNotFound(name string) *apierror.Error {
-	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s",
-		apierror.Echo(name))
-}
+func masterNotFound(name string) *apierror.Error { return apierror.MasterNotFound(name) }
 
 // refusalCodes maps the refusal codes of the state machine to gRPC codes and API reasons.
 var refusalCodes = map[raftfsm.Code]struct {

@@ -47,6 +47,8 @@ type Options struct {
 	// connect to Redis are skipped.
 	Fleet     Fleet
 	Inspector preflight.Inspector
+	// ReadMemory adds the memory use to the Fleet's observations of the instances. It may be nil.
+	ReadMemory func(context.Context, []raftfsm.Addr)
 
 	// Classify classifies an error that Node returned.
 	Classify func(error) Failure
@@ -171,8 +173,8 @@ func New(o Options) (*Server, error) {
 		standalone: standalone,
 		checker:    checker, errs: errs, reader: s.reader, committer: commits,
 		watchLoop: s.watchLoop, starter: s.starter, maintenance: maintenances, users: s.users,
-		proxyChecker: ports,
-		hostDrains:   &drain.Hosts{Steps: steps, LookupHost: net.DefaultResolver.LookupHost, Log: o.Log},
+		proxyChecker: ports, readMemory: o.ReadMemory,
+		hostDrains: &drain.Hosts{Steps: steps, LookupHost: net.DefaultResolver.LookupHost, Log: o.Log},
 	}
 	s.zones = &zoneService{
 		reader: s.reader, committer: commits,

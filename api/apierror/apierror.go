@@ -77,6 +77,11 @@ func Invalid(format string, args ...any) *Error {
 	return New(codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, format, args...)
 }
 
+// MasterNotFound returns the error for an unknown master.
+func MasterNotFound(name string) *Error {
+	return New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "no master named %s", Echo(name))
+}
+
 // MaxEcho limits how many bytes of a caller's input an error message repeats.
 const MaxEcho = 128
 

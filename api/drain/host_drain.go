@@ -3,11 +3,11 @@ package drain
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/hostmatch"
 	"github.com/raftsentinel/raftsentinel/api/maintenance"
 	"github.com/raftsentinel/raftsentinel/api/message"
 	"github.com/raftsentinel/raftsentinel/api/request"
@@ -18,9 +18,6 @@ import (
 // maxDrainRequestID limits the request ID of a drain, in bytes. It leaves room for the name of a
 // master in the operation IDs that are derived from the request ID.
 const maxDrainRequestID = 64
-
-// resolveTimeout limits the DNS lookup of a host name.
-const resolveTimeout = time.Second
 
 // Hosts drains and undrains hosts.
 type Hosts struct {
@@ -111,31 +108,20 @@ func noInstancesOnHost(name string) *apierror.Error {
 		"no monitored master has an instance on %s; nothing was changed", apierror.Echo(name))
 }
 
-// resolveHost returns the current state, and the host with the given name and the IP addresses that
-// the name resolves to. A failed lookup is not an error, because instances can still match by name.
+// resolveHost returns the current state, and the host with the given name.
 func (h *Hosts) resolveHost(ctx context.Context, name string) (*raftfsm.State, Host, error) {
-	if _, err := raftfsm.NewAddr(name, 1); err != nil {
-		return nil, nil,
-			apierror.Invalid("host: %s: expected an IP address or a host name, without a port", apierror.Echo(name))
-	}
 	ctx, cancel := request.WithDeadline(ctx)
 	defer cancel()
-	st, err := h.Steps.Read(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	on := Host{}
-	on.Add(name)
-	if a := (raftfsm.Addr{Host: name, Port: 1}); a.IsHostname() {
-		ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-		defer cancel()
+	on, err := hostmatch.Resolve(ctx, name, func(ctx context.Context, name string) ([]string, error) {
 		found, err := h.LookupHost(ctx, name)
 		if err != nil {
 			h.Log.Debug("failed to resolve host", "host", name, "error", err)
 		}
-		for _, ip := range found {
-			on.Add(ip)
-		}
+		return found, err
+	})
+	if err != nil {
+		return nil, nil, err
 	}
-	return st, on, nil
+	st, err := h.Steps.Read(ctx)
+	return st, Host(on), err
 }

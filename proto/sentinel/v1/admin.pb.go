@@ -4662,7 +4662,7 @@ var File_proto_sentinel_v1_admin_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/sentinel/v1/admin.proto\x12\vsentinel.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\x1a\x1eproto/sentinel/v1/master.proto\"\xc7\x03\n" +
+	"\x1dproto/sentinel/v1/admin.proto\x12\vsentinel.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\x1a!proto/sentinel/v1/instances.proto\x1a\x1eproto/sentinel/v1/master.proto\"\xc7\x03\n" +
 	"\x14MonitorMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\aaddress\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x124\n" +
@@ -5065,7 +5065,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xe3\x12\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xbb\x13\n" +
 	"\fAdminService\x12V\n" +
 	"\rMonitorMaster\x12!.sentinel.v1.MonitorMasterRequest\x1a\".sentinel.v1.MonitorMasterResponse\x12S\n" +
 	"\fUpdateMaster\x12 .sentinel.v1.UpdateMasterRequest\x1a!.sentinel.v1.UpdateMasterResponse\x12S\n" +
@@ -5092,7 +5092,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\tListUsers\x12\x1d.sentinel.v1.ListUsersRequest\x1a\x1e.sentinel.v1.ListUsersResponse\x12D\n" +
 	"\aSetUser\x12\x1b.sentinel.v1.SetUserRequest\x1a\x1c.sentinel.v1.SetUserResponse\x12M\n" +
 	"\n" +
-	"RemoveUser\x12\x1e.sentinel.v1.RemoveUserRequest\x1a\x1f.sentinel.v1.RemoveUserResponse\x12P\n" +
+	"RemoveUser\x12\x1e.sentinel.v1.RemoveUserRequest\x1a\x1f.sentinel.v1.RemoveUserResponse\x12V\n" +
+	"\rListInstances\x12!.sentinel.v1.ListInstancesRequest\x1a\".sentinel.v1.ListInstancesResponse\x12P\n" +
 	"\vListProxies\x12\x1f.sentinel.v1.ListProxiesRequest\x1a .sentinel.v1.ListProxiesResponse\x12G\n" +
 	"\bAddProxy\x12\x1c.sentinel.v1.AddProxyRequest\x1a\x1d.sentinel.v1.AddProxyResponse\x12P\n" +
 	"\vRemoveProxy\x12\x1f.sentinel.v1.RemoveProxyRequest\x1a .sentinel.v1.RemoveProxyResponseBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
@@ -5184,6 +5185,8 @@ var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(LossKind)(0),                     // 70: sentinel.v1.LossKind
 	(*SyncSet)(nil),                   // 71: sentinel.v1.SyncSet
 	(*StandaloneProxy)(nil),           // 72: sentinel.v1.StandaloneProxy
+	(*ListInstancesRequest)(nil),      // 73: sentinel.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 74: sentinel.v1.ListInstancesResponse
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	61, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
@@ -5268,39 +5271,41 @@ var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	48, // 79: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
 	50, // 80: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
 	52, // 81: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	55, // 82: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	57, // 83: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	59, // 84: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 85: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 86: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 87: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 88: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 89: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	11, // 90: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	13, // 91: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	15, // 92: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	17, // 93: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	19, // 94: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	21, // 95: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
-	23, // 96: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	25, // 97: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	27, // 98: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	29, // 99: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	31, // 100: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	36, // 101: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	33, // 102: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	39, // 103: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	41, // 104: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	44, // 105: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	46, // 106: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	49, // 107: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	51, // 108: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	53, // 109: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	56, // 110: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	58, // 111: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	60, // 112: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	85, // [85:113] is the sub-list for method output_type
-	57, // [57:85] is the sub-list for method input_type
+	73, // 82: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
+	55, // 83: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	57, // 84: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	59, // 85: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 86: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 87: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 88: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 89: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 90: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	11, // 91: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	13, // 92: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	15, // 93: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	17, // 94: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	19, // 95: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	21, // 96: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	23, // 97: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	25, // 98: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	27, // 99: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	29, // 100: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	31, // 101: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	36, // 102: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	33, // 103: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	39, // 104: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	41, // 105: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	44, // 106: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	46, // 107: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	49, // 108: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	51, // 109: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	53, // 110: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	74, // 111: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
+	56, // 112: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	58, // 113: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	60, // 114: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	86, // [86:115] is the sub-list for method output_type
+	57, // [57:86] is the sub-list for method input_type
 	57, // [57:57] is the sub-list for extension type_name
 	57, // [57:57] is the sub-list for extension extendee
 	0,  // [0:57] is the sub-list for field type_name
@@ -5313,6 +5318,7 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	}
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
+	file_proto_sentinel_v1_instances_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
 	file_proto_sentinel_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}

@@ -44,6 +44,7 @@ const (
 	AdminService_ListUsers_FullMethodName         = "/sentinel.v1.AdminService/ListUsers"
 	AdminService_SetUser_FullMethodName           = "/sentinel.v1.AdminService/SetUser"
 	AdminService_RemoveUser_FullMethodName        = "/sentinel.v1.AdminService/RemoveUser"
+	AdminService_ListInstances_FullMethodName     = "/sentinel.v1.AdminService/ListInstances"
 	AdminService_ListProxies_FullMethodName       = "/sentinel.v1.AdminService/ListProxies"
 	AdminService_AddProxy_FullMethodName          = "/sentinel.v1.AdminService/AddProxy"
 	AdminService_RemoveProxy_FullMethodName       = "/sentinel.v1.AdminService/RemoveProxy"
@@ -115,6 +116,9 @@ type AdminServiceClient interface {
 	SetUser(ctx context.Context, in *SetUserRequest, opts ...grpc.CallOption) (*SetUserResponse, error)
 	// RemoveUser removes a user from all nodes. The default user cannot be removed.
 	RemoveUser(ctx context.Context, in *RemoveUserRequest, opts ...grpc.CallOption) (*RemoveUserResponse, error)
+	// ListInstances lists the Redis instances with their state and load, as the queried node sees them. Nodes older than
+	// v0.16.0 return UNIMPLEMENTED.
+	ListInstances(ctx context.Context, in *ListInstancesRequest, opts ...grpc.CallOption) (*ListInstancesResponse, error)
 	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
 	// replicas.
 	ListProxies(ctx context.Context, in *ListProxiesRequest, opts ...grpc.CallOption) (*ListProxiesResponse, error)
@@ -409,6 +413,16 @@ func (c *adminServiceClient) RemoveUser(ctx context.Context, in *RemoveUserReque
 	return out, nil
 }
 
+func (c *adminServiceClient) ListInstances(ctx context.Context, in *ListInstancesRequest, opts ...grpc.CallOption) (*ListInstancesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListInstancesResponse)
+	err := c.cc.Invoke(ctx, AdminService_ListInstances_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) ListProxies(ctx context.Context, in *ListProxiesRequest, opts ...grpc.CallOption) (*ListProxiesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListProxiesResponse)
@@ -505,6 +519,9 @@ type AdminServiceServer interface {
 	SetUser(context.Context, *SetUserRequest) (*SetUserResponse, error)
 	// RemoveUser removes a user from all nodes. The default user cannot be removed.
 	RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error)
+	// ListInstances lists the Redis instances with their state and load, as the queried node sees them. Nodes older than
+	// v0.16.0 return UNIMPLEMENTED.
+	ListInstances(context.Context, *ListInstancesRequest) (*ListInstancesResponse, error)
 	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
 	// replicas.
 	ListProxies(context.Context, *ListProxiesRequest) (*ListProxiesResponse, error)
@@ -596,6 +613,9 @@ func (UnimplementedAdminServiceServer) SetUser(context.Context, *SetUserRequest)
 }
 func (UnimplementedAdminServiceServer) RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveUser not implemented")
+}
+func (UnimplementedAdminServiceServer) ListInstances(context.Context, *ListInstancesRequest) (*ListInstancesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListInstances not implemented")
 }
 func (UnimplementedAdminServiceServer) ListProxies(context.Context, *ListProxiesRequest) (*ListProxiesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListProxies not implemented")
@@ -1056,6 +1076,24 @@ func _AdminService_RemoveUser_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AdminService_ListInstances_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListInstancesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).ListInstances(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_ListInstances_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).ListInstances(ctx, req.(*ListInstancesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AdminService_ListProxies_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListProxiesRequest)
 	if err := dec(in); err != nil {
@@ -1204,6 +1242,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveUser",
 			Handler:    _AdminService_RemoveUser_Handler,
+		},
+		{
+			MethodName: "ListInstances",
+			Handler:    _AdminService_ListInstances_Handler,
 		},
 		{
 			MethodName: "ListProxies",
