@@ -85,8 +85,8 @@ func (a *app) newRootCommand() *cobra.Command {
 	addGroup(root, "status", "Status and diagnostics",
 		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), diffCmd(a), debugCmd(a))
 	addGroup(root, "masters", "Masters and replicas",
-		mastersCmd(a), masterCmd(a), replicasCmd(a), monitorCmd(a), setCmd(a), removeCmd(a), forgetCmd(a),
-		applyCmd(a), importCmd(a))
+		mastersCmd(a), masterCmd(a), replicasCmd(a), instancesCmd(a), monitorCmd(a), setCmd(a), removeCmd(a),
+		forgetCmd(a), applyCmd(a), importCmd(a))
 	addGroup(root, "failover", "Failover and switchover",
 		switchoverCmd(a), failoverCmd(a), explainCmd(a), drillCmd(a), historyCmd(a), failbackCmd(a))
 	addGroup(root, "maintenance", "Maintenance",

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/api/inventory"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -179,30 +180,7 @@ func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instanc
 // InstanceStatus returns the status of a Redis instance as the queried node sees it, in one word
 // such as "ok", "sdown" or "quarantined". It returns "?" if the node has no observation, unless the
 // instance is quarantined.
-func InstanceStatus(in *sentinelv1.Instance) string {
-	o := in.GetObservation()
-	switch {
-	case in.GetQuarantine() != nil && !o.GetDown():
-		return "quarantined"
-	case o == nil:
-		return "?"
-	case o.GetTlsError() != "":
-		return "tls-rejected"
-	case o.GetAuthRejected():
-		return "auth-rejected"
-	case o.GetDown():
-		return "sdown"
-	case !o.GetConnected():
-		return "disconnected"
-	case o.GetLoading():
-		return "loading"
-	case in.GetUnconfirmed():
-		return "unconfirmed"
-	case in.GetDetached():
-		return "detached"
-	}
-	return "ok"
-}
+func InstanceStatus(in *sentinelv1.Instance) string { return cmp.Or(inventory.Status(in), "?") }
 
 // Link returns the state of a replica's replication link: "up", "never up", or "down" with a
 // duration. It returns "" for a master or if o is nil.
