@@ -94,6 +94,37 @@ const scenarios = {
     await see("replica in zone east")
   },
 
+  async instances() {
+    const streams = []
+    page.on("request", r => { if (r.url().includes("/dashboard/watch")) streams.push(r.url()) })
+    await page.goto(url)
+    await see("1 master", { exact: true })
+    assert.doesNotMatch(streams.join(), /instances/, "the front page must not request the instances")
+    await page.getByRole("link", { name: "Instances" }).click()
+    const host = page.locator(".instances .host", { hasText: "127.0.0.2" })
+    const row = page.locator(".instances .host:has-text('127.0.0.2') + .row")
+    await host.getByText("0 masters, 1 replica").waitFor()
+    await row.filter({ hasText: /ok.*\/ 64M.*(Redis|Valkey) \d/ }).waitFor()
+
+    await lab("kill")
+    await host.getByText("1 of 1 failing").waitFor()
+    assert.doesNotMatch(await row.innerText(), /64M|Redis|Valkey/, "a dead instance shows stale values")
+    await look("instances")
+    await page.getByRole("combobox").selectOption("attention")
+    await see("1 of 4 instances")
+    await page.reload()
+    await see("1 of 4 instances")
+    await lab("start")
+    await see("No instances match")
+
+    await page.getByRole("combobox").selectOption("")
+    await page.getByRole("searchbox").fill("127.0.0.1")
+    await see("3 of 4 instances")
+    await page.locator(".instances .name a").first().click()
+    await page.locator(".tree").waitFor()
+    assert.doesNotMatch(streams.at(-1), /instances/, "the instances are still requested")
+  },
+
   async reading() {
     await page.goto(url)
     await see("No problems found")
@@ -509,6 +540,13 @@ const scenarios = {
     await see("and 2 more are failing")
     await look("many")
     await costs("a search", i => page.getByRole("searchbox").fill("master-0777" + i), () => see("1 of 10,000 masters"))
+
+    await page.getByRole("link", { name: "Instances" }).click()
+    await see("20,000 instances", { exact: true })
+    await costs("a scroll of the instances", i => page.evaluate(part => scrollTo(0, document.body.scrollHeight * part), [0.1, 0.5, 0.97, 0.3, 0][i]), async () => {
+      assert.ok(await page.locator(".rows .row").count() < 100, "invisible rows are rendered")
+    })
+    await costs("a search of the instances", i => page.getByRole("searchbox").fill("master-0777" + i), () => see("2 of 20,000 instances"))
   },
 }
 

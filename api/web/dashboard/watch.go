@@ -151,6 +151,9 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 		// This is a separate part, because it waits for unresponsive instances.
 		part(func() error { return w.poll(ctx, "explain", w.wakeExplain, w.explain) })
 	}
+	if r.FormValue("instances") != "" {
+		part(func() error { return w.streamInstances(ctx) })
+	}
 	parts.Wait()
 	if r.Context().Err() == nil {
 		_ = w.send("refused", errorJSON(w.withPendingRepair(ctx, context.Cause(ctx))))

@@ -1,5 +1,6 @@
 // The live state: one connection for server-sent events, the data received over it, and the
 // callback that redraws the page.
+import { forgetInstances, takeInstances, type InstancesUpdate } from "./inventory"
 import { stateOf, type State } from "./state"
 import type { Detail, Explanation, Masters, Overview, Problem, Refusal, Row } from "./types"
 
@@ -35,6 +36,7 @@ let source: EventSource | undefined
 let heard = Date.now()
 let place = { cluster: "", revision: 0 }
 let master = ""
+let instances = false
 let timer = 0
 let drawn = false
 let draw = () => {}
@@ -49,12 +51,18 @@ function changed() {
   setTimeout(now, 200) // a background tab gets no animation frames, but its title must be updated
 }
 
-/** Connects to receive the list and the named master. The node does not resend known masters. */
-export function connect(name = master) {
+/**
+ * Connects to receive the list, the named master and, if requested, all instances. The node does not
+ * resend known masters.
+ */
+export function connect(name = master, withInstances = instances) {
   if (name !== master) { live.detail = null; live.explanation = null; live.missing = null }
   master = name
+  instances = withInstances
+  if (!instances) forgetInstances()
   source?.close()
   const query = new URLSearchParams({ master })
+  if (instances) query.set("instances", "1")
   if (live.synced) { query.set("cluster", place.cluster); query.set("after", String(place.revision)) }
   const s = source = new EventSource("/dashboard/watch?" + query)
   const on = <T>(event: string, take: (data: T) => void) => s.addEventListener(event, e => {
@@ -66,6 +74,7 @@ export function connect(name = master) {
   on<Masters>("masters", take)
   on<Overview>("overview", look)
   on<Detail>("master", d => { live.detail = d; live.missing = null })
+  on<InstancesUpdate>("instances", takeInstances)
   on<Explanation>("explain", x => { live.explanation = x })
   on<Refusal>("missing", r => { live.missing = r; live.detail = null })
   on<Refusal>("refused", r => {

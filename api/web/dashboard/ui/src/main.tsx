@@ -1,5 +1,6 @@
 import { render } from "preact"
 import { useEffect } from "preact/hooks"
+import { InstancesPage } from "./instances"
 import { connect, live, onChange, send } from "./live"
 import { Login } from "./login"
 import { OverviewPage } from "./overview"
@@ -12,12 +13,13 @@ let shown = route()
 function App() {
   const o = live.overview
   useEffect(() => {
-    const where = shown.master || (o?.status.cluster_name ?? "")
+    const where = shown.master || (shown.instances ? "Instances" : o?.status.cluster_name ?? "")
     document.title = (live.lost ? "? " : "") + (o?.status.verdict.need_operator ? "! " : "") + (where ? where + " – " : "") + "sentineld"
   })
   return <>
     <header>
       <a class="brand" href="#/">sentineld</a>
+      <a href="#/instances" aria-current={shown.instances ? "page" : undefined}>Instances</a>
       {o && <span class="dim">{o.status.cluster_name && `cluster ${o.status.cluster_name}, `}as seen by node {o.status.node_id}</span>}
       <span class="push" />
       {o?.who.user && !live.refused ? <button onClick={logout}>Log out {o.who.user}</button> : o?.who.login && !live.refused && <button onClick={login}>Log in</button>}
@@ -26,7 +28,7 @@ function App() {
     <main>
       {live.refused || asked ? <Login why={live.refused} done={() => { asked = false; live.refused = null; connect() }} leave={live.refused ? undefined : () => { asked = false; draw() }} />
         : !o && !live.synced ? <p class="dim" role="status">Loading…</p>
-          : shown.master ? <MasterPage name={shown.master} /> : <OverviewPage route={shown} />}
+          : shown.master ? <MasterPage name={shown.master} /> : shown.instances ? <InstancesPage route={shown} /> : <OverviewPage route={shown} />}
     </main>
   </>
 }
@@ -67,8 +69,8 @@ onChange(draw)
 addEventListener("hashchange", () => {
   const before = shown
   shown = route()
-  if (before.master !== shown.master) { scrollTo(0, 0); connect(shown.master) }
+  if (before.master !== shown.master || before.instances !== shown.instances) { scrollTo(0, 0); connect(shown.master, shown.instances) }
   draw()
 })
 setInterval(() => { if (live.lost && !document.hidden) draw() }, 1000)
-connect(shown.master)
+connect(shown.master, shown.instances)

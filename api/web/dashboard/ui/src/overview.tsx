@@ -1,9 +1,10 @@
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks"
+import { useMemo } from "preact/hooks"
 import { Outcome } from "./failovers"
 import { colour, Findings } from "./findings"
 import { live, type Known } from "./live"
 import { list, masterLink, type Route } from "./route"
 import type { ClusterNode, Failover, Overview } from "./types"
+import { useVisibleRows } from "./visible"
 import { at, count, isLost, kindOf, span, time, took } from "./format"
 
 export function OverviewPage({ route }: { route: Route }) {
@@ -88,21 +89,7 @@ function Last({ list }: { list: Failover[] }) {
  */
 function Masters({ route }: { route: Route }) {
   const rows = useMemo(() => select(route), [live.version, route.search, route.show, route.sort])
-  const body = useRef<HTMLDivElement>(null)
-  const [view, setView] = useState({ from: 0, to: 40, height: 44 })
-  useLayoutEffect(() => { // an ordinary effect would keep listening for a frame after the list is removed
-    const look = () => {
-      const height = parseFloat(getComputedStyle(body.current!).getPropertyValue("--row"))
-      const top = -body.current!.getBoundingClientRect().top
-      const from = Math.max(0, Math.floor(top / height) - 10)
-      const to = Math.ceil((top + innerHeight) / height) + 10
-      setView(v => (v.from === from && v.to === to && v.height === height ? v : { from, to, height }))
-    }
-    look()
-    addEventListener("scroll", look, { passive: true })
-    addEventListener("resize", look)
-    return () => { removeEventListener("scroll", look); removeEventListener("resize", look) }
-  }, [])
+  const { body, view } = useVisibleRows()
   const sort = route.sort || "state"
   return <section>
     <h2>Masters</h2>
