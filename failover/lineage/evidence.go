@@ -44,8 +44,20 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && restarted && !s.Promoted && e.Replaced &&
 		c.predecessor.Master == in.Addr {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
+		if c.precision == recorded && c.successor.Failover && !e.Dropped.Known && !promotedFromCurrentAOF(v, c) {
+			e.Position = discard.Ahead // Equal key counts would hide lost updates.
+		}
 	}
 	return e
+}
+
+// promotedFromCurrentAOF reports whether the successor of c began with an AOF, and was last in sync with the master
+// that it replaced. That is the usual result of a power failure, after which both files have about the same writes.
+func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
+	promoted, _ := v.Master.Instance(c.successor.Master)
+	l := masterBranches(v)
+	madeUpParent := l.index(c.successor.Parent.ReplID, len(l)) < 0
+	return madeUpParent && promoted.SyncedReplID == c.predecessor.ReplID
 }
 
 // loadedOnlyExpiredKeys reports whether nine tenths of the keys in the master's AOF have expired just after its start.
