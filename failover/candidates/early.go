@@ -99,7 +99,8 @@ func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Droppe
 	missing, known := MissingWrites(v, replica)
 	position, _ := o.LastPosition()
 	missing = lineage.CautiousLag(v, missing, position, o.InfoAt)
-	mayBeLong := missing > ToleratedLag || missing > 0 && !known
+	// Redis reports a stalled link as up until repl-timeout.
+	mayBeLong := missing > ToleratedLag || !known && (missing > 0 || o.Info.IsLinkSilent())
 	if !mayBeLong && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}
