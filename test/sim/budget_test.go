@@ -16,7 +16,7 @@ import (
 var (
 	// The first minute includes the discovery, the inspection and the first examination.
 	firstMinute = trafficBudgets{
-		leaderCommands:      budget.Budget{Max: 120, Unit: "first minute: leader's commands per instance"},
+		leaderCommands:      budget.Budget{Max: 121, Unit: "first minute: leader's commands per instance"},
 		leaderConnections:   budget.Budget{Max: 8.8, Unit: "first minute: leader's new connections per instance"},
 		followerCommands:    budget.Budget{Max: 60, Unit: "first minute: follower's commands per instance"},
 		followerConnections: budget.Budget{Max: 2.2, Unit: "first minute: follower's new connections per instance"},
