@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Provides the programs for the client tests in bin/clients: redis-cli, redis-benchmark, python3
 # with redis-py and Celery, node with ioredis, node-redis and BullMQ, ruby with Sidekiq, haproxy,
-# redis_exporter, promtool, and php with phpredis. Programs that the machine already has are reused.
+# redis_exporter, prometheus, promtool, and php with phpredis. Programs that the machine has are reused.
 # HAProxy, Prometheus and PHP are unpacked instead of installed, because their packages add services
 # or many dependencies.
 set -euo pipefail
@@ -102,7 +102,8 @@ packages=()
 haproxy=$(program haproxy) || { haproxy=$run/sbin/haproxy && packages+=(haproxy); }
 exporter=$(program redis_exporter prometheus-redis-exporter) ||
 	{ exporter=$run/bin/prometheus-redis-exporter && packages+=(prometheus-redis-exporter); }
-promtool=$(program promtool) || { promtool=$run/bin/promtool && packages+=(prometheus); }
+{ prometheus=$(program prometheus) && promtool=$(program promtool); } ||
+	{ prometheus=$run/bin/prometheus && promtool=$run/bin/promtool && packages+=(prometheus); }
 php=$(php_with_redis) || packages+=(php-cli php-redis)
 if [ ${#packages[@]} -gt 0 ] && [ "$(cat "$unpacked/complete" 2>/dev/null)" != "${packages[*]}" ]; then
 	if ! type -P apt-get >/dev/null; then
@@ -127,6 +128,7 @@ provide ruby "$ruby"
 provide node "$node"
 provide haproxy "$haproxy"
 provide redis_exporter "$exporter"
+provide prometheus "$prometheus"
 provide promtool "$promtool"
 if [ -z "$php" ]; then
 	php="$run/bin/$(cd "$unpacked/usr/bin" && echo php[0-9]*) -n -d extension=igbinary -d extension=redis"

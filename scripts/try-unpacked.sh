@@ -30,6 +30,7 @@ client() {
 
 client haproxy -v
 client redis_exporter --version
+client prometheus --version
 client promtool --version
 client php -r 'new Redis;'
 # Only the servers from Debian's packages have a "run" script and a C library of their own.

@@ -3,11 +3,15 @@ package web
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // TestEveryProblemHasASeries checks that every problem is exported, even if a status omits some.
@@ -26,6 +30,30 @@ func TestEveryProblemHasASeries(t *testing.T) {
 		); got[name] != "1" {
 			t.Fatalf("%s is %q, want 1", name, got[name])
 		}
+	}
+}
+
+func TestFailingClientsAreCountedForEachAffectedMaster(t *testing.T) {
+	const problem = sentinelv1.Severity_SEVERITY_PROBLEM
+	s := &scrape{verdict: &sentinelv1.Verdict{Findings: []*sentinelv1.Finding{
+		{Code: "paused", Severity: problem, Master: "m"},
+		{Code: "master_down", Severity: problem, Master: "m", ClientsFailing: new(true), Settling: true},
+		{
+			Code: "sync_proxy_blocked", Severity: problem, NodeId: "a", ClientsFailing: new(true),
+			AffectedMasters: []string{"m", "n"},
+		},
+	}}}
+	var got []string
+	addFailingCounts(s, func(value float64, labels ...string) {
+		got = append(got, fmt.Sprintf("%s: %v", strings.Join(labels, ","), value))
+	})
+	want := []string{
+		"code,master_down,master,m,node,,settling,true,severity,problem: 1",
+		"code,sync_proxy_blocked,master,m,node,a,settling,false,severity,problem: 1",
+		"code,sync_proxy_blocked,master,n,node,a,settling,false,severity,problem: 1",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

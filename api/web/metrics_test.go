@@ -93,7 +93,9 @@ func TestMetricsMatchTheGoldenFileAndTheDocs(t *testing.T) {
 	_, ready := scrapeText(t, s) // predicts a loss
 	n.pause(t, "m")
 	_, paused := scrapeText(t, s) // is blocked
-	text := ready + paused
+	n.down(t, "m", two, raftfsm.CauseTimeout)
+	_, down := scrapeText(t, s) // has failing clients
+	text := ready + paused + down
 	var lines []string
 	for _, f := range families {
 		if !strings.Contains(text, "\n"+f.name+"{") && !strings.Contains(text, "\n"+f.name+" ") {

@@ -6,6 +6,7 @@
 # Master names in commands are shell-quoted. Keep the rules in this order, because later rules use the results of earlier ones.
 groups:
   - name: sentineld
+    interval: 15s # RedisClientsFailing needs this interval, and a scrape_interval of 15s or less, to page within 90 s.
     rules:
       # The findings of sentinelctl status, except those that the cluster is resolving automatically.
       # A damaged node has no leader, but its report about itself is current.
@@ -16,10 +17,44 @@ groups:
             or sentineld_finding{settling="false", code=~"node_damaged|node_not_repaired"}
           )
 
+      # The masters whose clients get errors or no replies, except during an ordinary failover.
+      # The ODOWN state and the down votes cover nodes before v0.16.0, and scrapes that timed out waiting for the findings.
+      - record: job:sentineld_finding_clients_failing:max
+        expr: |
+          group by (job, master) (
+            (
+              sentineld_finding_clients_failing{severity="problem", settling="false"}
+              or (sentineld_master_odown == 1 or sentineld_master_down_votes > on (job, instance) group_left () (sentineld_raft_voters / 2))
+              unless on (job, instance, master) sentineld_finding{code="master_down", settling="true"}
+            )
+            unless on (job, instance) sentineld_raft_has_leader == 0
+          )
+
+      # One alert per cluster. It keeps firing for 2 minutes after the last failure, so that a gap in the findings,
+      # for example after a leader change, does not cause a second page.
+      - alert: RedisClientsFailing
+        expr: |
+          group by (job) (
+            job:sentineld_finding_clients_failing:max
+            or max_over_time(job:sentineld_finding_clients_failing:max[2m])
+            and on (job) ALERTS{alertname="RedisClientsFailing", alertstate="firing"}
+          )
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            {{ $failing := printf "job:sentineld_finding_clients_failing:max{job=%q}" $labels.job -}}
+            {{ $masters := printf "%s or on (job) max_over_time(%s[2m])" $failing $failing | query | sortByLabel "master" -}}
+            {{ $labels.job }}: clients of {{ len $masters }} Redis master{{ if ne (len $masters) 1 }}s{{ end }} are failing:
+            {{ range $i, $m := $masters }}{{ if lt $i 3 }}{{ if $i }}, {{ end }}{{ $m.Labels.master }}{{ end }}{{ end }}{{ if gt (len $masters) 3 }}, ...{{ end }}
+          description: 'Clients get errors or no replies. To see the cause and the fix, run: sentinelctl status'
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#redisclientsfailing-alert
+
+      # This alert and the next one are warnings, because RedisClientsFailing pages once for all masters.
       - alert: RedisMasterDown
         expr: max by (job, master) (sentineld_master_odown unless on (job, instance) sentineld_raft_has_leader == 0) == 1
         for: 30s
-        labels: {severity: page}
+        labels: {severity: warning}
         annotations:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is down, and no replica has been promoted'
           description: >-
@@ -35,7 +70,7 @@ groups:
             unless on (job, instance) sentineld_raft_has_leader == 0
           ) > 0
         for: 2m
-        labels: {severity: page}
+        labels: {severity: warning}
         annotations:
           summary: '{{ $labels.job }}: a majority of sentineld nodes consider Redis master {{ $labels.master }} down, but its quorum is not reached'
           description: >-
@@ -207,6 +242,7 @@ groups:
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#fsync_slow
 
       # Every problem that has no alert above. Suppressed for a cluster or master that is already paging.
+      # RedisClientsFailing does not suppress a problem that has already paged, which would page again after the outage.
       - alert: SentineldProblem
         expr: |
           max by (job, code, master, node) (job:sentineld_finding:max{
@@ -217,6 +253,10 @@ groups:
           })
           unless on (job, master) ALERTS{alertname=~"RedisMaster(Down|DownWithoutQuorum|Held)|RedisFailoversAgainAndAgain"}
           unless on (job) ALERTS{alertname="SentineldNoLeader"}
+          unless on (job, code, master, node) (
+            job:sentineld_finding:max and on (job) ALERTS{alertname="RedisClientsFailing", alertstate="firing"}
+            unless on (job, code, master, node) ALERTS{alertname="SentineldProblem", alertstate="firing"}
+          )
         for: 10m
         labels: {severity: page}
         annotations:

@@ -52,10 +52,18 @@ tests:
       - {series: 'sentineld_master_odown{job="s", instance="b", master="m"}', values: '0x10 1x100'}
       - {series: 'sentineld_master_odown{job="s", instance="a", master="other"}', values: '0x110'}
     alert_rule_test:
+      - alertname: RedisClientsFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, job: s}
+            exp_annotations:
+              summary: 's: clients of 1 Redis master are failing: m'
+              description: 'Clients get errors or no replies. To see the cause and the fix, run: sentinelctl status'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#redisclientsfailing-alert
       - alertname: RedisMasterDown
         eval_time: 5m
         exp_alerts:
-          - exp_labels: {severity: page, job: s, master: m}
+          - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: Redis master m is down, and no replica has been promoted'
               description: "Clients cannot write. To see what is blocking the failover, run: sentinelctl explain 'm'"
@@ -79,11 +87,19 @@ tests:
       - {series: 'sentineld_master_odown{job="t", instance="b", master="m"}', values: '0x400'}
       - {series: 'sentineld_master_odown{job="t", instance="c", master="m"}', values: '1x400'}
     alert_rule_test:
+      - alertname: RedisClientsFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: page, job: s}
+            exp_annotations:
+              summary: 's: clients of 1 Redis master are failing: m'
+              description: 'Clients get errors or no replies. To see the cause and the fix, run: sentinelctl status'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#redisclientsfailing-alert
       - {alertname: RedisMasterDown, eval_time: 1h}
       - alertname: RedisMasterDownWithoutQuorum
         eval_time: 10m
         exp_alerts:
-          - exp_labels: {severity: page, job: s, master: m}
+          - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: a majority of sentineld nodes consider Redis master m down, but its quorum is not reached'
               description: "No failover can start. Start the nodes that are down, or lower the quorum. For the exact command, run: sentinelctl explain 'm'"
@@ -333,9 +349,9 @@ tests:
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="replica_written", master="$(it)''s"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="b", severity="problem", settling="false", code="replica_written", master="$(it)''s"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="disk_full", node="n2"}', values: '1x100'}
-      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="master_down", master="dead"}', values: '1x100'}
-      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="failover_stuck", master="dead"}', values: '1x100'}
-      - {series: 'sentineld_master_odown{job="s", instance="a", master="dead"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="u", instance="a", severity="problem", settling="false", code="master_down", master="dead"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="u", instance="a", severity="problem", settling="false", code="failover_stuck", master="dead"}', values: '1x100'}
+      - {series: 'sentineld_master_odown{job="u", instance="a", master="dead"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="held", master="held"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="paused", master="resting"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="true", code="master_silent", master="slow"}', values: '1x100'}

@@ -20,7 +20,7 @@ const deploy = "../../deploy/"
 // them exist.
 func TestAlertRulesAreValid(t *testing.T) {
 	t.Parallel()
-	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml")
+	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml", "clients-failing.tests.yml")
 	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
 	checkMetricNames(t, rules)
 	for _, codes := range regexp.MustCompile(`code[!=~]+"(.*?)"`).FindAllStringSubmatch(rules, -1) {
