@@ -10,8 +10,10 @@ func isCommandRule(rule string) bool { return rule[0] == '+' || rule[0] == '-' }
 
 func isCategoryRule(rule string) bool { return isCommandRule(rule) && strings.HasPrefix(rule[1:], "@") }
 
+func isKeyPattern(rule string) bool { return rule[0] == '~' || rule[0] == '%' }
+
 // isPattern reports whether a rule allows keys or channels.
-func isPattern(rule string) bool { return rule[0] == '~' || rule[0] == '%' || rule[0] == '&' }
+func isPattern(rule string) bool { return isKeyPattern(rule) || rule[0] == '&' }
 
 func filter(rules []string, keep func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(rules), func(rule string) bool { return !keep(rule) })

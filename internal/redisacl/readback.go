@@ -33,6 +33,9 @@ func (u User) WhyUnreadableInACLFile() string {
 			switch {
 			case continuesArgument || strings.ContainsAny(rule, "\t\r\n"):
 				return "Redis cannot read back white space in a rule"
+			case n > 0 && selector[n-1] == "~*" && isKeyPattern(rule):
+				// Redis lists %R~* and %W~* together as ~*, but keeps the patterns that were added after them.
+				return "Redis cannot read back a key pattern that follows ~*"
 			case i > 0 && strings.ContainsAny(rule, quotes):
 				return "Redis cannot read back a quote in a selector"
 			case i > 0 && n < len(selector)-1 && strings.HasSuffix(rule, ")"):

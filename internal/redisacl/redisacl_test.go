@@ -101,6 +101,10 @@ func TestUnreadableUsers(t *testing.T) {
 		{"u", "on +select|a ~*"}:               {true, true},
 		{"u", "on +acl|list db=0"}:             {},
 		{"u", "on +select|a b"}:                {true, true},
+		{"u", "on ~* ~app:* +get"}:             {true, true},
+		{"u", "on ~a (~* %W~b +get)"}:          {true, true},
+		{"u", "on ~a ~* &c +get (~b +set)"}:    {},
+		{"u", "on %R~* ~app:* +get"}:           {},
 	} {
 		if got := [2]bool{u.WhyUnreadable() != "", u.WhyUnreadableInACLFile() != ""}; got != want {
 			t.Errorf("%s %s: got %v for any file and for an aclfile; want %v", u.Name, string(u.Rules), got, want)

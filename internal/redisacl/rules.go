@@ -52,7 +52,7 @@ func (r Rules) Normalize(all bool) (passwords, rules string) {
 		afterCategory := 0
 		for _, word := range selector {
 			enablesUser := word == "on" || word == "off"
-			keyPattern := word[0] == '~' || word[0] == '%'
+			keyPattern := isKeyPattern(word)
 			switch {
 			case word == "nopass" || word[0] == '#':
 				hashes = append(hashes, word)
