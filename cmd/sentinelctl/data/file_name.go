@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -32,6 +33,15 @@ func abbreviate(master string) string {
 	start := strings.ToValidUTF8(master[:min(len(master), keptBytes)], "")
 	return fmt.Sprintf("%s~%.8x", start, sha256.Sum256([]byte(master)))
 }
+
+// hasAOFBaseName reports whether a file, or the target of a link, is named like the base file of an AOF. Valkey 9.1
+// reuses the file of a full resync as that base, so its header does not show what it is.
+func hasAOFBaseName(path string) bool {
+	target, _ := filepath.EvalSymlinks(path) // The result is empty after an error.
+	return aofBaseName.MatchString(path) || aofBaseName.MatchString(target)
+}
+
+var aofBaseName = regexp.MustCompile(`\.\d+\.base\.rdb$`)
 
 var regularBackupName = regexp.MustCompile(`^(.+)-\d{8}T\d{6}\.\d{3}Z\.rdb$`)
 

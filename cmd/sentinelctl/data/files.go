@@ -70,6 +70,7 @@ func (f *verifiedFile) verify(c *console.Console) error {
 	if f.Manifest != nil {
 		return nil
 	}
+	f.IsAOFBase = f.IsAOFBase || hasAOFBaseName(f.Name())
 	scanned := &progress{console: c, verb: "scanned", total: f.Size}
 	f.Needs, _ = rdbfile.Scan(io.TeeReader(io.NewSectionReader(f, 0, f.Size), scanned))
 	if f.PredatesChecksums() {

@@ -111,6 +111,24 @@ func TestMaxAgeAppliesToTheNewestIntactBackupOfEachMaster(t *testing.T) {
 	check("a truncated recent backup", dir, exit.CheckFailed)
 }
 
+func TestAOFBaseIsRecognizedByItsName(t *testing.T) {
+	dir := t.TempDir()
+	base, link := filepath.Join(dir, "appendonly.aof.2.base.rdb"), filepath.Join(dir, "link.rdb")
+	plain := filepath.Join(dir, "database.rdb")
+	content := []byte("REDIS0009\xff" + strings.Repeat("\x00", 8))
+	err := errors.Join(os.WriteFile(base, content, 0o600), os.WriteFile(plain, content, 0o600), os.Symlink(base, link))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{base: true, link: true, plain: false} {
+		var notices strings.Builder
+		err := Verify(&console.Console{Out: io.Discard, Err: &notices}, path)
+		if err != nil || strings.Contains(notices.String(), "first part of an AOF") != want {
+			t.Errorf("%s: got %q, %v; want a warning about an AOF: %t", path, notices.String(), err, want)
+		}
+	}
+}
+
 func TestDisklessTransferEndsAtItsMarker(t *testing.T) {
 	marker := strings.Repeat("ab", 20)
 	file := strings.Repeat("data", 50) + marker[:39] + "more"
