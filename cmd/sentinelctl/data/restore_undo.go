@@ -101,6 +101,10 @@ func (r *Restorer) undoAndExplain(ctx context.Context, p *RestorePlan, l Listene
 	case err != nil:
 		return exit.Failedf("the restore could not be undone: %s. When that is fixed, run: "+
 			"sentinelctl data restore --cancel %s%s", r.Console.Describe(err), r.RedisArgs, text.Args(name))
+	case p.isInPlace() && l.Transfer().Finished:
+		return exit.With(code, fmt.Errorf("the restore failed after the transfer, so %s may now be empty, and may be "+
+			"unable to load its RDB file. Check its data, and restore the previous data before Redis restarts",
+			p.target))
 	case p.isInPlace() && l.Transfer().Begun:
 		return exit.With(code, fmt.Errorf("the restore failed during the transfer; check the data of %s", name))
 	}
