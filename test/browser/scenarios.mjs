@@ -363,6 +363,7 @@ const scenarios = {
 
     // A tab that stays hidden closes its connection, and catches up when it becomes visible.
     const closed = () => page.evaluate(() => !!source.closed)
+    await overview([]) // Without a new event, the time for the screenshots would count as silence of the node.
     await hide(page, true)
     await page.clock.fastForward(3000)
     await hide(page, false)
