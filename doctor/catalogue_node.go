@@ -227,7 +227,8 @@ var nodeEntries = map[string]Entry{
 		Effect:   effectSomeClients,
 		Condition: "A node cannot connect to the Sentinel, gRPC, Raft or HTTP port of another node that is running. " +
 			"With `announce-proxy yes`, the first 32 proxy ports are checked too, unless `proxy-allow` or a listen " +
-			"address restricts them. If no other node reaches such a port, its clients count as failing.",
+			"address restricts them. Clients count as failing if no other node reaches such a port, or if no " +
+			"Sentinel port is reachable.",
 		Why: "the port is unreachable from the node that reports this finding, and probably also from clients " +
 			"in the same part of the network",
 		Advice:   "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",

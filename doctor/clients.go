@@ -61,7 +61,7 @@ func checkWritePause(rep *reporter, m *raftfsm.Master, in Instance) {
 		brief := "cancel the FAILOVER command; no data is lost"
 		advice := brief + ". To move the master, use sentinelctl switchover"
 		if in.Role == raftfsm.RoleReplica {
-			brief = "first stop the target of the FAILOVER command, to prevent a split-brain, and then cancel the command"
+			brief = "stop the target of the FAILOVER command to prevent a split-brain, and then cancel the command"
 			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
 				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
 		}

@@ -77,6 +77,9 @@ func (l *List) explainByPacketLoss(w ClusterView, hosts []*site) {
 			affected = host
 		}
 	}
-	cause.Code = causePacketLoss
-	l.addCommonCause(cause, func(f *Finding) bool { return affected.explainsDirectly(w, f) })
+	cause.Code, cause.Brief = causePacketLoss, "move the masters off the host, and check its network"
+	l.addCommonCause(cause, func(f *Finding) bool {
+		needsOwnFix := f.Code == "master_down" && f.ClientsFailing && !f.Settling // A drain needs a working master.
+		return affected.explainsDirectly(w, f) && !needsOwnFix
+	})
 }

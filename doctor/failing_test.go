@@ -25,6 +25,9 @@ func TestCommandForFailingClientsFollowsOneSentence(t *testing.T) {
 
 func TestClientsFailDependingOnTheSituation(t *testing.T) {
 	seenDown := func(s *scene) { s.master.Down, s.master.Cause = true, raftfsm.CauseTimeout }
+	noMajority := func(s *scene) { s.ready.Quorum.MajorityOK = false }
+	masterMisconf := func(s *scene) { s.master.Refusal = detector.ReplyMisconf }
+	replicaMisconf := func(s *scene) { s.replica.Refusal = detector.ReplyMisconf }
 	overdue := func(switched bool) func(*scene) {
 		return func(s *scene) {
 			s.Failover = &raftfsm.Failover{Switched: switched, BegunAtMs: ago(time.Hour), SwitchedAtMs: ago(time.Hour)}
@@ -36,9 +39,9 @@ func TestClientsFailDependingOnTheSituation(t *testing.T) {
 	}{
 		"objectively down":           {masterFindings(func(s *scene) { s.ODown = 1 }), true},
 		"down for one node":          {masterFindings(seenDown), false},
-		"down without a majority":    {masterFindings(seenDown, func(s *scene) { s.ready.Quorum.MajorityOK = false }), true},
-		"the master cannot save":     {masterFindings(func(s *scene) { s.master.Refusal = detector.ReplyMisconf }), true},
-		"a replica cannot save":      {masterFindings(func(s *scene) { s.replica.Refusal = detector.ReplyMisconf }), false},
+		"down without a majority":    {masterFindings(seenDown, noMajority), true},
+		"the master cannot save":     {masterFindings(masterMisconf), true},
+		"a replica cannot save":      {masterFindings(replicaMisconf), false},
 		"stuck before the promotion": {masterFindings(overdue(false)), true},
 		"stuck after the promotion":  {masterFindings(overdue(true)), false},
 	} {

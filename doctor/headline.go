@@ -9,11 +9,13 @@ import (
 )
 
 // Headline returns a one-line summary: whether clients are failing, the problems, and the warnings.
-// If several problems are shown as one incident, incidents replaces their count. Otherwise it is nil.
+// If several findings are shown as one entry, incidents replaces their counts. Otherwise it is nil.
 func (l *List) Headline(healthy bool, incidents *Count) string {
 	var parts []string
 	c, failing := l.Count(), l.FailingMasters()
 	switch {
+	case len(failing) > 0 && l.hasAny("no_leader"): // The queried node may be the one that is disconnected.
+		parts = append(parts, "Clients of "+text.JoinFirstFew(failing, ", ")+" may be failing")
 	case len(failing) > 0:
 		parts = append(parts, "Clients of "+text.JoinFirstFew(failing, ", ")+" are failing")
 	case c.Problems > 0:
@@ -21,8 +23,11 @@ func (l *List) Headline(healthy bool, incidents *Count) string {
 	default:
 		parts = append(parts, l.describeNoProblems(healthy))
 	}
+	if incidents != nil {
+		c.Warnings = incidents.Warnings
+	}
 	switch {
-	case incidents != nil:
+	case incidents != nil && incidents.Problems < c.Problems:
 		c = *incidents
 		parts = append(parts, describeProblems(c, "incident"))
 	case c.Problems > 0:

@@ -50,14 +50,21 @@ var incidents = map[string]map[string]Relation{
 }
 
 // Relate returns how f belongs to the incident of a possible cause, so that text output can show
-// them together, or Unrelated if it does not. It reads only their codes, subjects and instances.
+// them together, or Unrelated if it does not. It reads only their codes, subjects and instances,
+// and whether clients are failing.
 func Relate(cause, f Finding) Relation {
 	switch {
 	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):
 		return Related // an unreachable node affects the quorum of every master
 	case f.Code == "quorum_unheard" && slices.Contains(damageCodes, cause.Code):
 		return Related
-	case f.Subject != cause.Subject, !f.Instance.IsZero() && f.Instance != cause.Instance:
+	case f.Subject != cause.Subject:
+		return Unrelated
+	case cause.Code == "sync_strict_no_member" && f.Code == "instance_silent":
+		return Related
+	case cause.Code == "saving_fails" && !cause.ClientsFailing && f.Code == "no_promotable":
+		return Deferred // The replica is eligible again once it can save.
+	case !f.Instance.IsZero() && f.Instance != cause.Instance:
 		return Unrelated
 	}
 	return incidents[cause.Code][f.Code]

@@ -22,7 +22,17 @@ func TestFindingsAreRelatedByCodeAndSubject(t *testing.T) {
 		"another code":     {down, Finding{Code: "held", Subject: orders}, Unrelated},
 		"same node":        {silent, Finding{Code: "leader_unanswered", Subject: n1}, Related},
 		"another node":     {silent, Finding{Code: "leader_unanswered", Subject: Subject{Node: "n2"}}, Unrelated},
-		"quorum":           {silent, Finding{Code: "quorum_unheard", Subject: orders}, Related},
+		"strict mode": {
+			Finding{Code: "sync_strict_no_member", Subject: orders},
+			Finding{Code: "instance_silent", Subject: orders, Instance: other},
+			Related,
+		},
+		"a replica cannot save": {
+			Finding{Code: "saving_fails", Subject: orders, Instance: other},
+			Finding{Code: "no_promotable", Subject: orders},
+			Deferred,
+		},
+		"quorum": {silent, Finding{Code: "quorum_unheard", Subject: orders}, Related},
 	} {
 		if got := Relate(c.cause, c.f); got != c.want {
 			t.Errorf("%s: got relation %d, want %d", name, got, c.want)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -89,9 +90,15 @@ func CheckMaster(w MasterView) []Finding {
 		checkReinstatedUsers(rep, m, w.Now)
 		checkRevertedPromotion(rep, w)
 	}
+	needsReplica := slices.ContainsFunc(rep.report.findings, func(f Finding) bool {
+		return f.Code == "sync_strict_no_member"
+	})
 	for i, f := range rep.report.findings {
-		if m.IsODown() && f.Effect == effectNoFailover {
+		switch {
+		case m.IsODown() && f.Effect == effectNoFailover:
 			rep.report.findings[i].Effect = effectNoSuccessor
+		case needsReplica && f.Code == "instance_silent":
+			rep.report.findings[i].Effect = effectNoReplies
 		}
 	}
 	return rep.report.findings

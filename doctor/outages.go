@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -24,8 +25,8 @@ type outage struct {
 	site
 	names []string
 	// masters are the groups with an instance there.
-	masters                       map[string]bool
-	failedOver, down, unprotected int
+	masters                                   map[string]bool
+	failedOver, lostWrites, down, unprotected int
 }
 
 // explainByOutage adds one common cause with the given code for all the sites that are lost.
@@ -43,7 +44,11 @@ func (l *List) explainByOutage(w ClusterView, known map[findingKey]bool, code st
 	for m := range w.State.Masters() {
 		o.countMaster(w, known, m)
 	}
-	l.addCommonCause(o.summary(code), func(f *Finding) bool {
+	cause := o.summary(code)
+	if l.hasAny("no_leader") {
+		cause.Text = "this node has no leader, and may itself be disconnected; in its view, " + cause.Text
+	}
+	l.addCommonCause(cause, func(f *Finding) bool {
 		return o.explainsDirectly(w, f) || o.masters[f.Subject.Master] && slices.Contains(groupSymptoms, f.Code) ||
 			f.Code == "quorum_unheard" && len(o.nodes) > 0
 	})
@@ -67,6 +72,9 @@ func (o *outage) countMaster(w ClusterView, known map[findingKey]bool, m *raftfs
 	}
 	if o.lostMasterOf(w, m) {
 		o.failedOver++
+		if recentFailovers(m, w.Now)[0].Loss.Bytes > 0 {
+			o.lostWrites++
+		}
 	}
 	isKnown := func(code string) bool { return known[findingKey{code, Subject{Master: m.Name}}] }
 	if lost == len(m.Instances)-1 || slices.ContainsFunc(noSuccessorCodes, isKnown) {
@@ -111,8 +119,12 @@ func (o *outage) impact() string {
 	if o.down > 0 {
 		clauses = append(clauses, text.Count(o.down, "master")+plural(o.down, " is", " are")+" down")
 	}
-	clauses = append(clauses,
-		text.Count(o.failedOver, "master")+plural(o.failedOver, " was", " were")+" failed over in the last hour",
+	failedOver := text.Count(o.failedOver, "master") + plural(o.failedOver, " was", " were") +
+		" failed over in the last hour"
+	if o.lostWrites > 0 {
+		failedOver += fmt.Sprintf(" (%d with lost writes: see sentinelctl history)", o.lostWrites)
+	}
+	clauses = append(clauses, failedOver,
 		text.Count(o.unprotected, "master")+plural(o.unprotected, " has", " have")+" no replica to promote")
 	return "; " + strings.Join(clauses[:len(clauses)-1], ", ") + ", and " + clauses[len(clauses)-1]
 }

@@ -3,6 +3,8 @@ package doctor
 import (
 	"slices"
 	"strconv"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // checkPorts reports the ports of other running nodes to which n cannot connect.
@@ -19,10 +21,28 @@ func checkPorts(rep *reporter, f Facts, n Node) {
 		case p.Kind == "proxy":
 			reportProxyPort(rep, f, n, p)
 		default:
-			rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node,
-				p.Addr, p.DialError).Peer = p.Node
+			x := rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node,
+				p.Addr, p.DialError)
+			x.Peer = p.Node
+			if p.Kind == "sentinel" && !f.anyNodeReaches(func(q Port) bool { return q.Kind == p.Kind }) {
+				x.ClientsFailing, x.Masters = len(f.Masters) > 0, namesOf(f.Masters)
+			}
 		}
 	}
+}
+
+// anyNodeReaches reports whether some node has connected to a port that matches.
+func (f Facts) anyNodeReaches(matches func(Port) bool) bool {
+	return slices.ContainsFunc(f.Nodes, func(n Node) bool {
+		return slices.ContainsFunc(n.Ports, func(p Port) bool { return matches(p) && p.DialError == "" })
+	})
+}
+
+func namesOf(masters []*raftfsm.Master) (names []string) {
+	for _, m := range masters {
+		names = append(names, m.Name)
+	}
+	return names
 }
 
 // reportProxyPort reports that n cannot connect to p, a proxy to which another node sends its Sentinel
@@ -40,13 +60,9 @@ func reportProxyPort(rep *reporter, f Facts, n Node, p Port) {
 	x := rep.add("port_unreachable", "cannot reach the proxy port of node %s at %s, to which that node sends the "+
 		"Sentinel clients of master %s: %s", p.Node, p.Addr, proxies[i].Master, p.DialError)
 	x.Peer, x.Masters = p.Node, []string{proxies[i].Master}
-	x.ClientsFailing = !slices.ContainsFunc(f.Nodes, func(other Node) bool {
-		return slices.ContainsFunc(other.Ports, func(q Port) bool { return q.Addr == p.Addr && q.DialError == "" })
-	})
-	x.Brief = "open port " + proxies[i].Port + " in the firewall, for the clients and the other nodes"
-	x.Advice = x.Brief + ". If only the clients may reach the port, list their networks in proxy-allow, which ends " +
-		"this check"
-	x.Commands = nil
+	x.ClientsFailing = !f.anyNodeReaches(func(q Port) bool { return q.Addr == p.Addr })
+	x.setAdvice("open port " + proxies[i].Port + " in the firewall, for the clients and the other nodes. If only " +
+		"the clients may reach the port, list their networks in proxy-allow, which turns this check off")
 }
 
 // minLostAttempts is the number of failed attempts to reach the open ports of a node from which a link

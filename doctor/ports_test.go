@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -36,7 +37,7 @@ func TestPacketLossIsBlamedOnOneHost(t *testing.T) {
 		want  []string
 	}{
 		"both directions":      {losing(2, "ac", "bc", "ca", "cb"), []string{"host_unreliable c"}},
-		"seen only by itself":  {losing(2, "ca", "cb"), []string{"host_unreliable c"}},
+		"seen by that host":    {losing(2, "ca", "cb"), []string{"host_unreliable c"}},
 		"seen by one other":    {losing(2, "ac"), []string{"host_unreliable c"}},
 		"a single lost packet": {losing(1, "ac"), nil},
 	} {
@@ -72,6 +73,30 @@ func TestUnreachableProxyPort(t *testing.T) {
 	} {
 		if got := problemsOf(c.facts); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestClientsFailIfNoSentinelPortIsReachable(t *testing.T) {
+	for blocked, want := range map[string][]string{
+		"abc": {"a!", "a!", "b!", "b!", "c!", "c!"},
+		"c":   {"a", "b"},
+	} {
+		f := healthyFacts()
+		f.Masters = []*raftfsm.Master{f.Groups[0].Master}
+		for i, n := range f.Nodes {
+			for _, p := range n.Ports {
+				if p.Kind = "sentinel"; strings.Contains(blocked, p.Node) {
+					p.DialError = "i/o timeout"
+				}
+				f.Nodes[i].Ports = append(f.Nodes[i].Ports, p)
+			}
+		}
+		for i := range want {
+			want[i] = "port_unreachable " + want[i]
+		}
+		if got := problemsOf(f); !slices.Equal(got, want) {
+			t.Errorf("blocked on %s: got %q, want %q", blocked, got, want)
 		}
 	}
 }

@@ -43,7 +43,8 @@ func (l *List) explainByCredentials(w ClusterView) {
 		Code: causeCredentials, Masters: names, Effect: effectRejected, Why: Catalogue["login_rejected"].Why,
 		Text: fmt.Sprintf("all %d instances of %s %s reject sentineld's password, which prevents failovers",
 			instances, plural(len(names), "master", "masters"), text.JoinFirstFew(names, ", ")),
-		Advice: "if the password was changed in Redis, give the nodes the new one with this command, which prompts for it",
+		Advice: "if the password was changed in Redis, give the nodes the new one with this command, " +
+			"which prompts for it",
 	}
 	command, covered := setPasswordCommand(names, w.Platform)
 	if cause.Commands = []string{command}; covered < len(names) {

@@ -95,16 +95,16 @@ func Entries(v *sentinelv1.Verdict) (all []Entry) {
 	return all
 }
 
-// Count counts incidents for a headline. It returns nil if no problem is a summary, because the headline
+// Count counts incidents for a headline. It returns nil if no cause is a summary, because the headline
 // then counts the findings themselves.
 func Count(all []*Incident) *doctor.Count {
 	var c doctor.Count
 	hasSummary := false
 	for _, in := range all {
+		hasSummary = hasSummary || in.Cause.Size() > 1
 		switch {
 		case in.Cause.IsProblem():
 			c.Problems++
-			hasSummary = hasSummary || in.Cause.Size() > 1
 			if !in.Cause.GetSettling() {
 				c.NeedOperator++
 			}
@@ -193,6 +193,8 @@ func keyOf(f *sentinelv1.Finding) doctor.Finding {
 		Code:     f.GetCode(),
 		Subject:  doctor.Subject{Node: f.GetNodeId(), Master: f.GetMaster()},
 		Instance: raftfsm.Addr{Host: f.GetInstance().GetHost(), Port: uint16(f.GetInstance().GetPort())},
+
+		ClientsFailing: FailsClients(f),
 	}
 }
 

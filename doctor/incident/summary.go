@@ -21,6 +21,7 @@ const (
 
 // summarizeCommonCause returns the entry for a common cause and the findings that it explains. If clients
 // are failing, the entry has the fix of the first such finding, because that fix restores the service.
+// A cause with brief advice of its own keeps it.
 func summarizeCommonCause(cause *sentinelv1.Finding, findings []*sentinelv1.Finding) *sentinelv1.Finding {
 	s := proto.CloneOf(cause)
 	needsOperator := func(f *sentinelv1.Finding) bool { return f.IsProblem() && !f.GetSettling() }
@@ -32,7 +33,7 @@ func summarizeCommonCause(cause *sentinelv1.Finding, findings []*sentinelv1.Find
 	if s.ClientsFailing = new(len(failing) > 0); len(failing) > 0 {
 		s.Effect = failing[0].GetEffect()
 	}
-	if i := slices.IndexFunc(failing, needsOperator); i >= 0 {
+	if i := slices.IndexFunc(failing, needsOperator); i >= 0 && s.GetBriefAdvice() == "" {
 		f := failing[i]
 		s.BriefAdvice = "for " + f.GetSubject() + ", " + cmp.Or(f.GetBriefAdvice(), f.GetAdvice())
 		s.Advice, s.Commands = f.GetText()+"; "+f.GetAdvice(), f.GetCommands()

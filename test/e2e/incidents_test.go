@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -54,7 +55,7 @@ func TestUnreachableHostIsOneIncident(t *testing.T) {
 	l, net, nodes, _ := newHosts(t, 0)
 	s := l.newPairs("cache", 3, groupOptions{masterHost: nodes[2], replicaHost: nodes[0]})[0]
 	l.newPairs("queue", 2, groupOptions{masterHost: nodes[1], replicaHost: nodes[2]})
-	l.must(net.Plug(nodes[2], false))
+	l.must(net.CutOff(nodes[2], nodes[0], nodes[1]))
 	s.waitIncident("No client failures seen; 1 incident needs attention",
 		"host "+nodes[2]+" is unreachable, with node "+l.Nodes[2].Name()+" and 5 instances",
 		"3 masters were failed over", "5 masters have no replica to promote", "sentinelctl instances --host "+nodes[2])
@@ -62,7 +63,12 @@ func TestUnreachableHostIsOneIncident(t *testing.T) {
 		t.Error("doctor --flat does not list no_promotable for each of the 5 masters")
 	}
 
-	l.must(net.Plug(nodes[2], true))
+	out := l.ctl(l.Nodes[2], 0, "status")
+	if !strings.Contains(out, "may be failing") || !strings.Contains(out, "may itself be disconnected") {
+		t.Errorf("the partitioned node blames the other hosts:\n%s", out)
+	}
+
+	l.must(net.Heal())
 	s.waitFirstScreen("status", "No problems found")
 }
 
@@ -188,4 +194,26 @@ func TestRevertedPromotionIsReportedWithItsLoss(t *testing.T) {
 
 	l.must(l.leader().Kill())
 	s.waitFinding("promotion_reverted", "were dropped")
+}
+
+func TestHostIncidentCountsFailoversWithLostWrites(t *testing.T) {
+	tier.Extended(t)
+	if os.Getenv(namespaceEnv) == "" {
+		runInNamespaces(t)
+		return
+	}
+	l, net, nodes, hosts := newHosts(t, 2)
+	s := l.newPairs("cache", 2, groupOptions{masterHost: hosts[0], replicaHost: hosts[1]})[0]
+	master := s.Servers[0]
+	l.must(net.CutOff(hosts[0], hosts[1]))
+	l.must(master.Client.Set(t.Context(), "key", strings.Repeat("x", 200_000), 0).Err())
+	l.eventually("the leader has read the master's offset", waitLimit, func(ctx context.Context) error {
+		m, err := l.leader().Master(ctx, s.Name)
+		if err == nil && master.In(m).GetObservation().GetOffsetBytes() < 200_000 {
+			return errors.New("the offset is older than the write")
+		}
+		return err
+	})
+	l.must(net.CutOff(hosts[0], nodes...))
+	s.waitFirstScreen("status", "host "+hosts[0]+" is unreachable", "with lost writes: see sentinelctl history")
 }

@@ -189,8 +189,8 @@ type Description struct {
 }
 
 // Describe returns the fact, the client impact and the fix of a finding. An impact that equals knownEffect
-// is omitted. If clients are failing, only two sentences precede the commands, and the rest of the advice
-// follows them.
+// is omitted. If the finding has brief advice, the rest of the advice follows the commands. If clients
+// are failing, the impact is part of the fact, so that only two sentences precede the commands.
 func Describe(f *sentinelv1.Finding, knownEffect string) Description {
 	d, failing := Description{Fact: f.GetText()}, incident.FailsClients(f)
 	switch effect := f.GetEffect(); {
@@ -201,7 +201,7 @@ func Describe(f *sentinelv1.Finding, knownEffect string) Description {
 		d.Advice = []string{effect}
 	}
 	fix := f.GetAdvice()
-	if failing && len(f.GetCommands()) > 0 {
+	if len(f.GetCommands()) > 0 {
 		fix = cmp.Or(f.GetBriefAdvice(), fix)
 	}
 	if rest := strings.TrimPrefix(strings.TrimPrefix(f.GetAdvice(), fix+"."), " "); fix != f.GetAdvice() {

@@ -116,3 +116,13 @@ func TestWarningDoesNotReplaceOmittedProblem(t *testing.T) {
 		t.Errorf("got\n%s\nwant the second problem and the warning omitted", got)
 	}
 }
+
+func TestSafeCommandPrecedesADestructiveOneInTheAdvice(t *testing.T) {
+	f := problem("instance_silent", "m", "a replica is busy", "SCRIPT KILL")
+	f.BriefAdvice, f.Advice = "kill the script", "kill the script. Otherwise, this destroys data: SHUTDOWN NOSAVE"
+	const want = "headline\nproblem  a replica is busy\n         fix: kill the script\n           SCRIPT KILL\n" +
+		"         details: Otherwise, this destroys data: SHUTDOWN NOSAVE\n"
+	if got, _ := (Screen{}).Verdict(verdictOf(f)); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

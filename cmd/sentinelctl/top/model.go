@@ -237,7 +237,8 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sent
 		r.replicas = fmt.Sprintf("%d/%d", up, m.GetReplicaCount())
 	}
 	r.rank = slices.Index([]bool{
-		r.status == "odown" || incident.FailsClients(problem), m.GetHold() != nil, m.GetFailover() != nil || r.status == "silent",
+		r.status == "odown" || incident.FailsClients(problem), m.GetHold() != nil,
+		m.GetFailover() != nil || r.status == "silent",
 		!r.isUp(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
 	}, true)
 	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note + " " + m.GetZone())

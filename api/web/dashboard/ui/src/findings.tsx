@@ -31,9 +31,9 @@ function List({ of, linked }: { of: Finding[]; linked: boolean }) {
   </>
 }
 
-/** Shows one finding. If clients are failing, the commands follow the first sentence of the advice. */
+/** Shows one finding. If it has brief advice, the commands precede the rest of the advice. */
 function Entry({ f, linked }: { f: Finding; linked: boolean }) {
-  const fix = f.clients_failing && f.commands.length > 0 && f.brief_advice || f.advice
+  const fix = f.commands.length > 0 && f.brief_advice || f.advice
   const details = f.advice.startsWith(fix + ". ") ? f.advice.slice(fix.length + 2) : f.advice
   return <li class={f.clients_failing ? "failing" : ""}>
     <p><b>{f.text}{f.clients_failing && f.effect && "; " + f.effect}</b>{linked && f.master && <> <a href={masterLink(f.master)}>View {f.master}</a></>}</p>
