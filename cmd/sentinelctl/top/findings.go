@@ -27,7 +27,7 @@ func (m *Model) headline() line {
 				render.Age(m.now.Sub(m.failingSince).Truncate(time.Second)), m.pollError),
 		}
 	case v == nil:
-		return line{busy, " Querying the nodes"}
+		return line{plain, " Querying the nodes"}
 	case slices.ContainsFunc(v.GetFindings(), incident.FailsClients):
 		return line{bad, text}
 	case v.GetProblems() > 0:
