@@ -193,7 +193,7 @@ func TestRevertedPromotionIsReportedWithItsLoss(t *testing.T) {
 	s.waitFirstScreen("status", "bytes of writes that it had accepted were dropped")
 
 	l.must(l.leader().Kill())
-	s.waitFinding("promotion_reverted", "were dropped")
+	s.waitFirstScreen("status", "is unreachable", "bytes of writes that it had accepted were dropped")
 }
 
 func TestHostIncidentCountsFailoversWithLostWrites(t *testing.T) {

@@ -64,7 +64,7 @@ func (s *group) waitMetricsAndCLIAgree(code string, commands ...[]string) {
 	s.eventually("the metrics and sentinelctl agree on "+code, waitLimit, func(ctx context.Context) error {
 		v, err := s.verdict(ctx, n)
 		i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetCode() == code })
-		if i < 0 || !strings.Contains(v.GetHeadline(), "problem") {
+		if i < 0 || v.GetProblems() == 0 {
 			return fmt.Errorf("the verdict is %v, %w", v, err)
 		}
 		if !slices.ContainsFunc(s.Cluster.Running(), func(n *node) bool {
@@ -109,13 +109,14 @@ func (s *group) waitOnScreens(n *node, f *sentinelv1.Finding) {
 }
 
 // onStatus checks that status prints the finding and its commands, unless other problems fill the
-// screen.
+// screen, or it is summarized with similar findings.
 func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
 	_, out, errs := execute(s.t, paths.ctl, "status", "--endpoints", n.GRPCAddr())
 	lacks := func(line string) bool { return !strings.Contains(out, " "+line+"\n") }
 	filled := !strings.Contains(out, "\nwarning  ") && !lacks("more; run sentinelctl doctor to see all findings")
-	if !strings.HasPrefix(out, headline+"\n") ||
-		!filled && (lacks(f.GetText()) || slices.ContainsFunc(f.GetCommands(), lacks)) {
+	summarized := regexp.MustCompile(`similar finding: (\S+, )*` + regexp.QuoteMeta(s.Name) + `\b`).MatchString(out)
+	shown := strings.Contains(out, " "+f.GetText()) && !slices.ContainsFunc(f.GetCommands(), lacks)
+	if !strings.HasPrefix(out, headline+"\n") || !filled && !summarized && !shown {
 		return fmt.Errorf("status prints:\n%s%s\nwant %q and %v", out, errs, headline, f)
 	}
 	return nil

@@ -113,7 +113,6 @@ func (s *syncGroup) checkRestartWithoutMembers() {
 
 	s.runCommands(s.waitDoctorFinding("sync_reset"))
 	s.runCommands(s.waitFinding("sync_strict_no_member", "release no replies", "without a second copy"))
-	s.paste(s.printedCommand("sentinelctl set"))
 	s.runCommands(s.waitFinding("sync_no_member", "continues alone"))
 	s.finish(s.writeThrough(s.proxies[0]), master)
 }

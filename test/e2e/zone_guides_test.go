@@ -241,6 +241,11 @@ func recoverSiteAndReturn(t *testing.T, diverged bool) {
 		s.start("lost-writes", "copy", s.Name, former.At, "--yes").expectExit(0)
 		s.waitSettled(interim)
 		s.waitKey("east:0")
+	} else {
+		// The recovered node has never read the old master, whose AOF may therefore have newer values.
+		s.waitFinding("quarantined", former.At)
+		s.sentinelctl("quarantine", "discard", s.Name, former.At, "--yes")
+		s.waitSettled(interim)
 	}
 	s.run(back[3])
 	s.waitMasterIn("east", interim)
