@@ -209,7 +209,14 @@ var allowed = map[string][]string{
 	"api/web": {
 		"api", "api/access", "api/web/dashboard", "proto/sentinel/v1", "proxy", "raftfsm",
 	},
-	"api/web/dashboard": {"api", "api/access", "api/apierror", "config/options", "doctor/incident", "proto/sentinel/v1"},
+	"api/web/dashboard": {
+		"api",
+		"api/access",
+		"api/apierror",
+		"config/options",
+		"doctor/incident",
+		"proto/sentinel/v1",
+	},
 	"api/zones": {
 		"api/apierror", "api/change", "api/message", "failover", "proto/raftlog/v1", "proto/sentinel/v1", "raftfsm",
 	},

@@ -14,7 +14,8 @@ var clientEntries = map[string]Entry{
 		Brief:          "if the hosts have enough memory, raise maxmemory on the master and its replicas",
 	},
 	"writes_blocked": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity: Problem,
+		Effect:   effectNoWrites,
 		Condition: "Writes to the master have been paused for a second or more, by `CLIENT PAUSE WRITE` or by a " +
 			"`FAILOVER` command that is waiting for a replica. sentineld's own pauses are not reported.",
 		Why: "every write waits until the pause ends. The master still responds to PING, so it is not failed over",

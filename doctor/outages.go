@@ -34,7 +34,13 @@ func (l *List) explainByOutage(w ClusterView, known map[findingKey]bool, code st
 	o := outage{site: site{instances: map[raftfsm.Addr]bool{}}, masters: map[string]bool{}}
 	for _, s := range sites {
 		if s.isLost() {
-			o.names, o.nodes, o.timesOut = append(o.names, s.name), append(o.nodes, s.nodes...), o.timesOut || s.timesOut
+			o.names, o.nodes, o.timesOut = append(
+				o.names,
+				s.name,
+			), append(
+				o.nodes,
+				s.nodes...), o.timesOut ||
+				s.timesOut
 			maps.Copy(o.instances, s.instances)
 		}
 	}

@@ -57,7 +57,7 @@ func TestUnreachableProxyPort(t *testing.T) {
 			if slices.Contains(from, n.ID) {
 				p.DialError = "i/o timeout"
 			}
-			f.Nodes[i].Ports = append(n.Ports, p)
+			f.Nodes[i].Ports = append(f.Nodes[i].Ports, p)
 		}
 		return f
 	}

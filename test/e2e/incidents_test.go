@@ -181,12 +181,12 @@ func TestRevertedPromotionIsReportedWithItsLoss(t *testing.T) {
 	l := newLab(t)
 	s := l.newPairs("cache", 1, groupOptions{downAfter: steady.downAfter})[0]
 	master, replica := s.Servers[0], s.Servers[1]
-	l.must(replica.Client.SlaveOf(t.Context(), "NO", "ONE").Err())
+	l.must(replica.Client.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
 	s.waitFirstScreen("status", replica.At+" was promoted with REPLICAOF NO ONE", "no writes were dropped")
 	s.waitSettled(master)
 
 	pipe := replica.Client.Pipeline()
-	pipe.SlaveOf(t.Context(), "NO", "ONE")
+	pipe.Do(t.Context(), "REPLICAOF", "NO", "ONE")
 	pipe.Set(t.Context(), "key", "other", 0)
 	_, err := pipe.Exec(t.Context())
 	l.must(err)
