@@ -125,7 +125,15 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 	case c.Rejection == candidates.RejectOutranked:
 		return tryNextCandidate(v, f, sel, fmt.Sprintf("promoting %s failed", f.To))
 	}
-	return tryNextCandidate(v, f, sel, fmt.Sprintf("%s: %s", f.To, c.Detail))
+	why := fmt.Sprintf("%s: %s", f.To, c.Detail)
+	step := tryNextCandidate(v, f, sel, why)
+	if steps.OnlyWaits(step) && blocksQuarantine(v, f) {
+		return steps.End{
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted,
+			Reason: "the candidate cannot be promoted, and must be protected from a resync: " + why,
+		}
+	}
+	return step
 }
 
 // namedAttempts is how often the leader tries to promote a replica that the operator named.

@@ -51,6 +51,16 @@ func quarantineIfDelayed(v observed.View, step steps.Step) steps.Step {
 	return firstOf(topology.NextQuarantine(v, overdue), step)
 }
 
+// blocksQuarantine reports whether the candidate of the open failover f would be quarantined if f were aborted. A
+// candidate that has just returned is left out, because it may become eligible again in a moment.
+func blocksQuarantine(v observed.View, f *raftfsm.Failover) bool {
+	aborted := *v.Master
+	aborted.Failover = nil
+	v.Master = &aborted
+	step := topology.NextQuarantine(v, func(a raftfsm.Addr) bool { return a == f.To && !hasJustReturned(v, a) })
+	return step != nil && !steps.OnlyWaits(step)
+}
+
 // quarantineUnpromotable returns the step that quarantines a replica that has the data which a
 // restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless
 // a [raftfsm.Exclusion] or cross-zone-failover rules out all reachable replicas that have the data.
