@@ -285,7 +285,7 @@ func (c *cluster) canPromoteAutomatically() bool {
 			return false
 		case r == head:
 			return !needsMember
-		case c.maySkipWrites(r), c.hasAbandonedFile(r):
+		case c.maySkipWrites(r), c.hasAbandonedFile(r), c.hasMissedRestart(r):
 			return false
 		case manual && (m.Zone() == "" || m.ZoneOf(r.addr) != m.Zone()):
 			return false
@@ -298,6 +298,15 @@ func (c *cluster) canPromoteAutomatically() bool {
 		}
 		return m.Options.MaxFailoverLoss == 0 || m.Sync != nil || r.id == head.id && r.offset >= head.offset
 	})
+}
+
+// hasMissedRestart reports whether a replica has not resynced since the master began a new history, although another
+// replica has. Nothing then shows how old its data is.
+func (c *cluster) hasMissedRestart(r *redis) bool {
+	head := c.server(c.master().Address)
+	hasResynced := func(other *redis) bool { return other != head && other.id == head.id && other.keys > 0 }
+	return r.id == c.master().InstanceRef(r.addr).SyncedReplID && r.id != head.id && r.id != head.former &&
+		slices.ContainsFunc(c.servers, hasResynced)
 }
 
 // remoteHasMore reports whether a replica in another zone has writes that r is missing.
