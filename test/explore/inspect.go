@@ -38,6 +38,7 @@ func (g *group) inspect(ctx context.Context) {
 			found, err := in.readFiles(ctx)
 			g.excuseOldFiles(in, found)
 			in.contents, in.fromFiles, in.role, g.err = found, true, nil, cmp.Or(g.err, err)
+			in.hasReplacedData = g.ledger.hasReplaced(found)
 			g.logf("  %s is down, with %d values in its files", in.name, len(found))
 		} else if in.responds() {
 			in.readMemory(ctx)
@@ -74,4 +75,5 @@ func (in *instance) readMemory(ctx context.Context) {
 		in.group.logf("  %s is %v, with %d values", in.name, now, len(found))
 	}
 	in.contents, in.role = found, &now
+	in.hasReplacedData = in.group.ledger.hasReplaced(found) || in.hasReplacedData && !now.linkUp
 }

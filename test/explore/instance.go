@@ -34,6 +34,8 @@ type instance struct {
 	fromFiles bool
 	// filesOutdated is set once its disk has been rolled back, or its AOF has been turned on or off.
 	filesOutdated bool
+	// hasReplacedData is set while it has the data that a restore replaced, even after all of those values have expired.
+	hasReplacedData bool
 	// role is nil until the current process has been read.
 	role *role
 	// differedAt is when it last had a change that the master was missing.

@@ -97,7 +97,7 @@ func (g *group) awaitRest(ctx context.Context) error {
 func (g *group) awaitsOperator(record *sentinelv1.Master) bool {
 	var hasSuccessor, promotableHasData, hasUnpromotable bool
 	for i, in := range g.instances {
-		promotable := g.story.instances[i].priority > 0 && !g.ledger.hasReplaced(in.contents)
+		promotable := g.story.instances[i].priority > 0 && !in.hasReplacedData
 		hasSuccessor = hasSuccessor || promotable && in.followsMaster()
 		promotableHasData = promotableHasData || promotable && len(in.contents) > 0
 		hasUnpromotable = hasUnpromotable || !promotable
