@@ -8,7 +8,7 @@ import (
 
 // commitNotifier is a transport layer that sends each new commit index to the followers
 // immediately. hashicorp/raft sends the index only with the next entry, or after a random delay
-// between CommitTimeout and twice that. CommitTimeout equals Timing.Lease here. A shorter timeout
+// between CommitTimeout and twice that. CommitTimeout is half the heartbeat timeout here. A shorter one
 // would cost 3% of a core while idle, and an extra entry would cost a write on every disk.
 //
 // A notification is what Raft itself would send at CommitTimeout: an AppendEntries request without

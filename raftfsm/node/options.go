@@ -18,15 +18,15 @@ import (
 
 // Timing holds Raft's timeouts. It must be the same on all nodes.
 type Timing struct {
-	Heartbeat, Election, Lease time.Duration
+	Heartbeat, Election time.Duration
 }
 
 // The presets for the raft-timing directive and for --dev.
 var (
-	TimingDefault = Timing{500 * time.Millisecond, 500 * time.Millisecond, 250 * time.Millisecond}
-	TimingLAN     = Timing{200 * time.Millisecond, 200 * time.Millisecond, 100 * time.Millisecond}
-	TimingWAN     = Timing{time.Second, time.Second, 500 * time.Millisecond}
-	TimingDev     = Timing{50 * time.Millisecond, 50 * time.Millisecond, 50 * time.Millisecond}
+	TimingDefault = Timing{500 * time.Millisecond, 500 * time.Millisecond}
+	TimingLAN     = Timing{200 * time.Millisecond, 200 * time.Millisecond}
+	TimingWAN     = Timing{time.Second, time.Second}
+	TimingDev     = Timing{50 * time.Millisecond, 50 * time.Millisecond}
 )
 
 // Options configures a node. Once New has succeeded, the Node owns RaftListener.
@@ -128,8 +128,8 @@ func (o *Options) complete(h hooks) error {
 	if o.Timing == (Timing{}) {
 		o.Timing = TimingDefault
 	}
-	if t := o.Timing; t.Lease > t.Heartbeat || t.Heartbeat > t.Election || t.Lease < 5*time.Millisecond {
-		errs = append(errs, fmt.Errorf("raft timing %v: expected 5ms ≤ lease ≤ heartbeat ≤ election", t))
+	if t := o.Timing; t.Heartbeat > t.Election || t.Heartbeat < 5*time.Millisecond {
+		errs = append(errs, fmt.Errorf("raft timing %v: expected 5ms ≤ heartbeat ≤ election", t))
 	}
 	if o.StallLimit <= 0 {
 		o.StallLimit = time.Second

@@ -193,12 +193,14 @@ const (
 func (n *Node) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = n.server.self
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election,
-		n.o.Timing.Lease
+	c.HeartbeatTimeout, c.ElectionTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election
+	// With a shorter lease, a stalled leader would step down before any follower has missed it. No read relies on
+	// the lease.
+	c.LeaderLeaseTimeout = n.o.Timing.Heartbeat
 	c.MaxAppendEntries = maxAppendEntries
 	// Followers do not depend on this: the commit notifier is faster, and heartbeats keep the
 	// contact.
-	c.CommitTimeout = n.o.Timing.Lease
+	c.CommitTimeout = n.o.Timing.Heartbeat / 2
 	c.TrailingLogs, c.SnapshotThreshold, c.SnapshotInterval = trailingLogs, snapshotThreshold, snapshotInterval
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart = true // loadState has restored it
