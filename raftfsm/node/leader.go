@@ -28,11 +28,6 @@ type leadership struct {
 
 	absences absences
 
-	// votesMu guards votesConfirmedAt, the last time at which this node confirmed all of its down
-	// votes.
-	votesMu          sync.Mutex
-	votesConfirmedAt time.Time
-
 	mu      sync.Mutex
 	renewed map[string]Renewal
 	probes  map[string]reportedProbes

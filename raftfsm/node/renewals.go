@@ -62,8 +62,8 @@ func (l *leadership) renewals() map[string]Renewal {
 }
 
 // Renewals returns when each node last renewed or proposed its reports in this leadership, by Raft
-// ID. The leader itself counts as renewed just now if its observations confirm its votes. The
-// result is nil unless this node is the leader.
+// ID. The leader itself always counts as renewed just now, because the caller can compare each of its votes
+// with its own observations. The result is nil unless this node is the leader.
 func (n *Node) Renewals() map[string]Renewal {
 	return n.reporter.renewals()
 }
@@ -76,34 +76,12 @@ func (rp *reporter) renewals() map[string]Renewal {
 	}
 	out := l.renewals()
 	s := rp.server.state()
-	if !l.confirmsVotesCached(rp.confirmsVotes, s) {
-		return out
-	}
 	self := Renewal{At: time.Now()}
 	if node, ok := s.Node(string(rp.server.self)); ok {
 		self.Base = node.ReportBase
 	}
 	out[string(rp.server.self)] = self
 	return out
-}
-
-// voteConfirmationTTL is how long the leader caches the confirmation of its own votes. Checking
-// hundreds of votes takes time, and each step of hundreds of concurrent failovers needs the result.
-// A vote is checked again before it counts against a master.
-const voteConfirmationTTL = 100 * time.Millisecond
-
-// confirmsVotesCached reports whether check confirms the leader's votes in s, or did so within
-// voteConfirmationTTL. A negative result is not cached.
-func (l *leadership) confirmsVotesCached(check func(*raftfsm.State) bool, s *raftfsm.State) bool {
-	l.votesMu.Lock() // concurrent callers share one check
-	defer l.votesMu.Unlock()
-	if now := time.Now(); now.Sub(l.votesConfirmedAt) >= voteConfirmationTTL {
-		if !check(s) {
-			return false
-		}
-		l.votesConfirmedAt = now
-	}
-	return true
 }
 
 // confirmsVotes reports whether this node's own observations confirm all of its down votes in s. A
@@ -167,10 +145,14 @@ func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 			return nil
 		case <-tick.C:
 		}
-		s, renewed := rp.server.state(), rp.renewals()
-		if renewed == nil {
+		if rp.leader.slot.get() != l {
 			return nil // the leadership has ended
 		}
+		s, self := rp.server.state(), string(rp.server.self)
+		if node, ok := s.Node(self); ok && rp.confirmsVotes(s) {
+			l.recordRenewal(self, node.ReportBase)
+		}
+		renewed := l.renewals()
 		for node := range s.Nodes() {
 			since := l.since
 			if r, ok := renewed[node.RaftID]; ok {
