@@ -10,14 +10,18 @@ type Pulse struct {
 	// Every is the interval between beats. It must be positive.
 	Every time.Duration
 	last  time.Time
+	total time.Duration
 }
 
 // Beat records a beat and returns how late it was. It returns 0 for the first beat.
 func (p *Pulse) Beat(now time.Time) time.Duration {
 	late := p.Late(now)
-	p.last = now
+	p.last, p.total = now, p.total+late
 	return late
 }
+
+// Total returns the sum of all delays, including that of the next beat.
+func (p *Pulse) Total(now time.Time) time.Duration { return p.total + p.Late(now) }
 
 // Late returns how long the next beat is overdue, or 0 if it is not overdue.
 func (p *Pulse) Late(now time.Time) time.Duration {

@@ -201,6 +201,8 @@ func (*leadership) ReplicaOfAddr(_ context.Context, _ *raftfsm.Master, a raftfsm
 
 func (l *leadership) Now() time.Time { return l.c.now }
 
+func (*leadership) Stalled() time.Duration { return 0 }
+
 // shortestSleep keeps a procedure that polls from slowing the simulation down.
 const shortestSleep = 25 * time.Millisecond
 

@@ -236,6 +236,13 @@ func (f *Fleet) Overdue(now time.Time) time.Duration {
 	return f.pulse.Late(now)
 }
 
+// Stalled returns for how long, in total, this process has been stopped or starved of CPU time.
+func (f *Fleet) Stalled() time.Duration {
+	f.pulse.Lock()
+	defer f.pulse.Unlock()
+	return f.pulse.Total(time.Now())
+}
+
 // Stuck returns the longest time for which one of the fleet's loops has had work but made no
 // progress. Waiting for the network does not count. Time during which local errors prevent the
 // probing of all instances does count.

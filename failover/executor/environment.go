@@ -15,7 +15,7 @@ import (
 // newLeader connects the procedures of one term to the Raft node, the network and the system clock.
 func (d *duties) newLeader(term uint64) *procedure.Leader {
 	o := d.e.o
-	return procedure.NewLeader(o.Cluster, instances{d}, systemClock{}, o.Log, procedure.Options{
+	return procedure.NewLeader(o.Cluster, instances{d}, systemClock{o.Fleet}, o.Log, procedure.Options{
 		Term: term, Workers: &d.workers, View: d.view, Find: o.Find, Keep: o.Keep, VotersReaching: o.VotersReaching,
 		SyncUsers: d.e.syncUsers, Deadline: o.Deadline, OnPoint: d.e.passPoint,
 	})
@@ -56,7 +56,9 @@ func (i instances) ReplicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftf
 }
 
 // systemClock implements [procedure.Clock].
-type systemClock struct{}
+type systemClock struct{ fleet Fleet }
+
+func (c systemClock) Stalled() time.Duration { return c.fleet.Stalled() }
 
 func (systemClock) Now() time.Time { return time.Now() }
 

@@ -57,6 +57,8 @@ type Fleet interface {
 	TakeChangedMasters() []string
 	// Braked returns why this node withholds its down votes, or "" if it does not.
 	Braked() string
+	// Stalled returns for how long, in total, this process has been stopped or starved of CPU time.
+	Stalled() time.Duration
 	// Lend returns the probe's connection to an instance, for use until giveBack is called.
 	Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error)
 }

@@ -48,10 +48,12 @@ func (l *Leader) isOtherTerm(st *raftfsm.State, name string) bool {
 // action on an instance is to kill the control connections of other terms.
 func (x *execution) openControl(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (Conn, *detector.Info, error) {
 	if c := x.group.takeConn(a); c != nil {
-		if info, err := x.establishControl(ctx, a, c); err == nil {
+		// After any other error, the idle connection may have broken, so a new one is tried.
+		if info, err := x.controlOrRelease(ctx, a, c); err == nil {
 			return c, info, nil
+		} else if errors.Is(err, errNotConfirmed) {
+			return nil, nil, err
 		}
-		_ = c.Close() // the idle connection may have broken, so start again with a new one
 	}
 	c, err := x.Dial(ctx, m, a)
 	if err != nil {
@@ -60,12 +62,23 @@ func (x *execution) openControl(ctx context.Context, m *raftfsm.Master, a raftfs
 	if err != nil {
 		return nil, nil, err
 	}
-	info, err := x.establishControl(ctx, a, c)
+	info, err := x.controlOrRelease(ctx, a, c)
 	if err != nil {
-		_ = c.Close() // the first error is the one to report
 		return nil, nil, err
 	}
 	return c, info, nil
+}
+
+// controlOrRelease calls [execution.establishControl], and closes c if that fails. If only the confirmation of
+// leadership is missing, c is healthy, and is kept for the next attempt.
+func (x *execution) controlOrRelease(ctx context.Context, a raftfsm.Addr, c Conn) (*detector.Info, error) {
+	info, err := x.establishControl(ctx, a, c)
+	if errors.Is(err, errNotConfirmed) {
+		x.group.keepConn(a, c)
+	} else if err != nil {
+		_ = c.Close() // the first error is the one to report
+	}
+	return info, err
 }
 
 // Dial opens and names a connection to an instance. It does not confirm leadership.
@@ -178,7 +191,7 @@ func (x *execution) verifyLeadership(ctx context.Context) error {
 	ctx, cancel := x.clock.WithTimeout(ctx, x.o.Deadline)
 	defer cancel()
 	if err := x.cluster.Verify(ctx, x.o.Term); err != nil {
-		return fmt.Errorf("leadership in term %d is not confirmed: %w", x.o.Term, err)
+		return fmt.Errorf("%w in term %d: %w", errNotConfirmed, x.o.Term, err)
 	}
 	return nil
 }

@@ -84,8 +84,10 @@ type Conn interface {
 	Close() error
 }
 
-// Clock is the procedures' only source of time. Its methods are those of the packages time and context.
+// Clock is the procedures' only source of time. Most methods are those of the packages time and context.
 type Clock interface {
+	// Stalled returns for how long, in total, this process has been stopped or starved of CPU time.
+	Stalled() time.Duration
 	Now() time.Time
 	Sleep(d time.Duration)
 	WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc)

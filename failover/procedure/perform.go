@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -23,6 +24,8 @@ var (
 	// errChanged means that the group changed between a decision and its execution, so the decision
 	// must be made again.
 	errChanged = errors.New("the group changed in the meantime")
+	// errNotConfirmed means that no quorum has confirmed this leader in time.
+	errNotConfirmed = errors.New("leadership is not confirmed")
 	// errNotLockedOut means that an earlier leader may still have a connection to the candidate.
 	errNotLockedOut = errors.New("the failover stays open until previous leaders are locked out of the candidate")
 	// errOtherProcess means that another process now has the instance's address, or that the
@@ -45,9 +48,20 @@ type execution struct {
 	*Leader
 	group  *Group
 	result result
+	// stalledBefore is the value of [Clock.Stalled] at the start of the step.
+	stalledBefore time.Duration
 }
 
-func (g *Group) newExecution() *execution { return &execution{Leader: g.leader, group: g} }
+func (g *Group) newExecution() *execution {
+	return &execution{Leader: g.leader, group: g, stalledBefore: g.leader.clock.Stalled()}
+}
+
+// isOwnFault reports whether the leader has caused err, and not the instance that it was talking to. A deadline
+// shows nothing about an instance if this process was stalled for a large part of it.
+func (x *execution) isOwnFault(err error) bool {
+	_, refused := errors.AsType[redisconn.ReplyError](err)
+	return errors.Is(err, errNotConfirmed) || !refused && x.clock.Stalled()-x.stalledBefore >= x.o.Deadline/2
+}
 
 // Perform executes one step, and does nothing if the group is no longer monitored. It logs an error before
 // returning it. The group must then be evaluated again at [Group.NotBefore], and that evaluation sees whatever

@@ -43,6 +43,8 @@ type stoppedClock struct{}
 
 func (stoppedClock) Now() time.Time { return time.Unix(1, 0) }
 
+func (stoppedClock) Stalled() time.Duration { return 0 }
+
 func (stoppedClock) Sleep(time.Duration) {}
 
 func (stoppedClock) WithTimeout(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {

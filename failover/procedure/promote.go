@@ -19,7 +19,8 @@ import (
 // promote makes the failover's candidate a master, unless it already is one, and commits the
 // switch. If [failover.MayHandOver] is true, it tries a lossless handover first. A failure of the
 // candidate is recorded in the memory and is not an error. The next evaluation then chooses another
-// candidate under a new epoch, or retries this one after a delay.
+// candidate under a new epoch, or retries this one after a delay. The leader's own slowness is an error, and does
+// not count against the candidate, because failures outrank the offset.
 func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.Promote) error {
 	f := step.Failover
 	if x.group.begunEpoch != f.Epoch {
@@ -56,6 +57,9 @@ func (x *execution) promote(ctx context.Context, m *raftfsm.Master, step steps.P
 		x.allowWritesWithoutReplicas(ctx, m, f.To, c)
 		if info, err = x.promoteCandidate(ctx, c, f, stepLog); err != nil {
 			_ = c.Close()
+			if x.isOwnFault(err) {
+				return err
+			}
 			x.result.failPromotion(f.To, err.Error())
 			x.log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate",
 				f.To.String(), "error", err)
@@ -89,8 +93,8 @@ func (x *execution) controlCandidate(
 	began := x.clock.Now()
 	c, info, err := x.openControl(ctx, m, f.To)
 	if err != nil {
-		if ctx.Err() == nil && x.verifyLeadership(ctx) != nil {
-			return nil, nil, err // leadership failed, not the candidate
+		if x.isOwnFault(err) || ctx.Err() == nil && x.verifyLeadership(ctx) != nil {
+			return nil, nil, err
 		}
 		x.result.failPromotion(f.To, err.Error())
 		x.log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate",
