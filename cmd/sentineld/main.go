@@ -166,7 +166,8 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 	// which the service manager does not restart the process.
 	debug.SetTraceback("crash")
 	if os.Getenv("GOGC") == "" {
-		o.OnMassFailure = tuneGC()
+		tuneGC(false)
+		o.OnMassFailure = tuneGC
 	}
 	var err error
 	if o.Supervisor, err = systemd.FromEnvironment(); err != nil {

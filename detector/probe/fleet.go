@@ -42,8 +42,8 @@ type Options struct {
 	Dialer  redisconn.Dialer
 	// Observer disables probing and voting.
 	Observer bool
-	// OnMassFailure, if set, is called when [Fleet.InMassFailure] becomes true. It must return quickly.
-	OnMassFailure func()
+	// OnMassFailure, if set, is called soon after [Fleet.InMassFailure] has changed. It must return quickly.
+	OnMassFailure func(ongoing bool)
 	Log           *slog.Logger
 }
 

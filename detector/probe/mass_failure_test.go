@@ -28,7 +28,7 @@ func withGroups(t *testing.T, groups int, test func(r *harness, masterOf func(in
 func TestMassFailureBeginsAtTheThresholdAndExpires(t *testing.T) {
 	withGroups(t, massFailureSize+1, func(r *harness, masterOf func(int) string) {
 		var calls atomic.Int64
-		r.fleet.opts.OnMassFailure = func() { calls.Add(1) }
+		r.fleet.opts.OnMassFailure = func(bool) { calls.Add(1) }
 		check := func(when string, want bool, wantCalls int64) {
 			t.Helper()
 			if got := r.fleet.InMassFailure(); got != want || calls.Load() != wantCalls {
@@ -49,11 +49,11 @@ func TestMassFailureBeginsAtTheThresholdAndExpires(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		check("with enough masters", true, 1)
 		time.Sleep(massFailureWindow)
-		check("after the time limit", false, 1)
+		check("after the time limit", false, 2)
 
 		r.at(masterOf(massFailureSize)).Crash()
 		time.Sleep(2 * time.Second)
-		check("after a single further failure", false, 1)
+		check("after a single further failure", false, 2)
 
 		for _, change := range []func(*fakeredis.Instance){restart, (*fakeredis.Instance).Crash} {
 			for i := range massFailureSize {
@@ -61,11 +61,11 @@ func TestMassFailureBeginsAtTheThresholdAndExpires(t *testing.T) {
 			}
 			time.Sleep(2 * time.Second)
 		}
-		check("after a second mass failure", true, 2)
+		check("after a second mass failure", true, 3)
 		restart(r.at(masterOf(0)))
 		restart(r.at(masterOf(1)))
 		time.Sleep(2 * time.Second)
-		check("after two masters have returned", false, 2)
+		check("after two masters have returned", false, 4)
 	}, "down-after-milliseconds", "1000")
 }
 
@@ -128,12 +128,31 @@ func TestFlappingMastersDoNotProlongMassFailureForever(t *testing.T) {
 		for range massFailureSize {
 			down.add(time.Now())
 		}
-		for began := time.Now(); time.Since(began) < 2*maxMassFailure; time.Sleep(massFailureWindow / 20) {
+		for began := time.Now(); time.Since(began) < 6*massFailureWindow; time.Sleep(massFailureWindow / 20) {
 			down.add(time.Now())
-			down.remove()
-			if got, want := r.fleet.InMassFailure(), time.Since(began) < maxMassFailure; got != want {
+			down.remove(time.Now(), false)
+			if got, want := r.fleet.InMassFailure(), time.Since(began) < massFailureWindow; got != want {
 				t.Fatalf("after %v: InMassFailure is %t; want %t", time.Since(began), got, want)
 			}
+		}
+	})
+}
+
+func TestMassFailureLastsWhileMastersAreReplaced(t *testing.T) {
+	withHarness(t, nil, func(r *harness) {
+		down := &r.fleet.downMasters
+		for range 3 * massFailureSize {
+			down.add(time.Now())
+		}
+		for range massFailureSize {
+			time.Sleep(massFailureWindow / 2)
+			if down.remove(time.Now(), true); !r.fleet.InMassFailure() {
+				t.Fatal("the mass failure has ended although masters are being replaced")
+			}
+		}
+		time.Sleep(massFailureWindow)
+		if down.remove(time.Now(), true); r.fleet.InMassFailure() {
+			t.Error("a single failover has revived a mass failure that had ended")
 		}
 	})
 }

@@ -69,7 +69,7 @@ type Options struct {
 	// unavailable.
 	Exit func(code int)
 	// OnMassFailure is [probe.Options.OnMassFailure].
-	OnMassFailure func()
+	OnMassFailure func(ongoing bool)
 	// ConfigFile is the path that Config was read from, or "" if there is no file.
 	ConfigFile string
 	// Platform is the environment of the process, which determines the advice of findings.
