@@ -23,7 +23,7 @@ type duties struct {
 	agenda agenda
 	// done receives the group of each worker that has finished.
 	done      chan *group
-	running   int
+	admission admission
 	seenIndex uint64 // index of the last state that the loop examined
 	scanTurn  int    // see [group.scanTurn]
 	workers   workers
@@ -39,6 +39,7 @@ func (e *Executor) newDuties(term uint64) *duties {
 		e: e, startIndex: e.o.Cluster.State().Index(), groups: map[string]*group{},
 		due: dueGroups{masterless: map[string]bool{}, others: map[string]bool{}}, done: make(chan *group),
 		countSlots: make(chan struct{}, maxCounts), counted: make(chan *countJob),
+		admission: admission{parallel: e.o.Parallel},
 	}
 	d.leader = d.newLeader(term)
 	return d
@@ -54,7 +55,7 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		for ; d.running > 0; d.running-- {
+		for range d.admission.workers() {
 			<-d.done
 		}
 		d.workers.Wait()
@@ -149,13 +150,13 @@ func (d *duties) markObserved() {
 
 // workerDone returns a group to the loop, and queues it for its next step.
 func (d *duties) workerDone(s *group) {
-	d.running--
-	s.busy = false
+	d.admission.running[s.turn.urgency]--
+	s.busy, s.turn = false, turn{}
 	d.markDue(d.e.o.Cluster.State(), s.name)
 }
 
-// dispatchDue queues the groups whose state has changed or whose time has come, and then evaluates
-// queued groups for as long as workers are available.
+// dispatchDue evaluates the groups whose state has changed or whose time has come, and those whose turn it is. It
+// evaluates every such group even if no worker is free, because only the step shows how urgent it is.
 func (d *duties) dispatchDue(ctx context.Context) {
 	st := d.e.o.Cluster.State()
 	if st.Index() < d.seenIndex {
@@ -172,18 +173,17 @@ func (d *duties) dispatchDue(ctx context.Context) {
 	}
 	for _, names := range []map[string]bool{d.due.masterless, d.due.others} {
 		for name := range names {
-			if d.running >= d.e.o.Parallel {
-				return // the remaining groups stay due until a worker is done
-			}
 			delete(names, name)
+			d.dispatch(ctx, st, name)
+		}
+		for name, ok := d.admission.next(); ok; name, ok = d.admission.next() {
 			d.dispatch(ctx, st, name)
 		}
 	}
 }
 
 // dispatch evaluates one group, and either starts a worker for its next step or puts it on the
-// agenda. It drops a group that is no longer monitored. The caller ensures that a worker is
-// available.
+// agenda. It drops a group that is no longer monitored.
 func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	s := d.groups[name]
 	if s != nil && s.busy {
@@ -191,6 +191,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	}
 	if s != nil {
 		d.agenda.remove(s)
+		d.admission.withdraw(s.turn)
 	}
 	if _, ok := st.Master(name); !ok {
 		if s != nil {
@@ -217,7 +218,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 // group to d.done.
 func (d *duties) startWorker(ctx context.Context, s *group, step steps.Step) {
 	s.busy, s.waitReason = true, ""
-	d.running++
+	d.admission.running[s.turn.urgency]++
 	d.e.setStepStart(s, time.Now())
 	d.workers.Go(func() {
 		d.claimOrder(s)

@@ -82,7 +82,7 @@ type Options struct {
 	// SyncUsers brings the latest changes to the ACL users of a master to its replicas. It fails unless that has
 	// succeeded for the given instance, which may be zero. It may be nil.
 	SyncUsers func(ctx context.Context, master string, instance raftfsm.Addr) error
-	// Parallel is the maximum number of groups that are worked on concurrently. The default is 256.
+	// Parallel is the maximum number of concurrent steps of each [failover.Urgency]. The default is 256.
 	Parallel int
 	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The
 	// default is 1 s.
@@ -94,8 +94,7 @@ type Options struct {
 }
 
 const (
-	// defaultParallel lets hundreds of failovers run concurrently. A worker mostly waits for Redis
-	// and for disks.
+	// defaultParallel is large, because a worker mostly waits for Redis and for disks.
 	defaultParallel = 256
 	defaultDeadline = time.Second
 	// scanInterval is how often a group is evaluated even if nothing has changed, because its next

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -19,6 +20,8 @@ type group struct {
 	*procedure.Group
 	name string
 	busy bool
+	// turn belongs to the step that the group performs or waits for. It is zero if there is none.
+	turn turn
 	// settled is the result of [failover.IsSettled] at the last evaluation. Of every
 	// [scansPerSettledScan] scans, only the one with the number scanTurn then evaluates the group.
 	settled  bool
@@ -38,20 +41,56 @@ func (d *duties) newGroup(name string) *group {
 }
 
 // decide updates the group's memory and wakeAt, and returns the next step for a worker. It returns
-// nil if no worker is needed: the step only waits or requests INFO, which decide does itself, or
-// the group is backing off after a failure or is no longer monitored. It also starts and stops the
-// group's counts of live keys.
+// nil if no worker is needed, or if the group must wait for its turn.
 func (d *duties) decide(ctx context.Context, s *group) steps.Step {
+	last := s.turn
+	s.turn = turn{}
+	step, v := d.evaluate(ctx, s)
+	if step == nil {
+		return nil
+	}
+	s.turn = turn{urgency: failover.UrgencyOf(v, step), since: cmp.Or(last.since, v.Now), name: s.name}
+	if s.turn.urgency == failover.Paced {
+		s.turn.since = failover.WaitingSince(v)
+	}
+	if !d.admission.admit(s.turn) || !d.reserve(s, v, step) {
+		return nil
+	}
+	return step
+}
+
+// reserve reports whether a step may start, for the steps that the groups must take one at a time.
+func (d *duties) reserve(s *group, v observed.View, step steps.Step) bool {
+	switch step := step.(type) {
+	case steps.Begin:
+		if step.Failback && !d.reserveFailback(s) {
+			s.wakeAfter(v.ProbePeriod())
+			return false
+		}
+	case steps.Transfer:
+		if !d.e.reserveTransfer(v.Now) {
+			d.idle(s, v.Master, step.Reason+"; leadership was already transferred recently",
+				detector.ProbePeriod(v.Master.Options.DownAfter))
+			return false
+		}
+	}
+	return true
+}
+
+// evaluate returns the group's next step, and the view that it is based on. The step is nil if no worker is
+// needed: the step only waits or requests INFO, which evaluate does itself, or the group is backing off after a
+// failure or is no longer monitored. It also starts and stops the group's counts of live keys.
+func (d *duties) evaluate(ctx context.Context, s *group) (steps.Step, observed.View) {
 	now := time.Now()
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
 	s.wakeAt, s.settled = time.Time{}, false
 	if !ok {
-		return nil
+		return nil, observed.View{}
 	}
 	if now.Before(s.NotBefore()) {
 		s.wakeAt = s.NotBefore()
-		return nil
+		return nil, observed.View{}
 	}
 	s.refreshedAt = observed.WithoutRemoved(m, s.refreshedAt)
 	s.counts.results = observed.WithoutRemoved(m, s.counts.results)
@@ -64,7 +103,7 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 		d.idle(s, m, step.Reason, step.For)
 		correction, _ := s.PendingCorrection()
 		s.settled = failover.IsSettled(v, step) && correction == nil
-		return s.dueCorrection(now)
+		return s.dueCorrection(now), v
 	case steps.Measure:
 		d.idle(s, m, step.Reason, step.For)
 		d.refresh(s, m, step.Instances, step.Urgent)
@@ -72,28 +111,17 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 			d.e.o.Fleet.RefreshProfile(a)
 		}
 		if step.Urgent {
-			return nil
+			return nil, v
 		}
-		return s.dueCorrection(now)
+		return s.dueCorrection(now), v
 	case steps.Prepare:
 		s.wakeAfter(step.For)
 		d.refresh(s, m, step.Instances, false)
 		if !s.NeedsPredial(step) {
-			return nil
-		}
-	case steps.Begin:
-		if step.Failback && !d.reserveFailback(s) {
-			s.wakeAfter(v.ProbePeriod())
-			return nil
-		}
-	case steps.Transfer:
-		if !d.e.reserveTransfer(now) {
-			d.idle(s, m, step.Reason+"; leadership was already transferred recently",
-				detector.ProbePeriod(m.Options.DownAfter))
-			return nil
+			return nil, v
 		}
 	}
-	return step
+	return step, v
 }
 
 // idle schedules the next evaluation of a group that has nothing to do, and closes its idle
