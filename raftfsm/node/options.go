@@ -74,6 +74,9 @@ type Options struct {
 	// Probes returns the probe status that the node reports to the leader for the masters in a
 	// state. If it is nil, the node sends no such reports.
 	Probes func(*raftfsm.State) Probes
+	// Stalled returns for how long, in total, this process has been stopped or starved of CPU time. Nil means that
+	// it never is.
+	Stalled func() time.Duration
 	// WrapStores lets a test make the stores in Dir slow or faulty. It may be nil.
 	WrapStores WrapStores
 	// AlterCommand lets a test make the node diverge, by changing a command before it is applied. It may
@@ -133,6 +136,9 @@ func (o *Options) complete(h hooks) error {
 	}
 	if o.StallLimit <= 0 {
 		o.StallLimit = time.Second
+	}
+	if o.Stalled == nil {
+		o.Stalled = func() time.Duration { return 0 }
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -228,7 +228,9 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	}
 	trans = integrityTransport{raftTransport: trans, integrity: n.server.integrity}
 	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
-	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, tracker: n.server.acks}
+	trans = stallTransport{trans, n.storage.disk.stalled}
+	trans = newSilenceTransport(trans, &n.o, n.server.servers)
+	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
 		n.server.screen)

@@ -110,6 +110,14 @@ func (rs *raftServer) isFitToLead() bool {
 	return !rs.storage.disk.stalled() && rs.integrity.isTrusted()
 }
 
+// servers returns the members in Raft's latest configuration, or nil before Raft has started.
+func (rs *raftServer) servers() []raft.Server {
+	if r := rs.raft.Load(); r != nil {
+		return r.GetConfiguration().Configuration().Servers
+	}
+	return nil
+}
+
 // markRemoved logs that this node is no longer a member and closes removed. It cannot be undone.
 func (rs *raftServer) markRemoved() {
 	rs.removeOnce.Do(func() {

@@ -39,8 +39,10 @@ func runLossyLeader(t *testing.T, size, seed int, brief bool) {
 		w.breakLinks(&linkFault{
 			directions: directionsBetween([]string{lossy.host}, w.allHosts()), loss: 0.4, rng: newRNG(uint64(seed)),
 		})
+		began := time.Now()
 		w.instances[0].Crash()
 		w.awaitNewMaster(w.groups[0], w.instances[0], 1, lossyOutageLimit)
+		t.Logf("%v without a master", time.Since(began))
 		w.leader(w.others(lossy)...)
 		for range 20 {
 			w.advanceCoarsely(time.Second)

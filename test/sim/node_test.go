@@ -105,7 +105,7 @@ func (n *simNode) start() {
 		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "},
 		Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
 		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.wrapStores(p),
-		AlterCommand: n.alterCommand,
+		AlterCommand: n.alterCommand, Stalled: p.timePaused,
 	}
 	d, err := daemon.New(o)
 	if err != nil {

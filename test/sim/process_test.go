@@ -23,7 +23,10 @@ type process struct {
 	resumed  chan struct{}
 	held     int
 	deferred []func()
-	killedAt time.Time
+	// pausedAt is the start of the current pause, and pausedFor is the length of all earlier ones.
+	pausedAt  time.Time
+	pausedFor time.Duration
+	killedAt  time.Time
 }
 
 func newProcess(host string, links *links) *process {
@@ -35,7 +38,7 @@ func newProcess(host string, links *links) *process {
 func (p *process) pause() (resume func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.resumed, p.held = make(chan struct{}), 0
+	p.resumed, p.held, p.pausedAt = make(chan struct{}), 0, time.Now()
 	return func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -44,8 +47,19 @@ func (p *process) pause() (resume func() bool) {
 		}
 		close(p.resumed)
 		p.resumed, p.deferred = nil, nil
+		p.pausedFor += time.Since(p.pausedAt)
 		return p.held > 0
 	}
+}
+
+// timePaused returns the length of all pauses so far. A real process measures that with its timers.
+func (p *process) timePaused() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.resumed != nil {
+		return p.pausedFor + time.Since(p.pausedAt)
+	}
+	return p.pausedFor
 }
 
 func (p *process) isPaused() bool {

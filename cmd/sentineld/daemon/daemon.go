@@ -63,6 +63,8 @@ type Options struct {
 	WrapStores node.WrapStores
 	// AlterCommand is [node.Options.AlterCommand].
 	AlterCommand func(*raftlogv1.Command)
+	// Stalled replaces [node.Options.Stalled] in a test whose timers keep running during a stall. It may be nil.
+	Stalled func() time.Duration
 	// LookupHost resolves host names. It defaults to the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Exit terminates the process immediately. If it is nil, SENTINEL SIMULATE-FAILURE is
@@ -217,6 +219,9 @@ func New(o Options) (_ *Daemon, err error) {
 	options.DialContext = d.nodeDialer(o.DialContext)
 	options.WrapStores, options.AlterCommand = o.WrapStores, o.AlterCommand
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
+	if options.Stalled = o.Stalled; o.Stalled == nil {
+		options.Stalled = func() time.Duration { return d.fleet.Stalled() }
+	}
 	if o.Config.NodeRole != config.RoleObserver {
 		options.Probes = func(st *raftfsm.State) node.Probes {
 			return node.Probes{
