@@ -68,6 +68,8 @@ type harness struct {
 	// connections that reached an instance.
 	useProxies bool
 	proxyHits  atomic.Int64
+	// raftTiming is the raft-timing directive of all nodes. If it is empty, the default applies.
+	raftTiming string
 	// longLog is set if the log is long enough for the nodes to take snapshots.
 	longLog bool
 	// expectsDivergence suspends the invariants that a deliberate fault in Apply violates.

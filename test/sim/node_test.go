@@ -82,6 +82,9 @@ func (n *simNode) config() *config.Config {
 	if n.w.useProxies {
 		lines = append(lines, fmt.Sprint("proxy m ", proxyPort))
 	}
+	if n.w.raftTiming != "" {
+		lines = append(lines, "raft-timing "+n.w.raftTiming)
+	}
 	if n.zone != "" {
 		lines = append(lines, "zone "+n.zone)
 	}
