@@ -267,6 +267,9 @@ func (c *cluster) checkPromotion(r *redis) {
 		return
 	}
 	old := c.server(f.From)
+	if f.Switched && !old.up { // The new master has restarted, and is promoted again.
+		return
+	}
 	if f.Kind == raftfsm.KindPlanned && !f.Switched && len(old.writesUnknownTo(&r.data)) > 0 {
 		c.t.Fatalf("a switchover promotes %s, which is missing writes of %s", r.addr, old.addr)
 	}
