@@ -60,7 +60,7 @@ func (g *Group) newExecution() *execution {
 // shows nothing about an instance if this process was stalled for a large part of it.
 func (x *execution) isOwnFault(err error) bool {
 	_, refused := errors.AsType[redisconn.ReplyError](err)
-	return errors.Is(err, errNotConfirmed) || !refused && x.clock.Stalled()-x.stalledBefore >= x.o.Deadline/2
+	return errors.Is(err, errNotConfirmed) || !refused && x.clock.Stalled()-x.stalledBefore > x.o.Deadline/2
 }
 
 // Perform executes one step, and does nothing if the group is no longer monitored. It logs an error before
