@@ -27,6 +27,7 @@ func massFailure(ctx context.Context, o Options, of subject) (out sample, err er
 	if err := w.settle(ctx); err != nil {
 		return nil, err
 	}
+	o.logf("%s: the masters have settled", of)
 	defer lab.LoadCPUs(ctx, o.Load)()
 	before, err := w.highestTerm(ctx)
 	if err != nil {
