@@ -321,7 +321,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
 	}
 	gracePeriod := m.Options.DownAfter // an operator may be in the middle of a manual switchover
-	if v.MasterRecord().RoleBefore == raftfsm.RoleMaster {
+	if restartedAsReplica(v) {
 		gracePeriod = min(gracePeriod, restartedAsReplicaWait)
 	}
 	if demotionRacedFailover(v) {
@@ -345,6 +345,10 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
 }
 
+// restartedAsReplica reports whether a committed master with the replica role got that role through a restart, and
+// not from an operator.
+func restartedAsReplica(v observed.View) bool { return v.MasterRecord().RoleBefore == raftfsm.RoleMaster }
+
 // operatorDecidedAgainst reports whether an operator has just ended a hold in favor of the committed master, and so
 // accepted a resync of the instance at a.
 func operatorDecidedAgainst(m *raftfsm.Master, a raftfsm.Addr) bool {
@@ -366,13 +370,12 @@ func describeUnadopted(v observed.View, masters []raftfsm.Addr) string {
 
 // awaitsDemotion reports whether the second master at address a is left over from a failover, and
 // no operator has failed back to it. That requires that the committed master, whose INFO is master,
-// replicates from a member other than a and does not have the history of a. After a data restore, a safe
-// restart of the committed master counts too.
+// does not have the history of a, and replicates from another member or has made a safe restart.
 func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	i, _ := v.Info(a)
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	_, member := v.Master.Instance(at)
-	targetsOther := member && at != a || master.ReplicatesFromUnusedAddr() && lineage.WouldUndoRestore(v, a)
+	targetsOther := member && at != a || master.ReplicatesFromUnusedAddr() && restartedAsReplica(v)
 	return targetsOther && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
 }
 
@@ -384,9 +387,8 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 // [adoptionNeedsOperator].
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
-	restartedAsReplica := v.MasterRecord().RoleBefore == raftfsm.RoleMaster
 	targetsOtherMaster := err == nil && len(masters) == 1 && masters[0] == at
-	if !restartedAsReplica || !targetsOtherMaster || !v.Master.IsMember(at) || v.DownByQuorum(at) {
+	if !restartedAsReplica(v) || !targetsOtherMaster || !v.Master.IsMember(at) || v.DownByQuorum(at) {
 		return nil
 	}
 	i, fresh := v.Info(at)
