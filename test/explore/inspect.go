@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"os"
 	"time"
 )
 
@@ -38,7 +39,7 @@ func (g *group) inspect(ctx context.Context) {
 			found, err := in.readFiles(ctx)
 			g.excuseOldFiles(in, found)
 			in.contents, in.fromFiles, in.role, g.err = found, true, nil, cmp.Or(g.err, err)
-			in.hasReplacedData = g.ledger.hasReplaced(found)
+			in.hasReplacedData = g.ledger.hasReplaced(found) || in.hasReplacedData && len(found) == 0 && in.hasFiles()
 			g.logf("  %s is down, with %d values in its files", in.name, len(found))
 		} else if in.responds() {
 			in.readMemory(ctx)
@@ -76,4 +77,9 @@ func (in *instance) readMemory(ctx context.Context) {
 	}
 	in.contents, in.role = found, &now
 	in.hasReplacedData = in.group.ledger.hasReplaced(found) || in.hasReplacedData && !now.linkUp
+}
+
+func (in *instance) hasFiles() bool {
+	files, _ := os.ReadDir(in.path("data"))
+	return len(files) > 0
 }
