@@ -347,7 +347,9 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 
 // restartedAsReplica reports whether a committed master with the replica role got that role through a restart, and
 // not from an operator.
-func restartedAsReplica(v observed.View) bool { return v.MasterRecord().RoleBefore == raftfsm.RoleMaster }
+func restartedAsReplica(v observed.View) bool {
+	return v.MasterRecord().RoleBefore == raftfsm.RoleMaster
+}
 
 // operatorDecidedAgainst reports whether an operator has just ended a hold in favor of the committed master, and so
 // accepted a resync of the instance at a.
