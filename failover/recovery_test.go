@@ -74,6 +74,10 @@ func (c *cluster) liftRestrictions() {
 	if m.Pause != nil && m.Hold == nil {
 		c.perturb("an operator resumes the group")
 	}
+	// A former master that has never replicated is not promotable, so no earlier check has ended this wait.
+	if action := acceptReplacedData(c); action != "" {
+		c.perturb(action)
+	}
 }
 
 // converge checks the state that a group must reach once no fault is left: it has a master, and all
