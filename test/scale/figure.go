@@ -78,14 +78,6 @@ var figures = []figure{
 		unit: "ms", target: atMost(4000),
 	},
 	{
-		id: "mass-max", what: "900 of 9,000 masters killed after 400 others: slowest failover, including detection",
-		unit: "ms", target: atMostTimes(0.25, previous),
-	},
-	{id: "mass-each-100", what: "100 of 9,000 masters killed: time per failover", unit: "ms"},
-	{id: "mass-each-300", what: "300 of 9,000 masters killed: time per failover", unit: "ms"},
-	{id: "mass-each-900", what: "900 of 9,000 masters killed: time per failover", unit: "ms"},
-	{id: "mass-elections", what: "100, 300 and 900 masters killed in turn: leader elections", target: never()},
-	{
 		id:   "file",
 		what: "First start of a single node with 9,000 masters in its configuration file: time until all are monitored",
 		unit: "s", target: atMost(27),

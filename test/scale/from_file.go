@@ -19,7 +19,7 @@ func fromFile(ctx context.Context, o Options, _ subject) (out sample, err error)
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	if err := w.writeMasterConfig(w.Watcher.(*lab.Sentineld).Nodes[0], 1); err != nil {
+	if err := w.writeMasterConfig(w.Watcher.(*lab.Sentineld).Nodes[0]); err != nil {
 		return nil, err
 	}
 	start := time.Now()
@@ -41,14 +41,14 @@ func fromFile(ctx context.Context, o Options, _ subject) (out sample, err error)
 }
 
 // writeMasterConfig adds all masters to the configuration file of a node.
-func (w *setup) writeMasterConfig(n *lab.Node, quorum int) error {
+func (w *setup) writeMasterConfig(n *lab.Node) error {
 	var lines []string
 	for _, s := range w.groups {
 		host, port, err := net.SplitHostPort(s.master)
 		if err != nil {
 			return err
 		}
-		lines = append(lines, fmt.Sprintf("sentinel monitor %s %s %s %d", s.name, host, port, quorum))
+		lines = append(lines, fmt.Sprintf("sentinel monitor %s %s %s 1", s.name, host, port))
 	}
 	return n.AppendConfig(lines...)
 }

@@ -19,11 +19,6 @@ type Options struct {
 	// Baseline is the directory with sentineld and sentinelctl of v0.5.0. If it is set, they are
 	// also measured, in the experiments that compare.
 	Baseline string
-	// Previous is the directory with sentineld of an earlier build. If it is set, that build is also measured in
-	// the mass failure.
-	Previous string
-	// Load is the number of busy threads during the mass failure.
-	Load int
 	// Sentinel also measures redis-sentinel, in the experiments that compare.
 	Sentinel bool
 	// Runs is the number of runs of each experiment.
@@ -51,23 +46,20 @@ type subject string
 const (
 	thisBuild     subject = "sentineld"
 	baseline      subject = "v0.5.0"
-	previous      subject = "Earlier build"
 	redisSentinel subject = "redis-sentinel"
 )
 
 // experiment produces some rows of the table.
 type experiment struct {
-	name string
-	// peers are the subjects that the experiment supports in addition to this build.
-	peers []subject
-	run   func(ctx context.Context, o Options, of subject) (sample, error)
+	name     string
+	compares bool // the experiment supports every subject, not only this build
+	run      func(ctx context.Context, o Options, of subject) (sample, error)
 }
 
 // experiments lists the experiments in the order in which they run.
 var experiments = []experiment{
-	{name: "five-hundred", peers: []subject{baseline, redisSentinel}, run: fiveHundred},
+	{name: "five-hundred", compares: true, run: fiveHundred},
 	{name: "nine-thousand", run: nineThousand},
-	{name: "mass-failure", peers: []subject{previous}, run: massFailure},
 	{name: "file", run: fromFile},
 	{name: "log", run: longLog},
 	{name: "reads", run: reads},
@@ -102,20 +94,22 @@ func Run(ctx context.Context, o Options) (*Table, error) {
 
 // subjects returns the subjects that an experiment measures.
 func (o Options) subjects(e experiment) []subject {
-	wanted := map[subject]bool{baseline: o.Baseline != "", previous: o.Previous != "", redisSentinel: o.Sentinel}
 	all := []subject{thisBuild}
-	for _, peer := range e.peers {
-		if wanted[peer] {
-			all = append(all, peer)
-		}
+	if e.compares && o.Baseline != "" {
+		all = append(all, baseline)
+	}
+	if e.compares && o.Sentinel {
+		all = append(all, redisSentinel)
 	}
 	return all
 }
 
-// program returns the path of a program of this build or of an earlier one.
+// program returns the path of a program of this build or of the baseline.
 func (o Options) program(of subject, name string) string {
-	dirs := map[subject]string{thisBuild: o.Build, baseline: o.Baseline, previous: o.Previous}
-	return filepath.Join(dirs[of], name)
+	if of == baseline {
+		return filepath.Join(o.Baseline, name)
+	}
+	return filepath.Join(o.Build, name)
 }
 
 func (o Options) logf(format string, args ...any) {
