@@ -13,7 +13,7 @@ import (
 
 // instancesToRecheck returns the instances at which a command of the last failover may still take
 // effect. These are the master and the candidate of a failover that ended without a switch, and any
-// candidates that its chain abandoned. It returns nil while a failover is open.
+// candidates that its chain abandoned, unless they have been forgotten. It returns nil while a failover is open.
 func instancesToRecheck(v observed.View) []raftfsm.Addr {
 	failovers := v.Failovers()
 	if v.Master.Failover != nil || len(failovers) == 0 {
@@ -33,7 +33,7 @@ func instancesToRecheck(v observed.View) []raftfsm.Addr {
 		}
 		epoch = f.Replaces
 	}
-	return out
+	return slices.DeleteFunc(out, func(a raftfsm.Addr) bool { return v.Master.InstanceRef(a) == nil })
 }
 
 // recheckAfterAbort is the rule that requests INFO from [instancesToRecheck], because the master
@@ -47,12 +47,11 @@ func instancesToRecheck(v observed.View) []raftfsm.Addr {
 func recheckAfterAbort(v observed.View) steps.Step {
 	var out []raftfsm.Addr
 	for _, a := range instancesToRecheck(v) {
-		_, member := v.Master.Instance(a)
 		o, seen := v.Observe(a)
 		first, once := v.Memory.LastFailover.FirstReadAt[a]
 		readable := seen && o.Info != nil && !o.Down && !o.AuthRejected
 		readTwice := once && o.InfoAt.Sub(first) >= v.ProbePeriod()/2
-		if member && readable && !readTwice {
+		if readable && !readTwice {
 			out = append(out, a)
 		}
 	}
