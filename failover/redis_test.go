@@ -173,13 +173,15 @@ func (r *redis) start(now time.Time) {
 		if r.data, r.volatile = *r.rdb, nil; !r.saves {
 			r.volatile = &had
 		}
+		var expired int64
 		if r.role == raftfsm.RoleMaster {
-			r.expire(now)
+			expired = r.expire(now)
 		}
 		switch {
 		case r.role != raftfsm.RoleMaster && r.id != "":
 		case detector.IsRedis7OrLater(r.version) && r.id != "":
 			r.begin(r.id, r.offset+1)
+			r.offset += expired // It adds a DEL for each expired key to its backlog.
 		default: // it does not report which history its data belongs to
 			r.begin("", -1)
 			r.offset, r.unplacedAt = 0, now

@@ -92,13 +92,13 @@ func adoptExternalPromotion(v observed.View) steps.Step {
 
 // isUsedAsMaster reports whether a promoted instance has accepted writes, or another member
 // replicates from it. A replica that was merely restarted as a master also looks promoted, but
-// meets neither condition.
+// meets neither condition. Its offset rises nevertheless if keys expire.
 func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	i, _ := v.Info(successor)
 	if i == nil {
 		return false
 	}
-	if i.Offset >= i.SecondOffset {
+	if i.Offset >= i.SecondOffset && !v.NoWritesSinceStart(successor, i) {
 		return true
 	}
 	for _, other := range v.Replicas() {
