@@ -197,6 +197,12 @@ func (s *Start) AOFHasShrunk() bool {
 // and the position of that data is unknown.
 func (s *Start) IsOutdated() bool { return s != nil && s.Parent.ReplID != "" && s.Parent.Offset < 0 }
 
+// PredatesPreviousHistory reports whether the process has loaded an RDB file that was saved before the replication
+// history of its predecessor began.
+func (s *Start) PredatesPreviousHistory() bool {
+	return s.Source == SourceOffsets && !s.Promoted && s.IsOutdated()
+}
+
 // leastKeys returns [Start.LeastKeys] for the first reading i. Redis resets its count of writes whenever it saves
 // an RDB file, so the keys that this count does not explain may still come from clients.
 func (s *Start) leastKeys(i *Info) int64 {

@@ -126,6 +126,9 @@ func (at location) inParentOf(v observed.View, b raftfsm.Branch, s *detector.Sta
 	at.base, at.baseKeys = b.Parent, b.Keys.Total
 	if s.RunID == b.RunID && s.Witnessed() {
 		at.baseKeys = min(at.baseKeys, s.LeastKeys)
+		if s.PredatesPreviousHistory() {
+			at.base.Offset = 0
+		}
 	}
 	return at
 }
