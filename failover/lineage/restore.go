@@ -1,6 +1,8 @@
 package lineage
 
 import (
+	"slices"
+
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -22,7 +24,8 @@ func HasReplacedData(v observed.View, in raftfsm.Instance, i *detector.Info) boo
 	l := masterBranches(v)
 	earlier := l.before(restore)
 	o, _ := v.Observe(in.Addr)
-	if s := o.WithInfo(i, o.InfoAt).Start; s.Promoted && s.Loaded.ReplID == i.ReplID && !l.includesID(i.ReplID) {
+	s := o.WithInfo(i, o.InfoAt).Start
+	if s.Promoted && s.Loaded.ReplID == i.ReplID && !l.includesID(i.ReplID) {
 		return false
 	}
 	for _, id := range []string{i.ReplID, i.ReplID2} {
@@ -33,7 +36,13 @@ func HasReplacedData(v observed.View, in raftfsm.Instance, i *detector.Info) boo
 			return true
 		}
 	}
-	return in.PredatesRestore
+	wasMaster := slices.ContainsFunc(earlier, func(b raftfsm.Branch) bool { return b.RunID == i.RunID })
+	return in.PredatesRestore && (wasMaster || !hasOnlyOwnWrites(s, i))
+}
+
+// hasOnlyOwnWrites reports whether a process has started empty, and has received no data from a master since.
+func hasOnlyOwnWrites(s *detector.Start, i *detector.Info) bool {
+	return s.Source == detector.SourceNothing && isUnsynced(s, i) && (s.Loaded.Master || !i.HasData())
 }
 
 // MayHaveReplacedData is [HasReplacedData], and is also true for a replica that has resynced from the restored master,
