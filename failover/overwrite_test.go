@@ -88,6 +88,9 @@ func (c *cluster) updateLedger() {
 				break
 			}
 			l.writes[w] = origin{by: r, at: c.now, announced: r == head, unseen: r.unread && r.starts > 1}
+			if c.hasReplacedData(r) {
+				c.restoreInEffect().replaced[w] = l.writes[w]
+			}
 		}
 		if i := c.obs[r.addr].Info; i != nil && i.RunID == r.runID && !i.Loading {
 			r.unread = false

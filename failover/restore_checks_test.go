@@ -14,7 +14,7 @@ type restoreRecord struct {
 	file string
 	// finishedEpoch is the epoch that the restore has begun, or 0.
 	finishedEpoch uint64
-	// replaced has the writes that were made before the restore finished.
+	// replaced has the writes that were made before the restore finished, and those made on top of them since.
 	replaced map[string]origin
 	// undone is set once a master has served the replaced data, because an operator chose it or the master loaded it.
 	undone bool
@@ -55,6 +55,15 @@ func (c *cluster) hasReplacedData(r *redis) bool {
 	return replaced
 }
 
+// mayHaveReplacedData is also true for a replica that has restarted from an AOF, unless the nodes have seen that it
+// rewrote that file after the restore.
+func (c *cluster) mayHaveReplacedData(r *redis) bool {
+	m := c.master()
+	unknownFile := r.aof && r.noPosition && r.addr != m.Address && c.restoreInEffect() != nil &&
+		m.LastRestore.Began(m.InstanceRef(r.addr).SyncedReplID) && !m.LastRestore.Began(m.InstanceRef(r.addr).KeptReplID)
+	return unknownFile || c.hasReplacedData(r)
+}
+
 // recordUndoneRestore ends the protection of a restore whose replaced data is being served.
 func (c *cluster) recordUndoneRestore() {
 	if head := c.server(c.master().Address); head.up && head.role == raftfsm.RoleMaster && c.hasReplacedData(head) {
@@ -74,7 +83,7 @@ func (c *cluster) checkRestoreStays(r *redis) {
 // acceptReplacedData applies if the master has failed after a restore, and only the replaced data is available.
 func acceptReplacedData(c *cluster) string {
 	head := c.server(c.master().Address)
-	hasNewer := func(r *redis) bool { return !c.hasReplacedData(r) }
+	hasNewer := func(r *redis) bool { return !c.mayHaveReplacedData(r) }
 	if c.majorityReaches(head) && head.role == raftfsm.RoleMaster || slices.ContainsFunc(c.promotable(), hasNewer) {
 		return ""
 	}

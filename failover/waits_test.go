@@ -226,7 +226,8 @@ func forceFailover(c *cluster) string {
 	case failed && len(c.otherMasters()) > 1:
 		return c.forceBest(c.otherMasters())
 	case failed:
-		return cmp.Or(c.forceBest(c.promotable()), c.forceBest(members), c.forceBest(c.formerMasters()))
+		return cmp.Or(c.forceBest(c.promotable()), c.forceBest(members), c.forceBest(c.formerMasters()),
+			c.forceBest(c.blockersOfReappointment(head)))
 	case m.Sync != nil && head.runID != m.Sync.MasterRunID:
 		if len(members) == 0 && head.keys == 0 && head.refuses(c.servers, c.now) {
 			return c.forceBest(slices.DeleteFunc(c.promotable(), func(r *redis) bool { return !c.maySkipWrites(r) }))
@@ -281,7 +282,7 @@ func (c *cluster) canPromoteAutomatically() bool {
 	needsMember := m.Sync != nil && (!demoted || len(m.Sync.Members()) > 0)
 	return slices.ContainsFunc(c.promotable(), func(r *redis) bool {
 		switch {
-		case manual && c.remoteHasMore(r), c.hasReplacedData(r):
+		case len(c.remoteReplicasAhead(r)) > 0, c.mayHaveReplacedData(r):
 			return false
 		case r == head:
 			return !needsMember
@@ -309,12 +310,24 @@ func (c *cluster) hasMissedRestart(r *redis) bool {
 		slices.ContainsFunc(c.servers, hasResynced)
 }
 
-// remoteHasMore reports whether a replica in another zone has writes that r is missing.
-func (c *cluster) remoteHasMore(r *redis) bool {
-	return slices.ContainsFunc(c.servers, func(other *redis) bool {
+// remoteReplicasAhead returns the replicas in other zones that have writes which r is missing. It returns none unless
+// cross-zone-failover is manual, in which case they keep r from being promoted.
+func (c *cluster) remoteReplicasAhead(r *redis) []*redis {
+	m := c.master()
+	return slices.DeleteFunc(slices.Clone(c.servers), func(other *redis) bool {
 		ahead := other.id != r.id || other.offset > r.offset
-		return c.master().ZoneOf(other.addr) != c.master().ZoneOf(r.addr) && other.addr != c.master().Address && ahead
+		remote := m.ZoneOf(other.addr) != m.ZoneOf(r.addr) && other.addr != m.Address
+		return m.Options.CrossZoneFailover != raftfsm.CrossZoneManual || !remote || !ahead
 	})
+}
+
+// blockersOfReappointment returns the replicas in other zones that keep a master which has become a replica from being
+// promoted again. It is enough that the leader reaches them.
+func (c *cluster) blockersOfReappointment(head *redis) []*redis {
+	if !slices.Contains(c.promotable(), head) {
+		return nil
+	}
+	return slices.DeleteFunc(c.remoteReplicasAhead(head), func(r *redis) bool { return r.keys == 0 })
 }
 
 // isMember reports whether a replica is the process that the in-sync set names, and has not resynced
