@@ -21,6 +21,8 @@ type write struct {
 	expires time.Time
 	// retired is true if the application has overwritten or deleted the value.
 	retired bool
+	// lostInFault is true if a fault has removed the last copy. An old file may bring the write back.
+	lostInFault bool
 	// replaced is true if a restore has removed the value, and restored is true if the backup had it.
 	replaced, restored bool
 	// inTail is true if asynchronous replication may lose the write.
@@ -51,7 +53,7 @@ func (l *ledger) retire(id int) { l.writes[id].retired = true }
 func (l *ledger) restore(backup contents) {
 	for _, w := range l.writes {
 		w.restored, w.replaced = backup[w.id], !backup[w.id]
-		w.retired, w.inTail = w.replaced, false
+		w.retired, w.lostInFault, w.inTail = w.replaced, false, false
 	}
 }
 
@@ -99,9 +101,9 @@ func (l *ledger) compare(readings []reading, now time.Time) (lost losses) {
 		case len(holders) > 0:
 			w.overwrittenOn = "" // The instances are not read at the same instant, so a copy can be missed.
 			w.inTail = w.inTail && (len(holders) < len(readings) || now.Sub(w.ackedAt) <= acceptedTail)
-		case len(w.holders) == 0 || !w.matters(now):
+		case len(w.holders) == 0 || !w.matters(now) || w.lostInFault: // A write is counted as lost only once.
 		case resynced == "":
-			w.retired = true // It does not count again if an old file brings it back.
+			w.lostInFault = true
 			lost.inFault++
 		case w.inTail:
 			lost.inTail++

@@ -34,3 +34,15 @@ func TestLedgerNamesTheCauseOfALoss(t *testing.T) {
 		})
 	}
 }
+
+func TestCopyOfALostWriteIsWorthKeeping(t *testing.T) {
+	now := time.Now()
+	l := ledger{writes: []*write{{ackedAt: now.Add(-time.Minute), holders: []string{"A"}}}}
+	l.compare([]reading{{name: "A", afterFault: true}}, now)
+	if !l.hasChangeMissingFrom(contents{0: true}, contents{}, now) {
+		t.Error("an old file with the only copy of a write does not count as a change that the master is missing")
+	}
+	if l.hasChangeMissingFrom(contents{}, contents{0: true}, now) {
+		t.Error("the loss of a write counts as a deletion")
+	}
+}
