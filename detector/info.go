@@ -304,6 +304,8 @@ func (i *Info) addKeys(value []byte) {
 			i.Keys += parseNumber(v, 0)
 		case "expires":
 			i.Expiring += parseNumber(v, 0)
+		case "subexpiry", "keys_with_volatile_items": // The first is Redis's name, and the second is Valkey's.
+			i.ExpiringHashes += parseNumber(v, 0)
 		}
 	}
 }

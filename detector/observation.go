@@ -279,6 +279,8 @@ type Info struct {
 	Database, Databases int
 	// Keys counts the keys in all databases, or is -1 if unknown. Expiring counts those with a TTL.
 	Keys, Expiring int64
+	// ExpiringHashes counts the hashes that have a field with a TTL.
+	ExpiringHashes int64
 	// Expired counts the keys that the process has deleted because they had expired.
 	Expired int64
 	// Size is the approximate memory use of the data in bytes, or 0 if it was not read. StatisticsSize

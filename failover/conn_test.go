@@ -308,6 +308,16 @@ func (c *controlConn) ReadWrites(
 
 func (c *controlConn) Databases(context.Context) ([]int, error) { return []int{0}, c.ping() }
 
+func (c *controlConn) ScanNames(context.Context, uint64, int) (next uint64, names []string, err error) {
+	return 0, nil, errNoExpiringFields
+}
+
+func (c *controlConn) ScanFieldCount(context.Context, string, uint64, int) (next uint64, fields int64, err error) {
+	return 0, 0, errNoExpiringFields
+}
+
+var errNoExpiringFields = errors.New("the model has no hash fields that expire")
+
 func (c *controlConn) Select(context.Context, int) error { return c.ping() }
 
 func (c *controlConn) ScanCount(context.Context, uint64, int) (next uint64, keys int64, err error) {

@@ -41,10 +41,51 @@ func (c *Conn) Select(ctx context.Context, database int) error {
 // expired keys, also on a replica. The key names are discarded as they arrive, so their size does not
 // matter. If the instance rejects the command, the error is a [ReplyError].
 func (c *Conn) ScanCount(ctx context.Context, cursor uint64, batch int) (next uint64, keys int64, err error) {
+	return c.countScanned(ctx, "SCAN", strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch))
+}
+
+// ScanFieldCount is [Conn.ScanCount] for the fields of a hash. It needs Redis 7.4 or Valkey 8.0.
+func (c *Conn) ScanFieldCount(
+	ctx context.Context,
+	key string,
+	cursor uint64,
+	batch int,
+) (next uint64, fields int64, err error) {
+	return c.countScanned(ctx, "HSCAN", key, strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch), "NOVALUES")
+}
+
+// ScanNames sends one SCAN, and returns the next cursor and the key names.
+func (c *Conn) ScanNames(ctx context.Context, cursor uint64, batch int) (next uint64, names []string, err error) {
+	command := []string{"SCAN", strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch)}
+	reply, err := singleReply(c.exchange(ctx, maxLargeReply, command))
+	if err != nil {
+		return 0, nil, err
+	}
+	parts, _ := reply.([]any)
+	if len(parts) != 2 {
+		return 0, nil, errScanReply
+	}
+	text, _ := parts[0].(string)
+	keys, isList := parts[1].([]any)
+	if next, err = strconv.ParseUint(text, 10, 64); err != nil || !isList {
+		return 0, nil, errScanReply
+	}
+	for _, key := range keys {
+		name, isName := key.(string)
+		if !isName {
+			return 0, nil, errScanReply
+		}
+		names = append(names, name)
+	}
+	return next, names, nil
+}
+
+// countScanned sends a command of the SCAN family, and returns the next cursor and the number of names in the reply.
+func (c *Conn) countScanned(ctx context.Context, command ...string) (next uint64, names int64, err error) {
 	var refused error
 	err = c.roundTrip(ctx, maxReply, func() (err error) {
 		in := bufio.NewReaderSize(c.in.src, infoBuffer)
-		next, keys, err = readScanReply(in)
+		next, names, err = readScanReply(in)
 		if _, is := errors.AsType[ReplyError](err); is {
 			refused, err = err, nil
 		}
@@ -52,11 +93,11 @@ func (c *Conn) ScanCount(ctx context.Context, cursor uint64, batch int) (next ui
 			return errUnsolicited
 		}
 		return err
-	}, []string{"SCAN", strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch)})
+	}, command)
 	if err != nil {
 		return 0, 0, err
 	}
-	return next, keys, refused
+	return next, names, refused
 }
 
 // readScanReply reads a reply to SCAN, and returns its cursor and its number of keys.

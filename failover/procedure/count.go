@@ -67,7 +67,7 @@ func (x *execution) countLiveKeys(
 		return 0, err
 	}
 	for _, database := range databases {
-		found, err := x.scanDatabase(ctx, c, database, r.Limit-live)
+		found, err := x.scanDatabase(ctx, c, database, r.Limit-live, r.ChecksFields)
 		if live += found; err != nil || live > r.Limit {
 			return live, err
 		}
@@ -104,7 +104,13 @@ func (x *execution) listDatabases(ctx context.Context, c Conn) ([]int, error) {
 
 // scanDatabase counts the live keys of one database, and stops once they exceed the limit. It does not
 // select database 0, which is always scanned first.
-func (x *execution) scanDatabase(ctx context.Context, c Conn, database int, limit int64) (live int64, err error) {
+func (x *execution) scanDatabase(
+	ctx context.Context,
+	c Conn,
+	database int,
+	limit int64,
+	checksFields bool,
+) (live int64, err error) {
 	if database != 0 {
 		within, cancel := x.clock.WithTimeout(ctx, scanTimeout)
 		defer cancel()
@@ -112,16 +118,54 @@ func (x *execution) scanDatabase(ctx context.Context, c Conn, database int, limi
 			return 0, err
 		}
 	}
+	if checksFields {
+		return x.scan(ctx, limit, func(within context.Context, cursor uint64) (uint64, int64, error) {
+			next, names, err := c.ScanNames(within, cursor, scanBatch)
+			if err != nil {
+				return 0, 0, err
+			}
+			live, err := x.findLiveKey(ctx, c, names)
+			return next, live, err
+		})
+	}
+	return x.scan(ctx, limit, func(within context.Context, cursor uint64) (uint64, int64, error) {
+		return c.ScanCount(within, cursor, scanBatch)
+	})
+}
+
+// findLiveKey returns 0 if each of the keys is a hash whose fields have all expired, and otherwise 1. SCAN still
+// lists such a hash on a replica. A key counts as live if it has another type, or if the nodes may not read it.
+func (x *execution) findLiveKey(ctx context.Context, c Conn, keys []string) (int64, error) {
+	for _, key := range keys {
+		fields, err := x.scan(ctx, 0, func(within context.Context, cursor uint64) (uint64, int64, error) {
+			return c.ScanFieldCount(within, key, cursor, scanBatch)
+		})
+		if _, refused := errors.AsType[redisconn.ReplyError](err); refused || fields > 0 {
+			return 1, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}
+
+// scan adds up the results of one batch after another, until the cursor is 0 again or the sum exceeds the limit.
+func (x *execution) scan(
+	ctx context.Context,
+	limit int64,
+	batch func(ctx context.Context, cursor uint64) (next uint64, found int64, err error),
+) (sum int64, err error) {
 	for cursor := uint64(0); ; {
 		within, cancel := x.clock.WithTimeout(ctx, scanTimeout)
-		next, found, err := c.ScanCount(within, cursor, scanBatch)
+		next, found, err := batch(within, cursor)
 		cancel()
-		if live, cursor = live+found, next; err != nil || cursor == 0 || live > limit {
-			return live, err
+		if sum, cursor = sum+found, next; err != nil || cursor == 0 || sum > limit {
+			return sum, err
 		}
 		x.clock.Sleep(scanPause)
 		if err := ctx.Err(); err != nil {
-			return live, err
+			return sum, err
 		}
 	}
 }

@@ -87,7 +87,11 @@ func countRequest(v observed.View, in raftfsm.Instance) (observed.CountRequest, 
 	if first {
 		r.Limit = q.MasterKeys
 	}
-	return r, i.Keys-i.Expiring <= r.Limit && (first || i.Libraries == 0)
+	lasting := i.Keys - i.Expiring
+	if r.ChecksFields = r.Limit == 0 && i.ExpiringHashes > 0; r.ChecksFields {
+		lasting -= i.ExpiringHashes
+	}
+	return r, lasting <= r.Limit && (first || i.Libraries == 0)
 }
 
 // isFirstCount reports whether a count that begins at the given time may end a quarantine although it

@@ -60,3 +60,65 @@ func TestQuarantineEndsWhenKeysExpire(t *testing.T) {
 	}
 	s.waitRecovered(master, 0)
 }
+
+// TestReleasesWithExpiringFields quarantines a replica that has only hashes with expiring fields. The quarantine lasts
+// while the last field is live, and while the nodes may not read the keys.
+func TestReleasesWithExpiringFields(t *testing.T) {
+	tier.Extended(t)
+	for _, release := range []string{redis8, valkey9} {
+		t.Run(release, func(t *testing.T) { quarantineExpiringFields(t, serverPath(t, release)) })
+	}
+}
+
+func quarantineExpiringFields(t *testing.T, path string) {
+	s, ctx := newLab(t).newMixedGroup("field-expiry", path, path), t.Context()
+	master, kept := s.Servers[0], s.Servers[1]
+	s.configure(kept, "replica-priority", "0")
+	s.configureInFile(master, "repl-diskless-sync-delay", "5")
+
+	// The second count begins after 10 s, when only one field of a large hash is live.
+	lastExpiry := time.Now().Add(17 * time.Second)
+	_, err := master.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+		p.FlushAll(ctx)
+		for i := range 3000 {
+			p.HSet(ctx, "large", i, i)
+			p.HExpire(ctx, "large", 6*time.Second, fmt.Sprint(i))
+		}
+		p.HPExpireAt(ctx, "large", lastExpiry, "7")
+		p.HSet(ctx, "small", "a", 1)
+		p.HExpire(ctx, "small", 6*time.Second, "a")
+		p.Do(ctx, "WAIT", 1, 2000)
+		return nil
+	})
+	s.must(errors.Join(err, master.Kill()))
+	s.must(master.Restart(ctx))
+	s.waitFinding("quarantined", kept.At)
+	s.configure(master, "repl-diskless-sync-delay", "0")
+
+	hasEnded := func() bool {
+		return strings.Contains(formatEvents(s.events(s.Name)), "its extra keys have expired")
+	}
+	s.eventually("the last field expires", time.Until(lastExpiry)+waitLimit, func(ctx context.Context) error {
+		if fields := kept.Client.HKeys(ctx, "large").Val(); len(fields) > 1 || time.Until(lastExpiry) > time.Second {
+			return fmt.Errorf("%d fields are live", len(fields))
+		}
+		return kept.Client.Do(ctx, "ACL", "SETUSER", "default", "resetkeys").Err()
+	})
+	s.eventually("a count is denied", 2*waitLimit, func(ctx context.Context) error {
+		if denials, err := kept.Client.ACLLog(ctx, 1).Result(); len(denials) == 0 {
+			return errors.Join(err, errors.New("the ACL log is empty"))
+		}
+		return nil
+	})
+	if hasEnded() {
+		t.Fatal("the quarantine ended without proof that all fields have expired")
+	}
+	s.must(kept.Client.Do(ctx, "ACL", "SETUSER", "default", "allkeys").Err())
+	s.eventually("the quarantine ends", 2*waitLimit, func(context.Context) error {
+		if !hasEnded() {
+			return errors.New("no event reports its end")
+		}
+		return nil
+	})
+	s.waitRecovered(master, 0)
+}
