@@ -372,13 +372,14 @@ func describeUnadopted(v observed.View, masters []raftfsm.Addr) string {
 
 // awaitsDemotion reports whether the second master at address a is left over from a failover, and
 // no operator has failed back to it. That requires that the committed master, whose INFO is master,
-// does not have the history of a, and replicates from another member or has made a safe restart.
+// has made a safe restart, or replicates from another member and does not have the history of a.
 func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	i, _ := v.Info(a)
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	_, member := v.Master.Instance(at)
-	targetsOther := member && at != a || master.ReplicatesFromUnusedAddr() && restartedAsReplica(v)
-	return targetsOther && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
+	targetsOther := member && at != a && !master.History().SameHistory(i.History())
+	restartedSafely := master.ReplicatesFromUnusedAddr() && restartedAsReplica(v)
+	return (targetsOther || restartedSafely) && lineage.LeftByFailover(v, a)
 }
 
 // handleSwappedRoles returns the step for a restart that has swapped the roles: as their
