@@ -20,6 +20,8 @@ type ackTracker struct {
 	// current when its request was sent, and counts for every check up to that number. No clock is
 	// involved.
 	checkSeq atomic.Uint64
+	// stalled is [Options.Stalled].
+	stalled func() time.Duration
 
 	mu    sync.Mutex
 	peers map[raft.ServerID]ack
@@ -31,7 +33,9 @@ type ackTracker struct {
 type ack struct {
 	term     uint64
 	checkSeq uint64
-	at       time.Time
+	// at is the time of the last acknowledgement, and stalled is the value of [Options.Stalled] at that time.
+	at      time.Time
+	stalled time.Duration
 	// match is the highest index that is known to be in the follower's log, or 0 if unknown.
 	match uint64
 	// committed is the highest index that the follower knows to be committed, and therefore has
@@ -42,7 +46,9 @@ type ack struct {
 	rejectingSince time.Time
 }
 
-func newAckTracker() *ackTracker { return &ackTracker{peers: map[raft.ServerID]ack{}} }
+func newAckTracker(stalled func() time.Duration) *ackTracker {
+	return &ackTracker{stalled: stalled, peers: map[raft.ServerID]ack{}}
+}
 
 // record stores an acknowledgement and signals updated. A newer term resets the follower's record,
 // and an older term is ignored. Within a term, the recorded numbers never decrease, and a higher
@@ -60,8 +66,8 @@ func (b *ackTracker) record(id raft.ServerID, term, check, match, committed uint
 	if match > a.match {
 		a.rejectingSince = time.Time{}
 	}
-	a.checkSeq, a.match, a.committed, a.at = max(a.checkSeq, check), max(a.match, match),
-		max(a.committed, committed), time.Now()
+	a.checkSeq, a.match, a.committed = max(a.checkSeq, check), max(a.match, match), max(a.committed, committed)
+	a.at, a.stalled = time.Now(), b.stalled()
 	b.peers[id] = a
 	b.updated.signal()
 }

@@ -208,7 +208,7 @@ func TestLinearizableReadsAreNeverStale(t *testing.T) {
 // A non-voter's acknowledgement must not confirm a leader: hashicorp/raft's own VerifyLeader counts
 // it.
 func TestOnlyFreshVoterAcksConfirmTheLeader(t *testing.T) {
-	b := newAckTracker()
+	b := newAckTracker(func() time.Duration { return 0 })
 	config := raft.Configuration{
 		Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}},
 	}

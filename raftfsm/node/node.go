@@ -121,7 +121,7 @@ func (n *Node) wire(
 	o, log, stopping := &n.o, n.log, make(chan struct{})
 	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: o.StallLimit}}
 	server := &raftServer{
-		o: o, log: log, storage: n.storage, id: id, self: id.Get().RaftID, acks: newAckTracker(),
+		o: o, log: log, storage: n.storage, id: id, self: id.Get().RaftID, acks: newAckTracker(o.Stalled),
 		stopping: stopping, removed: make(chan struct{}),
 	}
 	server.fsm = newFSM(&appliedMemory{}, server.onPublished)

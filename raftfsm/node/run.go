@@ -229,7 +229,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = integrityTransport{raftTransport: trans, integrity: n.server.integrity}
 	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
 	trans = stallTransport{trans, n.storage.disk.stalled}
-	trans = newSilenceTransport(trans, &n.o, n.server.servers)
+	trans = newSilenceTransport(trans, n.server)
 	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},

@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,29 +23,16 @@ const (
 // renew the lease, but failovers take many times as long. If a majority has been silent for the limit, the layer
 // therefore ends all contact with it for the rest of the term. A silence during which this process was stalled or
 // short of CPU time shows nothing about the links, and an election would only add to the load.
+//
+// The layer must be below the [ackTransport], so that a response which it rejects does not end the silence.
 type silenceTransport struct {
 	raftTransport
-	limit time.Duration
-	// stalled is [Options.Stalled], and servers returns the current members.
-	stalled func() time.Duration
-	servers func() []raft.Server
-
-	mu   sync.Mutex
-	last map[raft.ServerID]response
+	limit  time.Duration
+	server *raftServer
 }
 
-// response is when a follower last responded, with the value of [Options.Stalled] at that time.
-type response struct {
-	term    uint64
-	at      time.Time
-	stalled time.Duration
-}
-
-func newSilenceTransport(t raftTransport, o *Options, servers func() []raft.Server) *silenceTransport {
-	return &silenceTransport{
-		raftTransport: t, limit: max(o.Timing.Heartbeat/2, minSilence), stalled: o.Stalled, servers: servers,
-		last: map[raft.ServerID]response{},
-	}
+func newSilenceTransport(t raftTransport, server *raftServer) *silenceTransport {
+	return &silenceTransport{raftTransport: t, limit: max(server.o.Timing.Heartbeat/2, minSilence), server: server}
 }
 
 // AppendEntries implements raft.Transport, for entries and heartbeats.
@@ -62,9 +48,6 @@ func (t *silenceTransport) AppendEntries(
 	if t.isInSilentMajority(id, req.Term) {
 		return errSilentMajority
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.last[id] = response{term: req.Term, at: time.Now(), stalled: t.stalled()}
 	return nil
 }
 
@@ -74,7 +57,7 @@ func (t *silenceTransport) isInSilentMajority(id raft.ServerID, term uint64) boo
 		return false
 	}
 	var voters, silent int
-	for _, s := range t.servers() {
+	for _, s := range t.server.servers() {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
@@ -89,8 +72,6 @@ func (t *silenceTransport) isInSilentMajority(id raft.ServerID, term uint64) boo
 // isSilent reports whether a follower has responded in the term, but not within the limit, although this process
 // has kept running.
 func (t *silenceTransport) isSilent(id raft.ServerID, term uint64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	last := t.last[id]
-	return last.term == term && time.Since(last.at) > t.limit && t.stalled()-last.stalled < noticeableStall
+	last := t.server.acks.latest(id)
+	return last.term == term && time.Since(last.at) > t.limit && t.server.o.Stalled()-last.stalled < noticeableStall
 }
