@@ -300,6 +300,7 @@ var allowed = map[string][]string{
 
 	"internal/acl":        {},
 	"internal/atomicfile": {},
+	"internal/backoff":    {},
 	"internal/certs":      {"internal/atomicfile"},
 	"internal/dnscache":   {},
 	"internal/frozen":     {},
@@ -380,8 +381,8 @@ func TestPackagesImportOnlyWhatIsAllowed(t *testing.T) {
 			ours, own := strings.CutPrefix(name, module)
 			switch {
 			case own && test && (strings.HasPrefix(ours, "test/") || ours == pkg):
-			case own && (ours == "internal/text" || ours == "internal/frozen"):
-				// Both are pure and import nothing from this module.
+			case own && slices.Contains([]string{"internal/text", "internal/frozen", "internal/backoff"}, ours):
+				// These import nothing from this module.
 			case own && !slices.Contains(may, ours) && !test:
 				t.Errorf("%s imports %s; %s may import %v of ours", p, ours, pkg, may)
 			case !own && !test && slices.Contains(pure, pkg) && slices.Contains(withEffects, name):

@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -162,7 +163,7 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 		return step
 	}
 	if failed := v.Memory.Attempts.Failed[sel.Best]; failed > 0 {
-		if wait := v.Memory.Attempts.LastFailedAt.Add(retryDelay(failed)).Sub(v.Now); wait > 0 {
+		if wait := v.Memory.Attempts.LastFailedAt.Add(promotionBackoff.Delay(failed)).Sub(v.Now); wait > 0 {
 			return steps.Rest{Reason: "promotion has failed on every candidate", For: wait}
 		}
 	}
@@ -184,11 +185,8 @@ func delayReplacement(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	return awaitBetterData(v, sel, f.LostRunID)
 }
 
-// retryDelay returns the delay before a candidate is chosen again after the given number of failed
-// promotions. It doubles from 100 ms up to 10 s.
-func retryDelay(failed int) time.Duration {
-	return min(100*time.Millisecond<<min(failed-1, 7), 10*time.Second)
-}
+// promotionBackoff is the delay before a candidate is chosen again after failed promotions.
+var promotionBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 10 * time.Second}
 
 // continueSwitchover returns the next step of a switchover that has not switched yet: it commits
 // the switch if the candidate is already promoted, rolls back if the switchover cannot finish, and

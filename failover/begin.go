@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -131,8 +132,9 @@ func rememberAttempts(v observed.View) observed.Attempts {
 		delete(mem.Failed, f.To)
 	}
 	if failoverJustEnded(v) && wasAborted(v, v.Memory.Open.Epoch) {
-		mem.RetryAt = v.Now.Add(min(time.Second<<min(mem.Aborted, 10), observed.FailoverTimeout(m.Options)))
 		mem.Aborted++
+		afterAbort := backoff.Policy{First: time.Second, Max: observed.FailoverTimeout(m.Options)}
+		mem.RetryAt = v.Now.Add(afterAbort.Delay(mem.Aborted))
 	}
 	return mem
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -27,10 +28,10 @@ const (
 	failbackMaxWait = 30 * time.Second
 	// failbackProbation is how long a master must stay up at home for its failback to count as successful.
 	failbackProbation = time.Minute
-	// The delay after a failed failback doubles from minFailbackBackoff up to maxFailbackBackoff.
-	minFailbackBackoff = 30 * time.Second
-	maxFailbackBackoff = time.Hour
 )
+
+// failbackBackoff is the delay after failed failbacks.
+var failbackBackoff = backoff.Policy{First: 30 * time.Second, Max: time.Hour}
 
 // failBack is the rule that begins a switchover to the home zone, once a replica there has been in
 // sync for failback-after-milliseconds. It waits while the promotion would harm clients.
@@ -83,17 +84,17 @@ func hasWaivedResync(v observed.View) bool {
 // zero if the last one did not. A failback has failed if it was rolled back, or if its new master was
 // failed over within failbackProbation. The result comes from the history, so a new leader keeps to it.
 func FailbackRetryAt(m *raftfsm.Master) (retry time.Time) {
-	var delay time.Duration
+	var failures int
 	var lastSwitch *raftfsm.Failover
 	for _, f := range m.History {
 		undone := f.Switched && f.Kind == raftfsm.KindAutomatic && lastSwitch != nil && lastSwitch.Failback &&
 			f.SwitchedAtMs-lastSwitch.SwitchedAtMs < (failbackProbation+m.Options.DownAfter).Milliseconds()
 		switch {
 		case undone, f.Failback && !f.Switched:
-			delay = min(max(2*delay, minFailbackBackoff), maxFailbackBackoff)
-			retry = time.UnixMilli(f.EndedAtMs).Add(delay)
+			failures++
+			retry = time.UnixMilli(f.EndedAtMs).Add(failbackBackoff.Delay(failures))
 		case f.Switched && !f.Failback:
-			delay, retry = 0, time.Time{}
+			failures, retry = 0, time.Time{}
 		}
 		if f.Switched {
 			lastSwitch = f

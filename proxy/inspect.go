@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 )
 
 // A drain inspects the master again after a delay that doubles between these values, because
@@ -94,7 +96,8 @@ func (d *drain) runInspector(
 	reports chan<- *inspection,
 ) error {
 	unblocks := true
-	for delay := firstInspectionDelay; ; delay = min(2*delay, maxInspectionDelay) {
+	delays := backoff.Policy{First: firstInspectionDelay, Max: maxInspectionDelay}.Start()
+	for {
 		clients, err := listClients(ctx, conn, own)
 		if err != nil {
 			return err
@@ -106,7 +109,7 @@ func (d *drain) runInspector(
 		case reports <- &inspection{clients: clients, unblocks: unblocks}:
 		}
 		unblocks = unblocks && d.unblock(ctx, conn, clients)
-		wait(ctx, delay, nil)
+		wait(ctx, delays.Next(), nil)
 	}
 }
 

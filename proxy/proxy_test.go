@@ -137,7 +137,7 @@ func TestRestartedMasterIsFoundWithoutAChangeSignal(t *testing.T) {
 		defer later.Stop()
 		began := time.Now()
 		s.wants(s.client().ask(), one)
-		if took := time.Since(began); took > time.Second+maxRetryDelay {
+		if took := time.Since(began); took > time.Second+reconnectBackoff.Max {
 			t.Errorf("it took %v; want at most a second plus one retry delay", took)
 		}
 	})

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 )
 
 const (
@@ -16,16 +18,16 @@ const (
 	listenRetryDelay = 2 * time.Second
 	// acceptRetryDelay is the delay after a failed Accept, for example for lack of descriptors.
 	acceptRetryDelay = 10 * time.Millisecond
-	// dialTimeout limits one attempt to connect to an instance. After a failure, a client avoids
-	// that instance for a delay that doubles from firstRetryDelay to maxRetryDelay.
-	dialTimeout     = 2 * time.Second
-	firstRetryDelay = 50 * time.Millisecond
-	maxRetryDelay   = time.Second
+	// dialTimeout limits one attempt to connect to an instance.
+	dialTimeout = 2 * time.Second
 	// handshakeTimeout limits a client's TLS handshake.
 	handshakeTimeout = 3 * time.Second
 	// warnInterval is the minimum time between two warnings about unserved clients.
 	warnInterval = time.Minute
 )
+
+// reconnectBackoff is how long a client or a barrier avoids an instance after failed connections.
+var reconnectBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
 
 var (
 	errNotOpen      = errors.New("the port is not open yet")
@@ -281,7 +283,8 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 	began := time.Now()
 	var failed map[string]time.Time
 	why := errors.New("no instance is available")
-	for retry := firstRetryDelay; ctx.Err() == nil; {
+	delays := reconnectBackoff.Start()
+	for ctx.Err() == nil {
 		l, dialCtx, changed := s.registry.reserve(ctx, failed)
 		if l == nil {
 			stop := watchDisconnect(client, cancel)
@@ -305,8 +308,7 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 			if failed == nil {
 				failed = map[string]time.Time{}
 			}
-			failed[l.target.Addr], why = time.Now().Add(retry), err
-			retry = min(2*retry, maxRetryDelay)
+			failed[l.target.Addr], why = time.Now().Add(delays.Next()), err
 		}
 	}
 	if s.serving.Err() == nil {

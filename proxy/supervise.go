@@ -20,7 +20,8 @@ var errUnresponsive = errors.New("the master does not respond on the barrier con
 func (g *gate) run(ctx context.Context) {
 	defer g.wakeClients()
 	var lastWarned time.Time
-	for delay := firstRetryDelay; ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
+	delays := reconnectBackoff.Start()
+	for ctx.Err() == nil {
 		b, group := g.nextBarrier()
 		if b == nil {
 			return
@@ -28,14 +29,15 @@ func (g *gate) run(ctx context.Context) {
 		err := g.supervise(ctx, b)
 		g.endBarrier(b, err)
 		if b.snapshot().passedVersion != 0 {
-			delay, lastWarned = firstRetryDelay, time.Time{}
+			delays.Reset()
+			lastWarned = time.Time{}
 		}
 		ordinary := errors.Is(err, errSyncOff) || errors.Is(err, errLeaving) || errors.Is(err, errMasterChanged)
 		if !ordinary && ctx.Err() == nil && time.Since(lastWarned) >= warnInterval {
 			lastWarned = time.Now()
 			g.log.Warn("proxy cannot serve a master in synchronous mode; its clients were disconnected", "error", err)
 		}
-		g.awaitRetry(ctx, b, group.Revision, delay)
+		g.awaitRetry(ctx, b, group.Revision, delays.Next())
 	}
 }
 

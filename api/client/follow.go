@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -24,8 +24,7 @@ const (
 	// Backoff between attempts to reopen a watch.
 	minReopenBackoff = 50 * time.Millisecond
 	maxReopenBackoff = time.Second
-	// Backoff between searches for a node that is in contact with a leader. Jitter is applied
-	// because all watchers start searching at the same moment.
+	// Backoff between searches for a node that is in contact with a leader.
 	minSearchBackoff = 2 * time.Second
 	maxSearchBackoff = 30 * time.Second
 )
@@ -75,7 +74,7 @@ type feed[T any] struct {
 // or the end of ctx, is yielded and ends the sequence.
 func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
-		pause := minReopenBackoff
+		delays := backoff.Policy{First: minReopenBackoff, Max: maxReopenBackoff}.Start()
 		for {
 			o := &opener{Client: c, nodeIndex: -1}
 			got, goOn, err := f.readStream(ctx, o, func(m *T) bool { return yield(m, nil) })
@@ -90,7 +89,7 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 				return
 			}
 			if got {
-				pause = minReopenBackoff
+				delays.Reset()
 			}
 			// Another call may have found a working node in the meantime.
 			if c.preferred() == o.nodeIndex {
@@ -101,9 +100,8 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(pause):
+			case <-time.After(delays.Next()):
 			}
-			pause = min(2*pause, maxReopenBackoff)
 		}
 	}
 }
@@ -188,11 +186,12 @@ func (s *searcher) updateSearch(ctx context.Context, age time.Duration) {
 // preferred node. It returns false if ctx is done first. While no node is in contact with a leader,
 // it keeps searching.
 func (s *searcher) search(ctx context.Context) bool {
-	for pause := minSearchBackoff; ; pause = min(2*pause, maxSearchBackoff) {
+	delays := backoff.Policy{First: minSearchBackoff, Max: maxSearchBackoff}.Start()
+	for {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(pause/2 + rand.N(pause/2)):
+		case <-time.After(delays.Next()):
 		}
 		if s.tryLeaderRead(ctx) && s.preferred() != s.nodeIndex {
 			return true

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -100,7 +101,7 @@ func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 
 // run delivers events until ctx is done, and retries failures with exponential backoff.
 func (e *endpoint) run(ctx context.Context) {
-	wait := minBackoff
+	failures := 0
 	for {
 		changed := e.node.Changed()
 		took, err := e.deliver(ctx, e.node.State())
@@ -108,13 +109,14 @@ func (e *endpoint) run(ctx context.Context) {
 			return
 		}
 		if took {
-			wait = minBackoff
+			failures = 0
 		}
 		var again <-chan time.Time
 		if err != nil {
+			failures++
+			wait := backoff.Policy{First: minBackoff, Max: maxBackoff}.Delay(failures)
 			e.recordFailure(err, wait)
 			changed, again = nil, time.After(wait)
-			wait = min(2*wait, maxBackoff)
 		}
 		select {
 		case <-changed:

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -12,7 +13,7 @@ const (
 	maxJobs    = 256
 	maxRunning = 16
 	maxRuns    = 10
-	// maxRetryDelay caps the doubling of the retry delay, whatever its initial value.
+	// maxRetryDelay caps the doubling of the retry delay.
 	maxRetryDelay = 24 * time.Hour
 )
 
@@ -129,10 +130,7 @@ func (q *queue) finishRun(
 		q.remove(j)
 		return 0, false
 	}
-	delay = retryDelay
-	for range j.runs - 1 {
-		delay = min(2*min(delay, maxRetryDelay), maxRetryDelay)
-	}
+	delay = backoff.Policy{First: retryDelay, Max: max(retryDelay, maxRetryDelay)}.Delay(j.runs)
 	j.due = now.Add(delay)
 	return delay, true
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -68,7 +69,7 @@ func newVoteReporter(f *Fleet) *voteReporter {
 func (r *voteReporter) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	wait := minRetryDelay
+	delays := backoff.Policy{First: minRetryDelay, Max: maxRetryDelay}.Start()
 	for {
 		select {
 		case <-ctx.Done():
@@ -80,7 +81,7 @@ func (r *voteReporter) run(ctx context.Context) {
 			r.loop.Step()
 			report, withheld := r.pendingReport(r.f.opts.Cluster.State())
 			if report == nil {
-				wait = minRetryDelay
+				delays.Reset()
 				timer.Stop()
 				if withheld {
 					timer.Reset(brakeRecheckInterval)
@@ -89,8 +90,7 @@ func (r *voteReporter) run(ctx context.Context) {
 			}
 			r.loop.Rest()
 			if !r.propose(ctx, report) {
-				timer.Reset(wait)
-				wait = min(2*wait, maxRetryDelay)
+				timer.Reset(delays.Next())
 				break
 			}
 		}

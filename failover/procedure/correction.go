@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-const (
-	// maxCorrectionAttempts limits the proposals of one correction.
-	maxCorrectionAttempts = 6
-	// correctionRetry is the delay after the first failed proposal. It doubles with each further one.
-	correctionRetry = time.Second
-)
+// maxCorrectionAttempts limits the proposals of one correction.
+const maxCorrectionAttempts = 6
+
+// correctionBackoff is the delay after failed proposals.
+var correctionBackoff = backoff.Policy{First: time.Second, Max: time.Minute}
 
 // correction reports a change that has already been made to an instance. The rules cannot derive it
 // again, so the group keeps it until it is committed.
@@ -76,8 +76,8 @@ func (x *execution) commitCorrection(ctx context.Context, c correction) {
 			"error",
 			err,
 		)
-		c.retryAt = x.clock.Now().Add(correctionRetry << c.failures)
 		c.failures++
+		c.retryAt = x.clock.Now().Add(correctionBackoff.Delay(c.failures))
 		x.group.uncommitted = append(x.group.uncommitted, c)
 	default:
 		x.log.Error("cannot record the correction", "master", x.group.name, "instance", a.String(),

@@ -42,7 +42,7 @@ func (x *execution) moveClients(ctx context.Context, m *raftfsm.Master, f *raftf
 	x.o.OnPoint(AfterMove)
 	if _, failed := splitRefusal(err); failed != nil && mem.Failures+1 < maxMoveAttempts {
 		mem.Failures++
-		mem.RetryAt = x.clock.Now().Add(backoff(mem.Failures))
+		mem.RetryAt = x.clock.Now().Add(stepBackoff.Delay(mem.Failures))
 		x.result.move = &mem
 		x.log.Warn("cannot disconnect the clients from the old master; retrying", "master", m.Name,
 			"epoch", f.Epoch, "instance", f.From.String(), "closed", closed, "error", err)

@@ -76,7 +76,7 @@ func (g *Group) Perform(ctx context.Context, step steps.Step) error {
 		g.failures = 0
 	} else if ctx.Err() == nil {
 		g.failures++
-		wait := backoff(g.failures)
+		wait := stepBackoff.Delay(g.failures)
 		g.notBefore = x.clock.Now().Add(wait)
 		x.log.Warn("step failed; retrying", "master", g.name, "step", stepName(step), "error", err, "wait_ms",
 			wait.Milliseconds())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -60,7 +61,7 @@ func (g *Group) remember(r result, now time.Time) {
 		failed := mem.Attempts.Failed[a] + 1
 		mem.Attempts.Failed = observed.With(mem.Attempts.Failed, a, failed)
 		mem.Attempts.LastFailedAt, mem.Attempts.LastError = now, fmt.Sprintf("%s: %s", a, r.whyNotPromoted)
-		mem.Follow.RetryAt = observed.With(mem.Follow.RetryAt, a, now.Add(backoff(failed)))
+		mem.Follow.RetryAt = observed.With(mem.Follow.RetryAt, a, now.Add(stepBackoff.Delay(failed)))
 	}
 
 	mem.Follow.OldMaster = cmp.Or(r.oldMaster, mem.Follow.OldMaster)
@@ -74,7 +75,7 @@ func (g *Group) remember(r result, now time.Time) {
 	}
 	for _, a := range r.notReconfigured {
 		g.repointFailures[a]++
-		mem.Follow.RetryAt = observed.With(mem.Follow.RetryAt, a, now.Add(repointBackoff(g.repointFailures[a])))
+		mem.Follow.RetryAt = observed.With(mem.Follow.RetryAt, a, now.Add(repointBackoff.Delay(g.repointFailures[a])))
 	}
 
 	mem.Fence.Applied = *cmp.Or(r.applied, &mem.Fence.Applied)
@@ -102,13 +103,9 @@ func merged[V any](older, newer map[raftfsm.Addr]V) map[raftfsm.Addr]V {
 	return older
 }
 
-// backoff returns the delay after consecutive failures. It doubles from 10 ms up to 2 s.
-func backoff(failures int) time.Duration {
-	return min(10*time.Millisecond<<min(failures-1, 8), 2*time.Second)
-}
-
-// repointBackoff returns the delay after consecutive failures to reconfigure an instance. It doubles from 20 ms
-// up to 10 s.
-func repointBackoff(failures int) time.Duration {
-	return min(10*time.Millisecond<<min(failures, 11), 10*time.Second)
-}
+var (
+	// stepBackoff is the delay after consecutive failures of a step.
+	stepBackoff = backoff.Policy{First: 10 * time.Millisecond, Max: 2 * time.Second}
+	// repointBackoff is the delay after consecutive failures to reconfigure an instance.
+	repointBackoff = backoff.Policy{First: 20 * time.Millisecond, Max: 10 * time.Second}
+)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
@@ -27,7 +28,7 @@ const (
 // drained leader and a successor is available. It backs off after failed transfers, because each
 // one interrupts the leader's duties for half a second.
 func (ho *handover) stepDownWhenDrained(ctx context.Context) {
-	log, pause := sparselog.New(ho.log), drainRetryDelay
+	log, delays := sparselog.New(ho.log), backoff.Policy{First: drainRetryDelay, Max: drainRetryMaxDelay}.Start()
 	for {
 		changed, leaderChanged := ho.server.changed(), ho.server.leaderChanged.next()
 		wait := (<-chan time.Time)(nil)
@@ -36,13 +37,11 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 			if err != nil && ctx.Err() == nil {
 				log.Log(slog.LevelInfo, "", "drained node is still the leader", "error", err)
 			}
-			// Wait only for the timer. Every commit closes changed, which would defeat the backoff.
-			changed, leaderChanged, wait = nil, nil, time.After(pause)
 			if err == nil || errors.Is(err, ErrNoSuccessor) {
-				pause = drainRetryDelay
-			} else {
-				pause = min(2*pause, drainRetryMaxDelay)
+				delays.Reset()
 			}
+			// Wait only for the timer. Every commit closes changed, which would defeat the backoff.
+			changed, leaderChanged, wait = nil, nil, time.After(delays.Next())
 		}
 		select {
 		case <-ctx.Done():

@@ -15,6 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/inspect"
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -174,14 +175,14 @@ const seedActor = "configuration file"
 // pending seeds cannot starve the others. For this reason, errgroup.SetLimit does not fit here.
 func (s *Seeder) seedMaster(ctx context.Context, seed config.Seed, slots chan struct{}) {
 	logged := map[string]bool{}
-	pause := firstRetryDelay
+	delays := backoff.Policy{First: firstRetryDelay, Max: maxRetryDelay}.Start()
 	for {
 		slots <- struct{}{}
 		reason, err := s.trySeed(ctx, seed)
 		<-slots
 		switch {
 		case err != nil: // for example, there is no leader yet
-			pause = firstRetryDelay
+			delays.Reset()
 		case reason == "":
 			s.setPending(seed.Name, "")
 			if len(logged) > 0 {
@@ -199,10 +200,9 @@ func (s *Seeder) seedMaster(ctx context.Context, seed config.Seed, slots chan st
 					seed.Location, "reason", reason)
 			}
 		}
-		if !sleep(ctx, pause) {
+		if !sleep(ctx, delays.Next()) {
 			return
 		}
-		pause = min(pause*3/2, maxRetryDelay)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	mathrand "math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +22,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -31,8 +31,6 @@ import (
 )
 
 const (
-	// The delay between two attempts grows from minRetryDelay to maxRetryDelay.
-	minRetryDelay, maxRetryDelay = 100 * time.Millisecond, time.Second
 	// callTimeout limits each call to a peer.
 	callTimeout = time.Second
 	// joinTimeout limits a Join request, which has to commit an entry.
@@ -104,7 +102,8 @@ func New(id *identity.Identity, o Options) *Formation {
 // disk.
 func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, err error) {
 	defer f.waiting.Store(nil)
-	for wait := minRetryDelay; ; wait = min(wait*3/2, maxRetryDelay) {
+	delays := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}.Start()
+	for {
 		if f.id.Get().Removed {
 			return "", false, identity.ErrRemoved
 		}
@@ -136,7 +135,7 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 		f.waiting.Store(&why)
 		// Jitter prevents nodes that started together from retrying in lockstep.
 		select {
-		case <-time.After(wait*3/4 + mathrand.N(wait/2)):
+		case <-time.After(delays.Next()):
 		case <-ctx.Done():
 			return "", false, ctx.Err()
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
@@ -87,7 +88,7 @@ func (l *Link) Run(ctx context.Context) error {
 	defer stop()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	pause := 5 * time.Millisecond
+	delays := backoff.Policy{First: 5 * time.Millisecond, Max: time.Second}.Start()
 	for {
 		conn, err := l.listener.Accept()
 		switch {
@@ -101,13 +102,12 @@ func (l *Link) Run(ctx context.Context) error {
 		case err != nil:
 			l.log.Warn(err.Error(), "raft connection not accepted", "error", err)
 			select {
-			case <-time.After(pause):
+			case <-time.After(delays.Next()):
 			case <-l.closing.Done():
 			}
-			pause = min(2*pause, time.Second)
 			continue
 		}
-		pause = 5 * time.Millisecond
+		delays.Reset()
 		wg.Go(func() { l.authenticateInbound(conn) })
 	}
 }
