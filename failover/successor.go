@@ -98,7 +98,8 @@ func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	if i == nil {
 		return false
 	}
-	if i.Offset >= i.SecondOffset && !v.NoWritesSinceStart(successor, i) {
+	unwritten := i.Untouched && !i.AOF // The rewrite of an AOF hides earlier writes.
+	if i.Offset >= i.SecondOffset && !unwritten {
 		return true
 	}
 	for _, other := range v.Replicas() {

@@ -102,3 +102,14 @@ func TestTargetOfFailoverCommandIsAdoptedAfterALongHang(t *testing.T) {
 	s.pass(10 * time.Second) // The votes remain.
 	is[steps.Hold](t, s.next())
 }
+
+// After a rewrite, an AOF looks as if the process had never been written to. The offset shows otherwise.
+func TestManualPromotionIsAdoptedAfterAnAOFRewrite(t *testing.T) {
+	s := newScene(t, 2)
+	s.down(addr(1), "a", "b")
+	s.promoted(addr(2), 1001)
+	s.see(addr(2), func(o *detector.Observation) { o.Info.Offset, o.Info.AOF, o.Info.Untouched = 2000, true, true })
+	if step, _ := s.next().(steps.Adopt); step.Address != addr(2) {
+		t.Errorf("got %+v; want the adoption of %s", s.next(), addr(2))
+	}
+}
