@@ -179,6 +179,7 @@ func (r *redis) start(now time.Time) {
 		}
 		switch {
 		case r.role != raftfsm.RoleMaster && r.id != "":
+			r.former, r.formerEnd = "", -1 // The file has only one replication ID.
 		case detector.IsRedis7OrLater(r.version) && r.id != "":
 			r.begin(r.id, r.offset+1)
 			r.offset += expired // It adds a DEL for each expired key to its backlog.

@@ -235,11 +235,22 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 		if IsForeign(v, in, i) || emptySinceStart || HasReplacedData(v, in, i) {
 			continue
 		}
-		if i == nil || !fresh || !own.HasAllOf(i.History()) {
+		if i == nil || !fresh || !own.HasAllOf(i.History()) && !hasEarlierHistory(v, in, i, master) {
 			return false
 		}
 	}
 	return true
+}
+
+// hasEarlierHistory reports whether the data of the committed master, which has become a replica, belongs to a later
+// history than that of an instance with the INFO i. After a restart, only the lineage shows that, because an RDB file
+// has a single replication ID.
+func hasEarlierHistory(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
+	promoted := AfterPromotion(v, v.Master.Address, raftfsm.Dropped{})
+	c, l := Compare(promoted, in, i), masterBranches(promoted)
+	placed := !master.HasNoPosition() && (c.precision == exact || c.precision == lastRead) && c.own != announcedWrites
+	n := l.departure(c.base.ReplID)
+	return placed && n >= 0 && n < len(l)-1 && (c.wasReplaced() || c.outcome == included)
 }
 
 // wasLastSeenAhead reports whether the last INFO of an unresponsive instance shows writes that the committed master,
