@@ -59,8 +59,9 @@ func (c *cluster) hasReplacedData(r *redis) bool {
 // rewrote that file after the restore.
 func (c *cluster) mayHaveReplacedData(r *redis) bool {
 	m := c.master()
+	in, _ := m.Instance(r.addr)
 	unknownFile := r.aof && r.noPosition && r.addr != m.Address && c.restoreInEffect() != nil &&
-		m.LastRestore.Began(m.InstanceRef(r.addr).SyncedReplID) && !m.LastRestore.Began(m.InstanceRef(r.addr).KeptReplID)
+		m.LastRestore.Began(in.SyncedReplID) && !m.LastRestore.Began(in.KeptReplID)
 	return unknownFile || c.hasReplacedData(r)
 }
 

@@ -54,7 +54,9 @@ func TestSchedules(t *testing.T) {
 				first := len(flaws[f.kind]) == 1
 				mu.Unlock()
 				if first {
-					s = s.shorten(f.kind)
+					if f.kind != panicked { // A shorter schedule can panic for another reason.
+						s = s.shorten(f.kind)
+					}
 					c, f := s.play()
 					t.Errorf("seed %d: %s\n\n%s\nrerun: go test ./failover -run TestSchedules -seed %[1]d -schedules 1",
 						*seed+n, f.what, c.scenario(s))
@@ -82,6 +84,9 @@ type schedule struct {
 
 // violation is a broken invariant that a schedule has revealed.
 type violation struct{ kind, what string }
+
+// panicked is the kind of violation for a panic that no check has caused.
+const panicked = "panic"
 
 // panicTB turns a fatal test failure into a panic with a violation.
 type panicTB struct{ testing.TB }
@@ -113,7 +118,7 @@ func (s schedule) play() (c *cluster, f *violation) {
 		case violation:
 			f = &e
 		default:
-			f = &violation{fmt.Sprint("panic: ", e), fmt.Sprintf("%v\n%s", e, debug.Stack())}
+			f = &violation{panicked, fmt.Sprintf("%v\n%s", e, debug.Stack())}
 		}
 	}()
 	_, args, err := datadriven.ParseLine("group " + strings.Join(s.options, " "))
