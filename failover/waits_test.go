@@ -186,7 +186,8 @@ func giveUpMember(c *cluster) string {
 // the leader can check.
 func (c *cluster) hasReloaded(head *redis) bool {
 	start := c.leader.obs[head.addr].Start
-	sawOffset := start != nil && start.Witnessed()
+	// An RDB file has one replication ID, so a reading from before the master's promotion cannot be compared with it.
+	sawOffset := start != nil && start.Witnessed() && start.Before.ReplID == head.hadID
 	fromRDB := head.rdb != nil && head.rdb.offset == head.hadOffset && head.rdb.id == head.hadID &&
 		detector.IsRedis7OrLater(head.version) && sawOffset
 	return head.formerRunID == c.master().Sync.MasterRunID && head.keys > 0 && c.hasAcknowledgedWrites(head) &&
