@@ -1,6 +1,9 @@
 package main
 
-import "runtime/debug"
+import (
+	"runtime"
+	"runtime/debug"
+)
 
 const (
 	// gcPercent is the default for GOGC. Nearly all of the heap is long-lived, so half of Go's default
@@ -11,11 +14,14 @@ const (
 	relaxedGCPercent = 150
 )
 
-// tuneGC sets GOGC for normal operation, or for a mass failure.
+// tuneGC sets GOGC when a mass failure begins or ends. At its end, the heap is usually above the normal goal. If that
+// goal applied immediately, every goroutine that allocates would wait for the whole collection, including Raft's
+// heartbeats. One more collection therefore runs with the relaxed goal.
 func tuneGC(massFailure bool) {
 	if massFailure {
 		debug.SetGCPercent(relaxedGCPercent)
-	} else {
-		debug.SetGCPercent(gcPercent)
+		return
 	}
+	runtime.GC()
+	debug.SetGCPercent(gcPercent)
 }

@@ -166,7 +166,7 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 	// which the service manager does not restart the process.
 	debug.SetTraceback("crash")
 	if os.Getenv("GOGC") == "" {
-		tuneGC(false)
+		debug.SetGCPercent(gcPercent)
 		o.OnMassFailure = tuneGC
 	}
 	var err error
