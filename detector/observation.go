@@ -59,6 +59,8 @@ type Observation struct {
 	// Info is the last INFO reading, or nil if there is none. InfoAt is when it was requested.
 	Info   *Info
 	InfoAt time.Time
+	// InfoFailed is true if a later request for an INFO has ended without a reading.
+	InfoFailed bool
 	// Symptoms show whether the instance's clients get errors or have to wait.
 	Symptoms *Symptoms
 	// PortlessClients records since when the hosts in Info.PortlessHosts have been listed.

@@ -106,7 +106,7 @@ func failoverTimedOut(v observed.View) bool {
 // [tryNextCandidate] instead if c is no longer eligible, or if its promotion has failed and another
 // replica now ranks higher. A better replica alone never displaces c, and a candidate that the
 // operator named gets namedAttempts tries. If c only lacks a fresh INFO, it returns a Measure
-// during the first two probe periods of the failover.
+// during the first two probe periods of the failover, and for as long as [observed.View.ExpectsInfo].
 func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate, sel candidates.Selection) steps.Step {
 	period := v.ProbePeriod()
 	switch {
@@ -115,7 +115,7 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 	case c.Rejection == "":
 		return steps.Promote{Failover: f}
 	case (c.Rejection == candidates.RejectStale || c.Rejection == candidates.RejectUnseen) &&
-		v.Now.Sub(v.Memory.Open.Since) < 2*period:
+		(v.Now.Sub(v.Memory.Open.Since) < 2*period || v.ExpectsInfo(f.To)):
 		return steps.Measure{
 			Instances: []raftfsm.Addr{f.To}, Reason: "the candidate's last INFO is too old", For: period,
 		}
@@ -156,6 +156,9 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	// responds.
 	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica &&
 		!lineage.GuardReplacesMaster(v)
+	if slices.ContainsFunc(sel.Stale, v.ExpectsInfo) {
+		return steps.Measure{Instances: sel.Stale, Reason: "another candidate is needed", For: v.ProbePeriod()}
+	}
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)
 	}

@@ -57,9 +57,9 @@ func beginIfDue(v observed.View) steps.Step {
 // is a Begin if nothing is in the way. Otherwise the step waits, adopts an instance that is already
 // a master, holds the group or transfers leadership. It never returns nil.
 //
-// It waits up to one probe period for replicas with a stale INFO, because one of them may have the
-// most recent data. The argument lostRunID is the run ID of a master that restarted without its
-// data, or "".
+// It waits for replicas with a stale INFO, because one of them may have the most recent data. After one probe
+// period, it waits only if [observed.View.ExpectsInfo]. The argument lostRunID is the run ID of a master that
+// restarted without its data, or "".
 func planFailover(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
 		return steps.Rest{
@@ -69,7 +69,7 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	}
 	period := v.ProbePeriod()
 	sel := candidates.Select(v, raftfsm.Addr{})
-	if len(sel.Stale) > 0 && v.Now.Sub(due) < period {
+	if len(sel.Stale) > 0 && v.Now.Sub(due) < period || slices.ContainsFunc(sel.Stale, v.ExpectsInfo) {
 		if lostRunID != "" {
 			// the guard does not wait longer for an unresponsive replica
 			period = lineage.ReplyTimeout

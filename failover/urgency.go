@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 )
@@ -52,18 +53,22 @@ func UrgencyOf(v observed.View, step steps.Step) Urgency {
 // replacementUrgency returns the urgency of a failover that has not switched. If the master responds, it may have
 // come back without its data, and its replicas resync within seconds.
 func replacementUrgency(v observed.View) Urgency {
-	if v.Master.IsODown() && !v.Responds(v.Master.Address) {
+	master, _ := v.Observe(v.Master.Address)
+	// A busy leader is often the last node to consider the master down.
+	gone := !v.Responds(v.Master.Address) || !master.Connected || v.Unresponsive(v.Master.Address)
+	if v.Master.IsODown() && gone {
 		return Paced
 	}
 	return Immediate
 }
 
-// acceptsWritesAlone reports whether the master serves, and its writes do not depend on any replica.
+// acceptsWritesAlone reports whether the master is the only one, and its writes do not depend on any replica.
 func acceptsWritesAlone(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
 	needsReplicas := m.Sync != nil || m.Options.Fence || m.OwnMinimum(m.Address) > 0
-	return master != nil && !master.LimitsWrites && !needsReplicas && !v.MasterInDoubt() && !v.MasterIsReplica()
+	isOnlyMaster := !v.MasterInDoubt() && !v.MasterIsReplica() && len(lineage.OtherMasters(v)) == 0
+	return master != nil && !master.LimitsWrites && !needsReplicas && isOnlyMaster
 }
 
 // WaitingSince returns the time that determines a group's turn among the [Paced] steps. A failed promotion sends

@@ -92,7 +92,7 @@ func (w *watch) updateSnapshot() {
 	o.Info, o.InfoAt, o.RoleSince, o.Writes = w.info, w.infoAt, w.roleSince, w.writes
 	o.FirstReading, o.Start, o.FullResync, o.LastMasterInfo = w.began, w.start, w.fullResync, w.lastMasterInfo
 	o.Symptoms, o.PortlessClients, o.Profile = w.symptoms, w.portless, w.profiler.last
-	o.TLSError, o.Fault = w.tlsError, w.fault
+	o.TLSError, o.Fault, o.InfoFailed = w.tlsError, w.fault, w.infoFailed
 	if o.Connected && o.LatestCause == raftfsm.CauseTimeout {
 		o.Fault = "" // The instance hangs now, so an earlier error is out of date.
 	}

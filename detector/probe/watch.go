@@ -66,6 +66,7 @@ type watch struct {
 	infoDue       time.Time // When the next INFO is due.
 	infoRequested bool      // An immediate INFO was requested.
 	forcedPing    bool      // The last probe was a PING that took priority over INFO.
+	infoFailed    bool      // See [detector.Observation.InfoFailed].
 	infoAwaited   bool      // A caller is waiting for the last requested INFO.
 	// cancelConn cancels the context of the current connection or connection attempt.
 	cancelConn context.CancelFunc
@@ -346,6 +347,9 @@ func (w *watch) recordResult(
 ) bool {
 	now := time.Now()
 	w.mu.Lock()
+	if r.kind == detector.ProbeInfo {
+		w.infoFailed = r.info == nil
+	}
 	switch {
 	case r.err == nil:
 		w.pingTime = conn.RTT()

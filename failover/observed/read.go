@@ -28,6 +28,15 @@ func (v View) MaxInfoAge() time.Duration {
 	return 2*v.ProbePeriod() + v.ReadingDelay
 }
 
+// ExpectsInfo reports whether an instance will probably return an INFO as soon as it is asked: it returned the last
+// one, and no reply has been overdue for a probe period. If its INFO is old, this node has been too busy to ask,
+// and that must not count against the instance.
+func (v View) ExpectsInfo(a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	return v.Responds(a) && o.Connected && o.Info != nil && !o.InfoFailed && o.LatestCause == 0 &&
+		o.UnresponsiveFor(v.Now) < v.ProbePeriod()+v.ReadingDelay
+}
+
 // IdleInfoAge is the maximum age of an INFO that may show a group to be healthy. In an idle group,
 // INFO is read every 10 s, and at least every 19 s.
 const IdleInfoAge = 20 * time.Second
