@@ -42,7 +42,7 @@ type Options struct {
 	Dialer  redisconn.Dialer
 	// Observer disables probing and voting.
 	Observer bool
-	// OnMassFailure, if set, is called soon after [Fleet.InMassFailure] has changed. It must return quickly.
+	// OnMassFailure, if set, is called soon after [Fleet.InMassFailure] has changed. Calls do not overlap.
 	OnMassFailure func(ongoing bool)
 	Log           *slog.Logger
 }
@@ -131,6 +131,9 @@ func (f *Fleet) Run(ctx context.Context) error {
 	duties.Go(func() { f.voteReporter.run(ctx) })
 	duties.Go(func() { f.factReporter.run(ctx) })
 	duties.Go(func() { f.runInspections(ctx) })
+	if f.opts.OnMassFailure != nil {
+		duties.Go(func() { f.announceMassFailures(ctx) })
+	}
 	f.followState(ctx)
 	for _, w := range f.watches.all() {
 		w.stop()

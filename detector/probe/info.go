@@ -23,11 +23,11 @@ const (
 )
 
 // chooseProbe chooses whether the next probe is PING or INFO. It chooses INFO if one is due or was
-// requested, or if a failover may be near, and then clears the request. While PING is failing,
+// requested, or if [watch.readsAhead], and then clears the request. While PING is failing,
 // or the last save has failed, every other probe is a PING regardless, because INFO does not show whether
 // the instance rejects writes. The caller holds mu.
 func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
-	deciding := w.failoverMayBeNear(now)
+	deciding := w.readsAhead(now)
 	mayRejectWrites := w.info != nil && w.info.SaveFailed
 	if w.forcedPing = (w.track.PingFailing() || mayRejectWrites) && !w.forcedPing; w.forcedPing {
 		return detector.ProbePing
@@ -39,10 +39,16 @@ func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
 	return detector.ProbeInfo
 }
 
+// readsAhead reports whether every probe is an INFO, so that a decision does not have to wait for fresh readings.
+// In a mass failure, the cost of that would grow with the backlog, and most readings would expire unused. The
+// executor then requests a group's readings when it needs them. The caller holds mu.
+func (w *watch) readsAhead(now time.Time) bool {
+	return w.failoverMayBeNear(now) && !w.f.hasFailoverBacklog()
+}
+
 // failoverMayBeNear reports whether this node is the leader and may soon have to decide on a
 // failover of the group: a failover is in progress, the master has a down vote, or (for a replica's
-// watch) the master has not replied for half of down-after. Every probe is then an INFO, so that
-// the decision does not have to wait for fresh readings. The caller holds mu.
+// watch) the master has not replied for half of down-after. The caller holds mu.
 func (w *watch) failoverMayBeNear(now time.Time) bool {
 	if !w.f.opts.Cluster.Leading() {
 		return false

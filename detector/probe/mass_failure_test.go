@@ -157,6 +157,42 @@ func TestMassFailureLastsWhileMastersAreReplaced(t *testing.T) {
 	})
 }
 
+// The postponed probes go first after the last switch. Other routine work waits longer.
+func TestMassFailureOutlastsItsBacklog(t *testing.T) {
+	withHarness(t, nil, func(r *harness) {
+		down := &r.fleet.downMasters
+		for range massFailureSize {
+			down.add(time.Now())
+		}
+		down.remove(time.Now(), true)
+		time.Sleep(massFailureWindow / 2)
+		if backlog, ongoing := r.fleet.hasFailoverBacklog(), r.fleet.InMassFailure(); backlog || !ongoing {
+			t.Errorf("after the last switch: the backlog is %t and InMassFailure is %t; want false and true",
+				backlog, ongoing)
+		}
+		time.Sleep(massFailureWindow / 2)
+		if r.fleet.InMassFailure() {
+			t.Errorf("the mass failure has not ended %v after the last switch", massFailureWindow)
+		}
+	})
+}
+
+// The leader reads the replica of a single failed master in every probe period. It would otherwise do so for every
+// group that waits for its failover.
+func TestLeaderDoesNotReadAheadForABacklog(t *testing.T) {
+	for failures, wantReadAhead := range map[int]bool{1: true, massFailureSize: false} {
+		withHarness(t, nil, func(r *harness) {
+			for range failures {
+				r.fleet.downMasters.add(time.Now())
+			}
+			w := newWatch(r.fleet, &plan{failoverLikely: true})
+			if got := w.readsAhead(time.Now()); got != wantReadAhead {
+				t.Errorf("with %d masters down: readsAhead is %t; want %t", failures, got, wantReadAhead)
+			}
+		})
+	}
+}
+
 func TestProbeDeferralIsLimitedByPeriodAndDownAfter(t *testing.T) {
 	for _, c := range []struct{ period, downAfter, want time.Duration }{
 		{2 * time.Second, 30 * time.Second, 1500 * time.Millisecond},

@@ -45,15 +45,15 @@ func (f *Fleet) budgetedPeriod(p *plan) time.Duration {
 	return stretchPeriod(p.period(), p.limits.DownAfter, f.stretch.Load())
 }
 
-// period returns the current probe period. It is the plan's own period if this node may have to
-// decide on a failover, and the stretched period otherwise. A master that is loading is probed more
+// period returns the current probe period. It is the plan's own period if
+// [watch.readsAhead], and the stretched period otherwise. A master that is loading is probed more
 // often, because it may have to be replaced or demoted as soon as it accepts writes. So is an
 // instance with an unconfirmed symptom. The caller holds mu.
 func (w *watch) period() time.Duration {
 	if w.isLoadingMaster() {
 		return min(redialPeriod(gridStep, w.f.unreachable.Load()), w.f.budgetedPeriod(w.plan))
 	}
-	if w.failoverMayBeNear(time.Now()) {
+	if w.readsAhead(time.Now()) {
 		return w.plan.period()
 	}
 	if w.symptoms.Unconfirmed() { // The second reading decides how soon status reports the symptom.

@@ -71,21 +71,15 @@ func (q *routineQueue) recycle(slot routineSlot) {
 	q.spare = append(q.spare, slot.watches[:0])
 }
 
-// runRoutineProbes starts the due routine probes at every step of the grid, until ctx is canceled. It also
-// announces the beginning and the end of a mass failure.
+// runRoutineProbes starts the due routine probes at every step of the grid, until ctx is canceled.
 func (f *Fleet) runRoutineProbes(ctx context.Context) {
-	announced := false
 	f.onEveryGridStep(ctx, func() {
-		if f.opts.OnMassFailure != nil && f.InMassFailure() != announced {
-			announced = !announced
-			f.opts.OnMassFailure(announced)
-		}
 		for {
 			slot, ok := f.routine.takeDue(time.Now())
 			if !ok {
 				return
 			}
-			postpone := f.InMassFailure()
+			postpone := f.hasFailoverBacklog()
 			for i, w := range slot.watches {
 				w.serveRoutineProbe(slot.due, postpone)
 				if (i+1)%routineBatch == 0 {
