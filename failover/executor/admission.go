@@ -9,9 +9,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover"
 )
 
-// maxPacedSteps limits the [failover.Paced] steps that run at a time. It is large enough for their commits and
-// confirmations to share round trips. More would only compete for the CPU, with each other and with Raft.
-const maxPacedSteps = 64
+const (
+	// maxPacedSteps limits the [failover.Paced] steps that run at a time. It is large enough for their commits and
+	// confirmations to share round trips. More would only compete for the CPU, with each other and with Raft.
+	maxPacedSteps = 128
+	// maxDeferrableSteps leaves CPU time for the probes that a mass failure has postponed.
+	maxDeferrableSteps = 64
+)
+
+// unusedTurnDelay is the longest time for which a worker stays free while groups wait for one. That happens if
+// the group whose turn it was needs new readings first.
+const unusedTurnDelay = 10 * time.Millisecond
 
 // turn is a group's place among those that wait for a worker.
 type turn struct {
@@ -33,24 +41,26 @@ type admission struct {
 	queues   [failover.Deferrable + 1][]turn
 }
 
-// hasRoom reports whether another step of the given urgency may run. While paced steps run, one deferrable step
+// room returns how many more steps of the given urgency may run. While paced steps run or wait, one deferrable step
 // runs at a time, so that a failover that never succeeds cannot stop the other work.
-func (a *admission) hasRoom(u failover.Urgency) bool {
+func (a *admission) room(u failover.Urgency) int {
 	limit := a.parallel
 	switch {
 	case u == failover.Paced:
 		limit = min(limit, maxPacedSteps)
-	case u == failover.Deferrable && a.running[failover.Paced] > 0:
+	case u == failover.Deferrable && a.running[failover.Paced]+len(a.queues[failover.Paced]) > 0:
 		limit = 1
+	case u == failover.Deferrable:
+		limit = min(limit, maxDeferrableSteps)
 	}
-	return a.running[u] < limit
+	return max(0, limit-a.running[u])
 }
 
 // admit reports whether the step with the turn t may start now. Otherwise it queues t.
 func (a *admission) admit(t turn) bool {
 	queue := a.queues[t.urgency]
 	place, _ := slices.BinarySearchFunc(queue, t, turn.compare)
-	if place == 0 && a.hasRoom(t.urgency) {
+	if place < a.room(t.urgency) {
 		return true
 	}
 	a.queues[t.urgency] = slices.Insert(queue, place, t)
@@ -65,14 +75,15 @@ func (a *admission) withdraw(t turn) {
 	}
 }
 
-// next returns the name of the group whose turn has come, or false if there is none.
-func (a *admission) next() (name string, ok bool) {
+// next returns the names of the groups whose turn has come, one for each free worker. The groups behind them are
+// not evaluated, because the readings that they would request could expire before their turn.
+func (a *admission) next() (names []string) {
 	for u, queue := range a.queues {
-		if len(queue) > 0 && a.hasRoom(failover.Urgency(u)) {
-			return queue[0].name, true
+		for _, t := range queue[:min(len(queue), a.room(failover.Urgency(u)))] {
+			names = append(names, t.name)
 		}
 	}
-	return "", false
+	return names
 }
 
 // workers returns the number of running steps.

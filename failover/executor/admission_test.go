@@ -28,9 +28,9 @@ func TestAdmissionServesTheOldestTurnFirst(t *testing.T) {
 		a.withdraw(late)
 	}
 	var order []string
-	for name, ok := a.next(); ok; name, ok = a.next() {
-		order = append(order, name)
-		a.withdraw(turns[name])
+	for names := a.next(); len(names) > 0; names = a.next() {
+		order = append(order, names...)
+		a.withdraw(turns[names[0]])
 	}
 	if want := []string{"b", "c", "d", "a"}; !slices.Equal(order, want) {
 		t.Errorf("got the order %v; want %v", order, want)
@@ -40,20 +40,20 @@ func TestAdmissionServesTheOldestTurnFirst(t *testing.T) {
 func TestOnlyDeferrableStepsYieldToFailovers(t *testing.T) {
 	a := admission{parallel: defaultParallel}
 	a.running[failover.Paced] = maxPacedSteps
-	if a.hasRoom(failover.Paced) {
+	if a.room(failover.Paced) > 0 {
 		t.Errorf("more than %d paced steps may run", maxPacedSteps)
 	}
-	if !a.hasRoom(failover.Deferrable) {
+	if a.room(failover.Deferrable) == 0 {
 		t.Error("no deferrable step may run, so they could starve")
 	}
 	a.running[failover.Deferrable], a.running[failover.Immediate] = 1, maxPacedSteps
-	if a.hasRoom(failover.Deferrable) {
+	if a.room(failover.Deferrable) > 0 {
 		t.Error("a second deferrable step may run during failovers")
 	}
-	if !a.hasRoom(failover.Immediate) {
+	if a.room(failover.Immediate) == 0 {
 		t.Error("an immediate step waits for the failovers")
 	}
-	if a.running[failover.Paced] = 0; !a.hasRoom(failover.Deferrable) {
+	if a.running[failover.Paced] = 0; a.room(failover.Deferrable) != maxDeferrableSteps-1 {
 		t.Error("deferrable steps still yield after the failovers")
 	}
 }

@@ -72,9 +72,10 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	for {
 		e.loop.Step()
 		state, seen := e.o.Cluster.Changed(), e.o.Fleet.Changed()
+		d.collectWorkers()
 		d.markObserved()
 		d.dispatchDue(ctx)
-		timer := time.NewTimer(d.agenda.timeToNext(time.Now()))
+		timer := time.NewTimer(d.timeToNextPass())
 		e.loop.Rest()
 		select {
 		case <-ctx.Done():
@@ -121,12 +122,12 @@ func (d *duties) markAllDue(st *raftfsm.State) {
 	}
 }
 
-// scan queues every group for evaluation, except the settled ones whose turn it is not.
+// scan queues every group for evaluation, except those that perform or wait for a step, and most settled ones.
 func (d *duties) scan() {
 	d.scanTurn = (d.scanTurn + 1) % scansPerSettledScan
 	st := d.e.o.Cluster.State()
 	for name, s := range d.groups {
-		if !s.busy && (!s.settled || s.scanTurn == d.scanTurn || d.masterUnresponsive(st, name)) {
+		if s.turn == (turn{}) && (!s.settled || s.scanTurn == d.scanTurn || d.masterUnresponsive(st, name)) {
 			d.markDue(st, name)
 		}
 	}
@@ -145,6 +146,19 @@ func (d *duties) markObserved() {
 	st := d.e.o.Cluster.State()
 	for _, name := range d.e.o.Fleet.TakeChangedMasters() {
 		d.markDue(st, name)
+	}
+}
+
+// collectWorkers takes back the groups of all workers that have finished, so that a busy loop frees their slots
+// together, and evaluates each group once for its commit and for the end of its step.
+func (d *duties) collectWorkers() {
+	for {
+		select {
+		case s := <-d.done:
+			d.workerDone(s)
+		default:
+			return
+		}
 	}
 }
 
@@ -171,15 +185,38 @@ func (d *duties) dispatchDue(ctx context.Context) {
 	for s := d.agenda.popDue(now); s != nil; s = d.agenda.popDue(now) {
 		d.markDue(st, s.name)
 	}
-	for _, names := range []map[string]bool{d.due.masterless, d.due.others} {
-		for name := range names {
-			delete(names, name)
-			d.dispatch(ctx, st, name)
-		}
-		for name, ok := d.admission.next(); ok; name, ok = d.admission.next() {
-			d.dispatch(ctx, st, name)
-		}
+	d.dispatchSome(ctx, st, d.due.masterless, len(d.due.masterless))
+	for _, name := range d.admission.next() {
+		d.dispatch(ctx, st, name)
 	}
+	d.dispatchSome(ctx, st, d.due.others, maxOthersPerPass)
+}
+
+// maxOthersPerPass limits the groups with a master that one pass of the loop evaluates. A new leader evaluates every
+// group, which can take seconds, and its failovers must not wait for that between their steps.
+const maxOthersPerPass = 256
+
+// dispatchSome dispatches up to limit of the named groups, and removes them from the set.
+func (d *duties) dispatchSome(ctx context.Context, st *raftfsm.State, names map[string]bool, limit int) {
+	for name := range names {
+		if limit--; limit < 0 {
+			return
+		}
+		delete(names, name)
+		d.dispatch(ctx, st, name)
+	}
+}
+
+// timeToNextPass returns how long the loop may wait if nothing changes.
+func (d *duties) timeToNextPass() time.Duration {
+	wait := d.agenda.timeToNext(time.Now())
+	switch {
+	case len(d.due.others) > 0:
+		return 0
+	case len(d.admission.next()) > 0:
+		return min(wait, unusedTurnDelay)
+	}
+	return wait
 }
 
 // dispatch evaluates one group, and either starts a worker for its next step or puts it on the

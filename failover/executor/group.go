@@ -53,7 +53,11 @@ func (d *duties) decide(ctx context.Context, s *group) steps.Step {
 	if s.turn.urgency == failover.Paced {
 		s.turn.since = failover.WaitingSince(v)
 	}
-	if !d.admission.admit(s.turn) || !d.reserve(s, v, step) {
+	if !d.admission.admit(s.turn) {
+		return nil
+	}
+	if !d.reserve(s, v, step) {
+		s.turn = turn{}
 		return nil
 	}
 	return step
