@@ -63,9 +63,11 @@ type member struct {
 	watches bool        // it is an observer
 	hangs   atomic.Bool // it responds to no call
 	blind   atomic.Bool // it has no evidence of any instance
+	busy    atomic.Bool // it is in a mass failure
 	probes  atomic.Pointer[Probes]
 	ahead   atomic.Int64 // its clock is ahead by so many nanoseconds
 	asked   atomic.Int64 // ReadIndex calls that it has received
+	copies  atomic.Int64 // requests for its whole state that it has received
 	log     logBuffer    // of all its runs
 }
 
@@ -136,7 +138,8 @@ func (m *member) create(id *identity.Identity, voters []raft.Server) {
 		NodeID: fmt.Sprintf("n%d", m.number), ClusterName: "test", Timing: TimingDefault, Log: log,
 		Peers: m.peers, BootstrapExpect: m.expect, Observer: m.watches, Raft: addr(host, 26579+m.moved),
 		GRPC: addr(host, 26479+m.moved), Version: "test", Zone: m.zone,
-		ConfirmsVote: func(raftfsm.Vote) bool { return !m.blind.Load() },
+		ConfirmsVote:  func(raftfsm.Vote) bool { return !m.blind.Load() },
+		InMassFailure: m.busy.Load,
 		Probes: func(*raftfsm.State) Probes {
 			if p := m.probes.Load(); p != nil {
 				return *p
@@ -565,6 +568,9 @@ func (c memClient) ReadState(
 	r *peerv1.ReadStateRequest,
 	_ ...grpc.CallOption,
 ) (*peerv1.ReadStateResponse, error) {
+	if m := c.member(); m != nil && r.GetNewerThan() > 0 {
+		m.copies.Add(1)
+	}
 	return call(ctx, c, r, peerv1.PeerServiceServer.ReadState)
 }
 

@@ -77,6 +77,8 @@ type Options struct {
 	// Stalled returns for how long, in total, this process has been stopped or starved of CPU time. Nil means that
 	// it never is.
 	Stalled func() time.Duration
+	// InMassFailure reports whether this node is busy with many failovers. Nil means that it never is.
+	InMassFailure func() bool
 	// WrapStores lets a test make the stores in Dir slow or faulty. It may be nil.
 	WrapStores WrapStores
 	// AlterCommand lets a test make the node diverge, by changing a command before it is applied. It may
@@ -139,6 +141,9 @@ func (o *Options) complete(h hooks) error {
 	}
 	if o.Stalled == nil {
 		o.Stalled = func() time.Duration { return 0 }
+	}
+	if o.InMassFailure == nil {
+		o.InMassFailure = func() bool { return false }
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

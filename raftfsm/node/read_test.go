@@ -87,15 +87,16 @@ func TestReadsOfAFollowerShareCalls(t *testing.T) {
 	})
 }
 
-// slowStore takes almost the stall limit for each write.
+// slowStore takes the given time for each write while slow is set.
 type slowStore struct {
 	raft.LogStore
-	slow atomic.Bool
+	write time.Duration
+	slow  atomic.Bool
 }
 
 func (s *slowStore) StoreLogs(logs []*raft.Log) error {
 	if s.slow.Load() {
-		time.Sleep(900 * time.Millisecond)
+		time.Sleep(s.write)
 	}
 	return s.LogStore.StoreLogs(logs)
 }
@@ -108,7 +109,7 @@ func TestLeaderWithASlowDiskKeepsServingReads(t *testing.T) {
 			if err := m.halt(); err != nil {
 				t.Fatal(err)
 			}
-			disks[m] = &slowStore{LogStore: m.stores.logs}
+			disks[m] = &slowStore{LogStore: m.stores.logs, write: 900 * time.Millisecond} // Almost the stall limit.
 			m.stores.logs = disks[m]
 			m.restart()
 		}

@@ -32,9 +32,13 @@ var errOtherCluster = errors.New("the leader has the state of another cluster")
 // leader reported in the previous round, it is replaced with the leader's state. That happens if
 // the disk is full or stalled, or if entries do not reach this node. If the leader's state cannot
 // be fetched either, clients get ErrLoading.
+//
+// In a mass failure, a node whose log is advancing is only short of CPU time. Copying the state would add to the load
+// on both nodes, so its clients get ErrLoading until the log has caught up.
 func (rd *reader) syncWithLeader(ctx context.Context) {
 	log := sparselog.New(rd.log)
 	for known, pause := uint64(0), stateCompareInterval; ; {
+		before := rd.server.lastLogIndex()
 		select {
 		case <-ctx.Done():
 			return
@@ -45,7 +49,11 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 		}
 		began := time.Now()
 		rd.knownLeaderIndex.Store(known)
-		index, err := rd.adoptLeaderStateIfBehind(ctx, known)
+		required := known
+		if rd.server.lastLogIndex() > before && rd.server.o.InMassFailure() {
+			required = 0
+		}
+		index, err := rd.adoptLeaderStateIfBehind(ctx, required)
 		if err != nil && rd.server.state().Index() < known {
 			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index",
 				rd.server.state().Index(), "leader_index", known, "error", err)
@@ -55,6 +63,14 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 			pause = max(pause, 10*time.Since(began)) // a large state is expensive for both nodes
 		}
 	}
+}
+
+// lastLogIndex returns the index of the last entry in this node's log, or 0 if Raft is not running.
+func (rs *raftServer) lastLogIndex() uint64 {
+	if r := rs.raft.Load(); r != nil {
+		return r.LastIndex()
+	}
+	return 0
 }
 
 // adoptLeaderStateIfBehind returns the index of the leader's state. If the local state is older

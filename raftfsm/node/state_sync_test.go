@@ -19,6 +19,7 @@ func TestMemberWithAFullDiskServesTheLeadersState(t *testing.T) {
 		m.restart()
 		h.converge()
 		disk.full.Store(true)
+		m.busy.Store(true) // A log that does not advance is replaced even in a mass failure.
 		l := h.leader(h.others(m)...)
 		knows := func(name string) bool {
 			s, _, err := m.Local()
@@ -67,4 +68,43 @@ func TestLaggingMemberServesNothingWhileThereIsALeader(t *testing.T) {
 			t.Errorf("without a leader: %v; want no error", err)
 		}
 	})
+}
+
+// A member's log advances, but falls behind. It copies the leader's state, except in a mass failure.
+func TestSlowMemberCopiesNoStateInAMassFailure(t *testing.T) {
+	for name, busy := range map[string]bool{"mass failure": true, "normal operation": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, h *harness) {
+				m := h.others(h.leader())[0]
+				if err := m.halt(); err != nil {
+					t.Fatal(err)
+				}
+				disk := &slowStore{LogStore: m.stores.logs, write: 450 * time.Millisecond}
+				m.stores.logs = disk
+				m.restart()
+				h.converge()
+				l := h.leader(h.others(m)...)
+				m.busy.Store(busy)
+				disk.slow.Store(true)
+				defer disk.slow.Store(false)
+				for range 8 * maxAppendEntries {
+					if _, err := l.Propose(t.Context(), monitor("m", 100)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				refused := false
+				for ; m.State().Index() < l.State().Index(); time.Sleep(10 * time.Millisecond) {
+					_, _, err := m.Local()
+					refused = refused || errors.Is(err, ErrLoading)
+				}
+				copied := l.copies.Load() > 0
+				if copied == busy {
+					t.Errorf("the member has copied the state: %t; want %t", copied, !busy)
+				}
+				if busy && !refused {
+					t.Error("the member has served an outdated state")
+				}
+			})
+		})
+	}
 }

@@ -219,6 +219,7 @@ func New(o Options) (_ *Daemon, err error) {
 	options.DialContext = d.nodeDialer(o.DialContext)
 	options.WrapStores, options.AlterCommand = o.WrapStores, o.AlterCommand
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
+	options.InMassFailure = func() bool { return d.fleet.InMassFailure() }
 	if options.Stalled = o.Stalled; o.Stalled == nil {
 		options.Stalled = func() time.Duration { return d.fleet.Stalled() }
 	}
