@@ -45,6 +45,8 @@ type options struct {
 	proxy      bool
 	scale      bool
 	baseline   string
+	previous   string
+	load       int
 	nodes      int
 	idle       time.Duration
 	rest       time.Duration
@@ -75,6 +77,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.BoolVar(&o.scale, "scale", false, "compare clusters of many masters with redis-sentinel, in -rounds runs")
 	f.StringVar(&o.baseline, "baseline", "",
 		"with -scale, also measure v0.5.0, whose sentineld and sentinelctl are in this directory")
+	f.StringVar(&o.previous, "previous", "",
+		"with -scale, also measure the mass failure with the sentineld and sentinelctl in this directory")
+	f.IntVar(&o.load, "load", 0, "number of busy threads during the mass failure")
 	f.DurationVar(&o.idle, "idle", 3*time.Minute,
 		"how long the steady state of 500 masters is measured; the default covers one full cycle of health checks")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes that monitor the 9,000 masters")

@@ -13,6 +13,7 @@ func benchScale(ctx context.Context, o options, dir string, stdout io.Writer, pr
 	so := scale.Options{
 		Build: dir, Baseline: o.baseline, Sentinel: o.sentinel, Runs: o.rounds, Only: o.only,
 		Idle: o.idle, Nodes: o.nodes, Rest: o.rest, Profiles: o.profiles, Progress: progress,
+		Previous: o.previous, Load: o.load,
 	}
 	tags := ""
 	if o.profiles != "" {

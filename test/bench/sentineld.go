@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // stallFile is a file in a node's directory. While it exists, the log store of a build with
@@ -64,16 +64,9 @@ func countIdleElections(ctx context.Context, binary string, d time.Duration) (an
 	if err != nil {
 		return "", err
 	}
-	busy, stop := context.WithTimeout(ctx, d)
-	defer stop()
-	var wg sync.WaitGroup
-	for range 2 {
-		wg.Go(func() {
-			for busy.Err() == nil {
-			}
-		})
-	}
-	wg.Wait()
+	stop := lab.LoadCPUs(ctx, 2)
+	wait.Sleep(ctx, d)
+	stop()
 	after, err := term(ctx, o)
 	if err != nil {
 		return "", err

@@ -29,11 +29,11 @@ func (s sample) String() string {
 var figures = []figure{
 	{
 		id: "fifty-median", what: "50 of 500 masters killed together (down-after 1000 ms): median failover time",
-		unit: "ms", target: atMostTimes(1.5, baseline),
+		unit: "ms", target: atMostTimes(1.3, baseline),
 	},
 	{
 		id: "fifty-max", what: "50 of 500 masters killed together: slowest failover",
-		unit: "ms", target: atMostTimes(1.5, baseline),
+		unit: "ms", target: atMostTimes(1.3, baseline),
 	},
 	{id: "add", what: "Add 500 masters with one call each", unit: "ms"},
 	{id: "import", what: "Add 500 masters with one `sentinelctl apply`", unit: "ms", target: atMostTimes(2, baseline)},
@@ -77,6 +77,16 @@ var figures = []figure{
 		id: "rack-failover", what: "900 of 9,000 masters killed together: longest time from detection to a new master",
 		unit: "ms", target: atMost(4000),
 	},
+	{id: "mass-add-elections", what: "9,000 masters added at once: leader elections", target: never()},
+	{id: "mass-each-100", what: "Under CPU load, 100 of 9,000 masters killed: time per failover", unit: "ms"},
+	{id: "mass-each-300", what: "Under CPU load, 300 more killed: time per failover", unit: "ms"},
+	{id: "mass-each-900", what: "Under CPU load, 900 more killed: time per failover", unit: "ms"},
+	{id: "mass-median-900", what: "Under CPU load, 900 killed: median failover time, including detection", unit: "ms"},
+	{
+		id: "mass-max-900", what: "Under CPU load, 900 killed: slowest failover, including detection",
+		unit: "ms", target: atMostTimes(0.25, previous),
+	},
+	{id: "mass-elections", what: "Under CPU load, 100, 300 and 900 killed: leader elections", target: never()},
 	{
 		id:   "file",
 		what: "First start of a single node with 9,000 masters in its configuration file: time until all are monitored",

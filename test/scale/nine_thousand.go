@@ -1,14 +1,13 @@
 package scale
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
-
-	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 const (
@@ -76,51 +75,59 @@ func (w *setup) importAndIdle(ctx context.Context, out sample) error {
 		return err
 	}
 	defer down.stop()
+	elections, err := w.countElections(ctx, func() error {
+		if err := w.importMany(ctx, out); err != nil {
+			return err
+		}
+		return w.measureIdle(ctx, out, "many", w.o.Rest)
+	})
+	down.stop()
+	out["many-false"], out["many-elections"] = float64(down.count), elections
+	return err
+}
+
+// countElections returns by how much the Raft term rises while phase runs.
+func (w *setup) countElections(ctx context.Context, phase func() error) (float64, error) {
 	before, err := w.highestTerm(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	if err := w.importMany(ctx, out); err != nil {
-		return err
-	}
-	if err := w.measureIdle(ctx, out, "many", w.o.Rest); err != nil {
-		return err
+	if err := phase(); err != nil {
+		return 0, err
 	}
 	after, err := w.highestTerm(ctx)
-	if err != nil {
-		return err
-	}
-	down.stop()
-	out["many-false"], out["many-elections"] = float64(down.count), float64(after-before)
-	return nil
+	return float64(after - before), err
 }
 
 // highestTerm returns the highest Raft term of any node. Every election raises it.
 func (w *setup) highestTerm(ctx context.Context) (term uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for _, n := range w.Watcher.(*lab.Sentineld).Nodes {
-		status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
-		if err != nil {
-			return 0, fmt.Errorf("status of %s: %w", n.Name(), err)
+	for i, n := range w.nodes {
+		info := n.InfoMap(ctx, "raft")
+		current, err := strconv.ParseUint(info.Item("Raft", "raft_term"), 10, 64)
+		if err := cmp.Or(info.Err(), err); err != nil {
+			return 0, fmt.Errorf("term of node %d: %w", i+1, err)
 		}
-		term = max(term, status.GetTerm())
+		term = max(term, current)
 	}
 	return term, nil
 }
 
-// killRack kills every tenth master, across all farms.
-func (w *setup) killRack(ctx context.Context, out sample) error {
-	var dying []*group
-	for i := 0; i < len(w.groups); i += manyGroups / manyDie {
-		dying = append(dying, w.groups[i])
+// spreadGroups returns n groups across all farms, at equal intervals from the index first.
+func (w *setup) spreadGroups(first, n int) (groups []*group) {
+	for i := first; i < len(w.groups); i += len(w.groups) / n {
+		groups = append(groups, w.groups[i])
 	}
+	return groups
+}
+
+// killRack kills every tenth master.
+func (w *setup) killRack(ctx context.Context, out sample) error {
 	down, err := w.recordDownEvents(ctx)
 	if err != nil {
 		return err
 	}
 	profiles := w.profile(ctx, "rack", 10*time.Second)
-	f, err := w.measureFailovers(ctx, dying)
+	f, err := w.measureFailovers(ctx, w.spreadGroups(0, manyDie))
 	down.stop()
 	if err := errors.Join(err, profiles()); err != nil {
 		return err

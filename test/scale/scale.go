@@ -19,6 +19,11 @@ type Options struct {
 	// Baseline is the directory with sentineld and sentinelctl of v0.5.0. If it is set, they are
 	// also measured, in the experiments that compare.
 	Baseline string
+	// Previous is the directory with sentineld and sentinelctl of an earlier build. If it is set, they are also
+	// measured in the mass failure.
+	Previous string
+	// Load is the number of busy threads during the mass failure.
+	Load int
 	// Sentinel also measures redis-sentinel, in the experiments that compare.
 	Sentinel bool
 	// Runs is the number of runs of each experiment.
@@ -46,20 +51,23 @@ type subject string
 const (
 	thisBuild     subject = "sentineld"
 	baseline      subject = "v0.5.0"
+	previous      subject = "Earlier build"
 	redisSentinel subject = "redis-sentinel"
 )
 
 // experiment produces some rows of the table.
 type experiment struct {
-	name     string
-	compares bool // the experiment supports every subject, not only this build
-	run      func(ctx context.Context, o Options, of subject) (sample, error)
+	name string
+	// peers are the subjects that the experiment supports in addition to this build.
+	peers []subject
+	run   func(ctx context.Context, o Options, of subject) (sample, error)
 }
 
 // experiments lists the experiments in the order in which they run.
 var experiments = []experiment{
-	{name: "five-hundred", compares: true, run: fiveHundred},
+	{name: "five-hundred", peers: []subject{baseline, redisSentinel}, run: fiveHundred},
 	{name: "nine-thousand", run: nineThousand},
+	{name: "mass-failure", peers: []subject{previous}, run: massFailure},
 	{name: "file", run: fromFile},
 	{name: "log", run: longLog},
 	{name: "reads", run: reads},
@@ -94,22 +102,20 @@ func Run(ctx context.Context, o Options) (*Table, error) {
 
 // subjects returns the subjects that an experiment measures.
 func (o Options) subjects(e experiment) []subject {
+	wanted := map[subject]bool{baseline: o.Baseline != "", previous: o.Previous != "", redisSentinel: o.Sentinel}
 	all := []subject{thisBuild}
-	if e.compares && o.Baseline != "" {
-		all = append(all, baseline)
-	}
-	if e.compares && o.Sentinel {
-		all = append(all, redisSentinel)
+	for _, peer := range e.peers {
+		if wanted[peer] {
+			all = append(all, peer)
+		}
 	}
 	return all
 }
 
-// program returns the path of a program of this build or of the baseline.
+// program returns the path of a program of this build or of an earlier one.
 func (o Options) program(of subject, name string) string {
-	if of == baseline {
-		return filepath.Join(o.Baseline, name)
-	}
-	return filepath.Join(o.Build, name)
+	dirs := map[subject]string{thisBuild: o.Build, baseline: o.Baseline, previous: o.Previous}
+	return filepath.Join(dirs[of], name)
 }
 
 func (o Options) logf(format string, args ...any) {
@@ -120,7 +126,7 @@ func (o Options) logf(format string, args ...any) {
 var poll = wait.Poller{Limit: limit, Interval: time.Millisecond}
 
 // slowPoll waits for thousands of masters, for which a single check is expensive.
-var slowPoll = wait.Poller{Limit: 10 * limit, Interval: time.Second}
+var slowPoll = wait.Poller{Limit: 10 * limit, Interval: 3 * time.Second}
 
 // sleep pauses for d, and returns an error if ctx is cancelled.
 func sleep(ctx context.Context, d time.Duration) error {

@@ -35,13 +35,23 @@ func (t *Table) measured() []figure {
 
 // String returns the table in Markdown. A cell shows the median, followed by the individual runs.
 func (t *Table) String() string {
+	subjects := []subject{thisBuild, baseline, redisSentinel}
+	if slices.ContainsFunc(t.measured(), func(f figure) bool { return len(t.byFigure[f.id][previous]) > 0 }) {
+		subjects = append(subjects, previous)
+	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "| Measurement | Unit | %s | %s | %s | Target | Result |\n|---|---|---|---|---|---|---|\n",
-		thisBuild, baseline, redisSentinel)
+	b.WriteString("| Measurement | Unit |")
+	for _, of := range subjects {
+		fmt.Fprintf(&b, " %s |", of)
+	}
+	fmt.Fprintf(&b, " Target | Result |\n|%s\n", strings.Repeat("---|", len(subjects)+4))
 	for _, f := range t.measured() {
 		r := t.byFigure[f.id]
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", f.what, f.unit, formatRuns(r[thisBuild]),
-			formatRuns(r[baseline]), formatRuns(r[redisSentinel]), f.target, formatResult(f.target, r))
+		fmt.Fprintf(&b, "| %s | %s |", f.what, f.unit)
+		for _, of := range subjects {
+			fmt.Fprintf(&b, " %s |", formatRuns(r[of]))
+		}
+		fmt.Fprintf(&b, " %s | %s |\n", f.target, formatResult(f.target, r))
 	}
 	return b.String()
 }
