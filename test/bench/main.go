@@ -78,7 +78,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.StringVar(&o.baseline, "baseline", "",
 		"with -scale, also measure v0.5.0, whose sentineld and sentinelctl are in this directory")
 	f.StringVar(&o.previous, "previous", "",
-		"with -scale, also measure the mass failure with the sentineld and sentinelctl in this directory")
+		"with -scale, also measure an earlier build, whose sentineld and sentinelctl are in this directory")
 	f.IntVar(&o.load, "load", 0, "number of busy threads during the mass failure")
 	f.DurationVar(&o.idle, "idle", 3*time.Minute,
 		"how long the steady state of 500 masters is measured; the default covers one full cycle of health checks")

@@ -20,7 +20,7 @@ type Options struct {
 	// also measured, in the experiments that compare.
 	Baseline string
 	// Previous is the directory with sentineld and sentinelctl of an earlier build. If it is set, they are also
-	// measured in the mass failure.
+	// measured, with 500 masters and in the mass failure.
 	Previous string
 	// Load is the number of busy threads during the mass failure.
 	Load int
@@ -65,7 +65,7 @@ type experiment struct {
 
 // experiments lists the experiments in the order in which they run.
 var experiments = []experiment{
-	{name: "five-hundred", peers: []subject{baseline, redisSentinel}, run: fiveHundred},
+	{name: "five-hundred", peers: []subject{baseline, previous, redisSentinel}, run: fiveHundred},
 	{name: "nine-thousand", run: nineThousand},
 	{name: "mass-failure", peers: []subject{previous}, run: massFailure},
 	{name: "file", run: fromFile},
