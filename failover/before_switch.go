@@ -156,8 +156,8 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	// responds.
 	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica &&
 		!lineage.GuardReplacesMaster(v)
-	if slices.ContainsFunc(sel.Stale, v.ExpectsInfo) {
-		return steps.Measure{Instances: sel.Stale, Reason: "another candidate is needed", For: v.ProbePeriod()}
+	if step := awaitExpectedInfo(v, sel); step != nil {
+		return step
 	}
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)

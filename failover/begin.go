@@ -58,8 +58,8 @@ func beginIfDue(v observed.View) steps.Step {
 // a master, holds the group or transfers leadership. It never returns nil.
 //
 // It waits for replicas with a stale INFO, because one of them may have the most recent data. After one probe
-// period, it waits only if [observed.View.ExpectsInfo]. The argument lostRunID is the run ID of a master that
-// restarted without its data, or "".
+// period, only [awaitExpectedInfo] applies, until failover-timeout. The argument lostRunID is the run ID of a master
+// that restarted without its data, or "".
 func planFailover(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
 		return steps.Rest{
@@ -69,12 +69,15 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	}
 	period := v.ProbePeriod()
 	sel := candidates.Select(v, raftfsm.Addr{})
-	if len(sel.Stale) > 0 && v.Now.Sub(due) < period || slices.ContainsFunc(sel.Stale, v.ExpectsInfo) {
+	if len(sel.Stale) > 0 && v.Now.Sub(due) < period {
 		if lostRunID != "" {
 			// the guard does not wait longer for an unresponsive replica
 			period = lineage.ReplyTimeout
 		}
 		return steps.Measure{Instances: sel.Stale, Reason: "a failover is due", For: period}
+	}
+	if step := awaitExpectedInfo(v, sel); step != nil && v.Now.Sub(due) < observed.FailoverTimeout(v.Master.Options) {
+		return step
 	}
 	if why := candidates.HoldObstacle(v, sel); why != "" {
 		return steps.Rest{Reason: why}
@@ -117,6 +120,15 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		b.Reason = frozen.NoDataReason(reason)
 	}
 	return b
+}
+
+// awaitExpectedInfo returns a Measure if the selection has skipped a replica only because this node was too busy to
+// read it, and nil otherwise. It reads all replicas, because their readings could otherwise expire in turn.
+func awaitExpectedInfo(v observed.View, sel candidates.Selection) steps.Step {
+	if !slices.ContainsFunc(sel.Stale, v.ExpectsInfo) {
+		return nil
+	}
+	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: "a replica's last INFO is too old", For: v.ProbePeriod()}
 }
 
 // rememberAttempts returns the updated record of failed attempts. Each aborted failover doubles the

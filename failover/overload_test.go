@@ -1,6 +1,7 @@
 package failover_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -15,11 +16,12 @@ import (
 func TestOldInfoOfABusyLeaderDoesNotCountAgainstAReplica(t *testing.T) {
 	const delay = time.Second
 	faults := map[string]func(o *detector.Observation){
-		"no fault":              nil,
-		"its reply is overdue":  func(o *detector.Observation) { o.LastPingSent = o.InfoAt },
-		"its last INFO failed":  func(o *detector.Observation) { o.InfoFailed = true },
-		"its last probe failed": func(o *detector.Observation) { o.LatestCause = raftfsm.CauseTimeout },
-		"it is disconnected":    func(o *detector.Observation) { o.Connected = false },
+		"no fault":                nil,
+		"its reply is overdue":    func(o *detector.Observation) { o.LastPingSent = o.InfoAt },
+		"its last INFO failed":    func(o *detector.Observation) { o.InfoFailed = true },
+		"its last probe failed":   func(o *detector.Observation) { o.LatestCause = raftfsm.CauseTimeout },
+		"its last reply was slow": func(o *detector.Observation) { o.PingTime = delay },
+		"it is disconnected":      func(o *detector.Observation) { o.Connected = false },
 	}
 	for phase, open := range map[string]bool{"before the failover": false, "in an open failover": true} {
 		for name, fault := range faults {
@@ -39,7 +41,9 @@ func TestOldInfoOfABusyLeaderDoesNotCountAgainstAReplica(t *testing.T) {
 					}
 				})
 				if fault == nil {
-					is[steps.Measure](t, s.next())
+					if read := is[steps.Measure](t, s.next()).Instances; !slices.Contains(read, addr(2)) {
+						t.Errorf("the leader reads %v; want it to read %s", read, addr(2))
+					}
 				} else if to := is[steps.Begin](t, s.next()).To; to != addr(3) {
 					t.Errorf("the candidate is %s; want %s", to, addr(3))
 				}
