@@ -54,6 +54,9 @@ type Observation struct {
 	ProbePeriod time.Duration
 	// PingTime is the round-trip time of the last answered probe.
 	PingTime time.Duration
+	// PingStall and PendingStall are for how long this process may have been stalled during the last answered probe,
+	// and during the probe that awaits its reply. That time shows nothing about the instance.
+	PingStall, PendingStall time.Duration
 	// RoundTrip is the estimated network round trip to the instance: see [RoundTripWindow].
 	RoundTrip time.Duration
 	// Info is the last INFO reading, or nil if there is none. InfoAt is when it was requested.

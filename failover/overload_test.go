@@ -15,16 +15,25 @@ import (
 // if the better one is at fault.
 func TestOldInfoOfABusyLeaderDoesNotCountAgainstAReplica(t *testing.T) {
 	const delay = time.Second
-	faults := map[string]func(o *detector.Observation){
-		"no fault":                nil,
-		"its reply is overdue":    func(o *detector.Observation) { o.LastPingSent = o.InfoAt },
-		"its last INFO failed":    func(o *detector.Observation) { o.InfoFailed = true },
-		"its last probe failed":   func(o *detector.Observation) { o.LatestCause = raftfsm.CauseTimeout },
-		"its last reply was slow": func(o *detector.Observation) { o.PingTime = delay },
-		"it is disconnected":      func(o *detector.Observation) { o.Connected = false },
+	cases := map[string]struct {
+		change func(o *detector.Observation)
+		waits  bool
+	}{
+		"no fault":                {func(*detector.Observation) {}, true},
+		"its reply is overdue":    {func(o *detector.Observation) { o.LastPingSent = o.InfoAt }, false},
+		"its last INFO failed":    {func(o *detector.Observation) { o.InfoFailed = true }, false},
+		"its last probe failed":   {func(o *detector.Observation) { o.LatestCause = raftfsm.CauseTimeout }, false},
+		"its last reply was slow": {func(o *detector.Observation) { o.PingTime = delay }, false},
+		"it is disconnected":      {func(o *detector.Observation) { o.Connected = false }, false},
+		"a stall delayed its last reply": {
+			func(o *detector.Observation) { o.PingTime, o.PingStall = delay, delay }, true,
+		},
+		"a stall delays its reply": {
+			func(o *detector.Observation) { o.LastPingSent, o.PendingStall = o.InfoAt, delay }, true,
+		},
 	}
 	for phase, open := range map[string]bool{"before the failover": false, "in an open failover": true} {
-		for name, fault := range faults {
+		for name, c := range cases {
 			t.Run(phase+"/"+name, func(t *testing.T) {
 				s := newScene(t, 2)
 				s.see(addr(3), func(o *detector.Observation) { o.Info.Offset-- })
@@ -36,11 +45,9 @@ func TestOldInfoOfABusyLeaderDoesNotCountAgainstAReplica(t *testing.T) {
 				s.pass(delay)
 				s.see(addr(2), func(o *detector.Observation) {
 					o.InfoAt = s.now.Add(-delay)
-					if fault != nil {
-						fault(o)
-					}
+					c.change(o)
 				})
-				if fault == nil {
+				if c.waits {
 					if read := is[steps.Measure](t, s.next()).Instances; !slices.Contains(read, addr(2)) {
 						t.Errorf("the leader reads %v; want it to read %s", read, addr(2))
 					}

@@ -151,8 +151,12 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 		return detector.Observation{}, false
 	}
 	w.published.mu.Lock()
-	defer w.published.mu.Unlock()
-	return w.published.obs, true
+	o, stalledAtProbe := w.published.obs, w.published.stalledAtProbe
+	w.published.mu.Unlock()
+	if o.Connected && !o.LastPingSent.IsZero() {
+		o.PendingStall = f.stallSince(stalledAtProbe)
+	}
+	return o, true
 }
 
 // Probed returns the number of Redis instances that this node currently probes, including those
@@ -244,6 +248,16 @@ func (f *Fleet) Stalled() time.Duration {
 	f.pulse.Lock()
 	defer f.pulse.Unlock()
 	return f.pulse.Total(time.Now())
+}
+
+// stallSince returns for how long this process may have been stalled since [Fleet.Stalled] returned before. A stall is
+// measured from the next heartbeat, so it may have begun up to one grid step earlier.
+func (f *Fleet) stallSince(before time.Duration) time.Duration {
+	const timerJitter = gridStep / 4
+	if stall := f.Stalled() - before; stall > timerJitter {
+		return stall + gridStep
+	}
+	return 0
 }
 
 // Stuck returns the longest time for which one of the fleet's loops has had work but made no

@@ -204,3 +204,30 @@ func (m muted) Write(b []byte) (int, error) {
 	}
 	return m.Conn.Write(b)
 }
+
+// A slow reply is attributed to this process only if the process was stalled during that probe.
+func TestObservationReportsAStallDuringAProbe(t *testing.T) {
+	for _, stall := range []time.Duration{0, 200 * time.Millisecond} {
+		withGroups(t, 1, func(r *harness, masterOf func(int) string) {
+			check := func(field string, got time.Duration) {
+				t.Helper()
+				if got < stall || stall == 0 && got != 0 {
+					t.Errorf("after a stall of %v: %s is %v", stall, field, got)
+				}
+			}
+			r.start()
+			time.Sleep(3 * time.Second)
+			r.at(masterOf(0)).Hang()
+			time.Sleep(2500 * time.Millisecond)
+			if stall > 0 {
+				r.fleet.pulse.Lock()
+				r.fleet.pulse.Beat(time.Now().Add(gridStep + stall))
+				r.fleet.pulse.Unlock()
+			}
+			check("PendingStall", r.observe(masterOf(0)).PendingStall)
+			r.at(masterOf(0)).Resume()
+			time.Sleep(10 * time.Millisecond)
+			check("PingStall", r.observe(masterOf(0)).PingStall)
+		}, "down-after-milliseconds", "30000")
+	}
+}

@@ -17,6 +17,7 @@ type snapshot struct {
 	inspection     *inspection
 	syncedReplID   string
 	startedSafely  bool
+	stalledAtProbe time.Duration
 }
 
 // published holds the latest snapshot of a watch. It is updated in place, because a new snapshot for
@@ -84,10 +85,11 @@ func (w *watch) updateSnapshot() {
 	defer s.mu.Unlock()
 	s.plan, s.infoPlan, s.inspection = w.plan, w.infoPlan, w.inspection
 	s.syncedReplID, s.startedSafely = w.syncedReplID, w.startedSafely
+	s.stalledAtProbe = w.stalledAtProbe
 
 	o := &s.obs
 	w.track.Describe(o)
-	o.PingTime, o.RoundTrip = w.pingTime, w.roundTrips.Estimate()
+	o.PingTime, o.PingStall, o.RoundTrip = w.pingTime, w.pingStall, w.roundTrips.Estimate()
 	o.ProbePeriod = w.f.budgetedPeriod(w.plan)
 	o.Info, o.InfoAt, o.RoleSince, o.Writes = w.info, w.infoAt, w.roleSince, w.writes
 	o.FirstReading, o.Start, o.FullResync, o.LastMasterInfo = w.began, w.start, w.fullResync, w.lastMasterInfo

@@ -42,22 +42,24 @@ type watch struct {
 	// memoryReadingsLeft counts the coming INFO readings that include the memory: see [Fleet.ReadMemory].
 	memoryReadingsLeft atomic.Int32
 
-	mu            sync.Mutex
-	plan          *plan
-	track         detector.Track
-	pingTime      time.Duration
-	roundTrips    detector.RoundTripWindow
-	info          *detector.Info
-	infoAt        time.Time // When info was requested.
-	infoPlan      *plan     // The plan at that time.
-	writes        detector.Writes
-	symptoms      *detector.Symptoms
-	portless      detector.PortlessClients
-	roleSince     time.Time // When the current role was first reported.
-	roleChangedAt time.Time // When the role was last seen to change.
-	replacedAt    time.Time // When the instance last stopped being the recorded master.
-	began         detector.FirstReading
-	start         *detector.Start
+	mu             sync.Mutex
+	plan           *plan
+	track          detector.Track
+	pingTime       time.Duration
+	pingStall      time.Duration // See [detector.Observation.PingStall].
+	stalledAtProbe time.Duration // The value of [Fleet.Stalled] when the last probe was sent.
+	roundTrips     detector.RoundTripWindow
+	info           *detector.Info
+	infoAt         time.Time // When info was requested.
+	infoPlan       *plan     // The plan at that time.
+	writes         detector.Writes
+	symptoms       *detector.Symptoms
+	portless       detector.PortlessClients
+	roleSince      time.Time // When the current role was first reported.
+	roleChangedAt  time.Time // When the role was last seen to change.
+	replacedAt     time.Time // When the instance last stopped being the recorded master.
+	began          detector.FirstReading
+	start          *detector.Start
 	// startedSafely is true if this node saw the current process start as a replica of the unused address.
 	startedSafely bool
 	// syncedReplID is the replication ID under which the instance was seen in sync, if it has
@@ -228,6 +230,7 @@ func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	sent := time.Now()
 	asked, kind := w.plan, w.chooseProbe(sent)
 	w.startProfileReading()
+	w.stalledAtProbe = w.f.Stalled()
 	w.track.RecordSent(sent)
 	w.publish()
 	until := w.replyDeadline(sent)
@@ -352,7 +355,7 @@ func (w *watch) recordResult(
 	}
 	switch {
 	case r.err == nil:
-		w.pingTime = conn.RTT()
+		w.pingTime, w.pingStall = conn.RTT(), w.f.stallSince(w.stalledAtProbe)
 		w.roundTrips.Record(w.pingTime)
 		w.recordInfo(now, asked, sent, r)
 		w.recordReply(now, r.kind, r.class)

@@ -29,12 +29,13 @@ func (v View) MaxInfoAge() time.Duration {
 }
 
 // ExpectsInfo reports whether an instance will probably return an INFO as soon as it is asked: it returned the last
-// one, and neither its last reply nor the pending one is slow. If its INFO is old, this node has been too busy to
-// ask, and that must not count against the instance.
+// one, and neither its last reply nor the pending one is slow, apart from this node's own stalls. If its INFO is old,
+// this node has been too busy, and that must not count against the instance.
 func (v View) ExpectsInfo(a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	isHealthy := v.Responds(a) && o.Connected && o.Info != nil && !o.InfoFailed && o.LatestCause == 0
-	return isHealthy && o.PingTime < v.ProbePeriod() && o.UnresponsiveFor(v.Now) < v.ProbePeriod()+v.ReadingDelay
+	lastReply, pendingReply := o.PingTime-o.PingStall, o.UnresponsiveFor(v.Now)-o.PendingStall
+	return isHealthy && lastReply < v.ProbePeriod() && pendingReply < v.ProbePeriod()+v.ReadingDelay
 }
 
 // IdleInfoAge is the maximum age of an INFO that may show a group to be healthy. In an idle group,
