@@ -218,7 +218,10 @@ func TestObservationReportsAStallDuringAProbe(t *testing.T) {
 			r.start()
 			time.Sleep(3 * time.Second)
 			r.at(masterOf(0)).Hang()
-			time.Sleep(2500 * time.Millisecond)
+			// A longer wait would start a second connection, whose reply could replace that of the probe.
+			for r.observe(masterOf(0)).LastPingSent.IsZero() {
+				time.Sleep(10 * time.Millisecond)
+			}
 			if stall > 0 {
 				r.fleet.pulse.Lock()
 				r.fleet.pulse.Beat(time.Now().Add(gridStep + stall))
