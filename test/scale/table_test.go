@@ -16,7 +16,7 @@ func TestTableShowsMediansAndMissedTargets(t *testing.T) {
 	table.add(thisBuild, sample{"rest-memory": 51, "add": 7})
 	text := table.String()
 	for _, want := range []string{
-		"| ms | **50** (70, 40, 50) | **40** (40, 40, 40) | **1000** (1400, 800, 1000) | ≤ 1.5 × v0.5.0 | met (1.25 ×) |",
+		"| ms | **50** (70, 40, 50) | **40** (40, 40, 40) | **1000** (1400, 800, 1000) | ≤ 1.3 × v0.5.0 | met (1.25 ×) |",
 		"| **50** (70, 40, 50) |  | **80** (80, 80, 80) | ≤ 0.6 × redis-sentinel | **missed** (0.62 ×) |",
 		"| **50** (70, 40, 50) |  |  | ≤ 2 × v0.5.0 | not checked |",
 		"|  | **0** (0, 0, 0) |  |  | 0 in every run | met |",
