@@ -283,7 +283,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if v.MasterRecord().Role != raftfsm.RoleReplica {
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
-	if successor, ok := adoptableSuccessor(v); ok && !operatorDecidedAgainst(m, successor) {
+	if successor, ok := adoptableSuccessor(v); ok && !operatorDecidedAgainst(v, successor) {
 		return steps.Adopt{
 			Address: successor,
 			Reason:  fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address),
@@ -351,11 +351,12 @@ func restartedAsReplica(v observed.View) bool {
 	return v.MasterRecord().RoleBefore == raftfsm.RoleMaster
 }
 
-// operatorDecidedAgainst reports whether an operator has just ended a hold in favor of the committed master, and so
-// accepted a resync of the instance at a.
-func operatorDecidedAgainst(m *raftfsm.Master, a raftfsm.Addr) bool {
-	in, _ := m.Instance(a)
-	return m.Enforce && in.Waiver == raftfsm.WaiverMasterChosen
+// operatorDecidedAgainst reports whether an operator has just ended a hold in favor of the committed master, and not
+// of the instance at a. The instance's waiver shows that. A restart of the master ends the waiver, because the data must
+// be compared again, but it does not reverse the choice.
+func operatorDecidedAgainst(v observed.View, a raftfsm.Addr) bool {
+	in, _ := v.Master.Instance(a)
+	return v.Master.Enforce && (in.Waiver == raftfsm.WaiverMasterChosen || restartedAsReplica(v))
 }
 
 // describeUnadopted names the other instances that report the master role, and the reason why none is adopted.
