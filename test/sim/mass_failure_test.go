@@ -27,10 +27,13 @@ const minStalledFailovers = 5
 
 // The limits of the costs per failover. Raising one needs a reason in the commit message.
 const (
-	// A failover takes seven entries of its own. The rest of massFailureEntries, and massFailureSharedEntries
-	// for the whole cluster, are for the down reports. The nodes send those in batches of random sizes.
-	massFailureEntries       = 7.5
-	massFailureSharedEntries = 60
+	// massFailureSteps is the number of log entries for a failover's start, its steps, the switch and its end.
+	massFailureSteps = 6
+	// massFailureFacts allows one entry with the new replication ID of each replica. The two share an entry, unless
+	// the leader reads the new master before it has repointed the other replica.
+	massFailureFacts = 2
+	// massFailureReports limits the entries with down reports in the whole cluster, because nodes send them in batches.
+	massFailureReports = 60
 	// massFailureConnections allows one control connection to each replica.
 	massFailureConnections = 2
 	// massFailureGrowth is the factor by which a cost may be higher with many failures than with few.
@@ -61,7 +64,7 @@ func TestMassFailure(t *testing.T) {
 			t.Run("ten times as many", func(t *testing.T) {
 				tier.Extended(t)
 				many := measureMassFailure(t, o, manyFailures)
-				if many.entries > few.entries*massFailureGrowth ||
+				if many.steps > few.steps*massFailureGrowth ||
 					many.connections > few.connections*massFailureGrowth {
 					t.Errorf("the costs per failover grew from %+v to %+v; want constant costs", few, many)
 				}
@@ -70,8 +73,8 @@ func TestMassFailure(t *testing.T) {
 	}
 }
 
-// failoverCosts holds the log entries and control connections of a mass failure, per failed master.
-type failoverCosts struct{ entries, connections float64 }
+// failoverCosts holds the log entries for steps and the control connections of a mass failure, per failed master.
+type failoverCosts struct{ steps, connections float64 }
 
 // measureMassFailure returns the costs of a run in which the overload took effect. That depends on goroutine
 // scheduling, so a few runs in a hundred have to be repeated. A failed run ends the test.
@@ -266,17 +269,41 @@ func (w *harness) checkFailoverCosts(index uint64) failoverCosts {
 		return strings.HasPrefix(s.Client, "sentineld-control:")
 	})
 	failovers := float64(len(w.groups))
+	entries := w.countEntriesAfter(index)
 	costs := failoverCosts{
-		entries: float64(w.state().Index()-index) / failovers, connections: float64(control.Connections) / failovers,
+		steps: float64(entries.steps) / failovers, connections: float64(control.Connections) / failovers,
 	}
-	w.t.Logf("%v failovers, each with %+v", failovers, costs)
-	if limit := massFailureEntries + massFailureSharedEntries/failovers; costs.entries > limit {
-		w.t.Errorf("got %.2f log entries per failover; want at most %.2f", costs.entries, limit)
+	w.t.Logf("%v failovers, each with %+v; the log entries are %+v", failovers, costs, entries)
+	limits := entryCounts{massFailureSteps * len(w.groups), massFailureFacts * len(w.groups), massFailureReports}
+	if entries.steps > limits.steps || entries.facts > limits.facts || entries.reports > limits.reports {
+		w.t.Errorf("got the log entries %+v; want at most %+v", entries, limits)
 	}
 	if costs.connections < 1 || costs.connections > massFailureConnections {
 		w.t.Errorf("got %.2f control connections per failover; want 1 to %d", costs.connections, massFailureConnections)
 	}
 	return costs
+}
+
+// entryCounts holds the number of log entries of each kind. Entries that are neither facts nor reports count as steps.
+type entryCounts struct{ steps, facts, reports int }
+
+// countEntriesAfter counts the leader's log entries after index.
+func (w *harness) countEntriesAfter(index uint64) (counts entryCounts) {
+	w.t.Helper()
+	for i := index + 1; i <= w.state().Index(); i++ {
+		c, err := raftfsm.Decode(w.leader().disk.log.entry(i).Data)
+		switch {
+		case err != nil:
+			w.t.Fatalf("decode log entry %d: %v", i, err)
+		case c.GetReport() != nil:
+			counts.reports++
+		case c.GetStateFacts() != nil:
+			counts.facts++
+		default:
+			counts.steps++
+		}
+	}
+	return counts
 }
 
 // count returns how often text occurs in the logs.
