@@ -25,7 +25,8 @@ var allowed = map[string][]string{
 	"cmd/sentinelctl": {"cmd/sentinelctl/ctl"},
 	"cmd/sentinelctl/apply": {
 		"cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/plan", "cmd/sentinelctl/quarantine",
-		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "config", "config/files", "proto/sentinel/v1",
+		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "config", "config/files", "internal/certs",
+		"proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/backup": {
 		"cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/rdbfile", "cmd/sentinelctl/render",
@@ -47,7 +48,7 @@ var allowed = map[string][]string{
 		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/rolling", "cmd/sentinelctl/rotate",
 		"cmd/sentinelctl/session", "cmd/sentinelctl/top", "config", "config/files", "config/options", "doctor",
 		"internal/acl", "internal/certs", "internal/podsecret", "internal/terminal", "internal/version",
-		"api/inventory", "proto/sentinel/v1", "raftfsm",
+		"api/inventory", "cmd/sentinelctl/provision", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/data": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll", "config",
@@ -94,6 +95,10 @@ var allowed = map[string][]string{
 	},
 	"cmd/sentinelctl/poll":      {"api/client", "cmd/sentinelctl/exit"},
 	"cmd/sentinelctl/promotion": {"proto/sentinel/v1", "raftfsm"},
+	"cmd/sentinelctl/provision": {
+		"cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/render", "config", "config/files",
+		"internal/acl", "internal/atomicfile", "internal/certs", "raftfsm", "raftfsm/node/identity",
+	},
 	"cmd/sentinelctl/quarantine": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/render", "proto/sentinel/v1",
 	},

@@ -550,21 +550,17 @@ func TestWarnsIfProtectedModeRefusesClients(t *testing.T) {
 			t.Errorf("%q: got warnings %v, %v; want %v", text, warnings, got, want)
 		}
 	}
-	for _, page := range []string{
-		"guides/quickstart.md", "guides/quickstart.ko.md", "guides/migrate-from-sentinel.md",
-	} {
-		text, err := os.ReadFile("../docs/" + page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		shown := regexp.MustCompile("(?s)```\n([^`]*\ncluster-peers [^`]*)```").FindSubmatch(text)
-		if shown == nil {
-			t.Errorf("%s shows no configuration for several hosts", page)
-			continue
-		}
-		if _, warnings := mustParse(t, input(string(shown[1]))); len(warnings) > 0 {
-			t.Errorf("%s: got %v; want no warning", page, warnings)
-		}
+	text, err := os.ReadFile("../docs/guides/install.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	shown := regexp.MustCompile("(?s)```\n([^`]*\ncluster-peers [^`]*)```").FindSubmatch(text)
+	if shown == nil {
+		t.Fatal("the install guide shows no configuration for several hosts")
+	}
+	// The guide appends the lines to the packaged file, which sets dir.
+	if _, warnings := mustParse(t, input("dir /var/lib/sentineld\n"+string(shown[1]))); len(warnings) > 0 {
+		t.Errorf("the install guide's configuration causes %v; want no warning", warnings)
 	}
 }
 

@@ -19,14 +19,7 @@ const withheld = "(withheld)"
 // are omitted if they come from an ACL file.
 func (c *Config) Show() []string {
 	var out []string
-	line := func(words ...string) {
-		for i, w := range words {
-			if w == "" || strings.ContainsAny(w, " \t\"'\\\n") {
-				words[i] = strconv.Quote(w)
-			}
-		}
-		out = append(out, strings.Join(words, " "))
-	}
+	line := func(words ...string) { out = append(out, formatLine(words...)) }
 	for _, d := range directiveTable {
 		if values := d.displayValues(c); len(values) > 0 && (c.TLS.Used() || !strings.Contains(d.name, "tls")) {
 			line(append([]string{d.name}, values...)...)
@@ -67,6 +60,17 @@ func (c *Config) Show() []string {
 		}
 	}
 	return out
+}
+
+// formatLine joins words to a line of a configuration file, and quotes them if necessary.
+func formatLine(words ...string) string {
+	quoted := slices.Clone(words)
+	for i, w := range words {
+		if w == "" || strings.ContainsAny(w, " \t\"'\\\n") {
+			quoted[i] = strconv.Quote(w)
+		}
+	}
+	return strings.Join(quoted, " ")
 }
 
 // displayValues returns the values of a directive without secrets, or nil if there is nothing to

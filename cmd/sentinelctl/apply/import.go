@@ -21,9 +21,6 @@ import (
 // errAnnouncesProxy keeps the address of a proxy from being imported as that of a master.
 var errAnnouncesProxy = errors.New("the sentineld node returns the address of a proxy, because announce-proxy is set")
 
-// SentinelLogin holds the credentials for the Redis Sentinels.
-type SentinelLogin struct{ User, Password string }
-
 // importJSON is the JSON output of import.
 type importJSON struct {
 	DryRun        bool                `json:"dry_run"`
@@ -37,7 +34,7 @@ type importJSON struct {
 // masters only if they are paused, and prints the outcome. It imports nothing unless every Sentinel
 // responds. with optionally names a file whose options override those of the Sentinels.
 func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin, with string, dryRun bool) error {
-	sentinels, err := a.querySentinels(ctx, from, login)
+	sentinels, err := a.querySentinels(ctx, from, newSentinelAccess(login, with))
 	if err != nil {
 		return err
 	}
@@ -94,7 +91,7 @@ func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]confi
 
 // querySentinels queries all Sentinels concurrently. It fails unless all of them respond, because
 // an unresponsive Sentinel may know a different master.
-func (a *Applier) querySentinels(ctx context.Context, at []string, login SentinelLogin) ([]plan.Sentinel, error) {
+func (a *Applier) querySentinels(ctx context.Context, at []string, access sentinelAccess) ([]plan.Sentinel, error) {
 	redislogin.SilenceClientLog()
 	out, errs := make([]plan.Sentinel, len(at)), make([]error, len(at))
 	var wg sync.WaitGroup
@@ -102,7 +99,7 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 			defer cancel()
-			out[i], errs[i] = querySentinel(ctx, addr, login)
+			out[i], errs[i] = querySentinel(ctx, addr, access)
 		})
 	}
 	wg.Wait()
@@ -128,11 +125,16 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, login Sentine
 	return out, nil
 }
 
-// querySentinel reads the masters and their replicas from one Sentinel, without TLS. Each dial,
-// read and write is limited to one second, in addition to ctx.
-func querySentinel(ctx context.Context, at string, login SentinelLogin) (plan.Sentinel, error) {
+// querySentinel reads the masters and their replicas from one Sentinel. Each dial, read and write is
+// limited to one second, in addition to ctx.
+func querySentinel(ctx context.Context, at string, access sentinelAccess) (plan.Sentinel, error) {
+	tlsConfig, err := access.tlsConfig(at)
+	if err != nil {
+		return plan.Sentinel{}, err
+	}
 	c := redis.NewSentinelClient(&redis.Options{
-		Addr: at, Username: login.User, Password: login.Password, Protocol: 2, ContextTimeoutEnabled: true,
+		Addr: at, Username: access.User, Password: access.Password, TLSConfig: tlsConfig,
+		Protocol: 2, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second,
 		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},

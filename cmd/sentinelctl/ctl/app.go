@@ -94,7 +94,8 @@ func (a *app) newRootCommand() *cobra.Command {
 	addGroup(root, "recovery", "Backup and data recovery",
 		dataCmd(a), backupCmd(a), restoreCmd(a), lostWritesCmd(a), quarantineCmd(a))
 	addGroup(root, "cluster", "Cluster administration and security",
-		nodesCmd(a), nodeCmd(a), zoneCmd(a), settingsCmd(a), proxyCmd(a), userCmd(a), rotatePasswordCmd(a), tlsCmd(a))
+		initCmd(a), nodesCmd(a), nodeCmd(a), zoneCmd(a), settingsCmd(a), proxyCmd(a), userCmd(a), rotatePasswordCmd(a),
+		tlsCmd(a))
 	addGroup(root, "advanced", "Advanced",
 		operationCmd(a), ckquorumCmd(a), masterAddrCmd(a), resetCmd(a), inspectCmd(a))
 	addGroup(root, "other", "Other commands",

@@ -126,7 +126,7 @@ func configurationReference() string {
 			"# Configuration reference\n\n" +
 			escapeMarkdown(aboutConfiguration) + "\n\n" +
 			"You can change some directives without a restart by reloading the configuration. See [Running under systemd](../guides/systemd.md).\n" +
-			"The [quickstart](../guides/quickstart.md) shows how to use the same file on three nodes.\n",
+			"The [quickstart](../guides/quickstart.md) creates the files for three nodes.\n",
 	)
 	for _, c := range config.Manual() {
 		b.WriteString("\n## " + c.Title + "\n")

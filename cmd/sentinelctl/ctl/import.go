@@ -31,7 +31,9 @@ imported.
 
 Redis Sentinel does not report its auth-user, auth-pass and rename-command options. To import these
 options, put them in a file in sentinel.conf syntax and pass --with FILE. Values in the file
-override values from the Sentinels.
+override values from the Sentinels. If FILE is a Sentinel's own configuration, the command connects
+to the Sentinels with the credentials in it, unless you pass --sentinel-password-file. For addresses
+with the file's tls-port, it uses TLS and the file's certificates.
 
 The import updates a master that already exists in sentineld only if that master is paused. If the
 master is not paused, the command only reports how the imported configuration differs from the

@@ -1,15 +1,13 @@
 package ctl
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/provision"
 )
 
 // tlsCmd returns "tls" with its only subcommand, init, which creates or renews certificates.
@@ -66,52 +64,14 @@ certificate files. If a node is unreachable, the command names the node's settin
 	return cmd
 }
 
-// loopbackNames are added to every node certificate, for clients on the node's own host.
-var loopbackNames = []string{"localhost", "127.0.0.1", "::1"}
-
-// makeCertificates creates the CA, a certificate for each host and a client certificate in dir, and
-// prints how to install them. Each element of hosts is a comma-separated list of one node's names.
-// Existing certificates are kept, even if they have expired or have other names.
+// makeCertificates calls [provision.IssueCertificates], and prints how to install the files.
 func makeCertificates(out *console.Console, dir string, hosts []string) error {
 	for _, h := range hosts {
 		if h == "" || strings.ContainsAny(h, "/\\ ") || strings.HasPrefix(h, ".") || strings.HasPrefix(h, ",") {
 			return exit.Usagef("%q: expected an IP address or a host name", h)
 		}
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	authority, made, err := certs.OpenAuthority(dir, "sentineld")
-	if err != nil {
-		return err
-	}
-	if made {
-		out.Linef("created %s; this key signs certificates, so keep it on a host that does not run a node",
-			filepath.Join(dir, "ca.key"))
-	}
-	issue := func(name, file string, hosts []string) error {
-		to := filepath.Join(dir, name)
-		if err := os.MkdirAll(to, 0o700); err != nil {
-			return err
-		}
-		certFile := filepath.Join(to, file+".crt")
-		if _, err := os.Lstat(certFile); err == nil {
-			out.Linef("%s already exists and was not changed", certFile)
-			return nil
-		}
-		if err := authority.Issue(certFile, filepath.Join(to, file+".key"), name, hosts...); err != nil {
-			return err
-		}
-		out.Linef("created %s", certFile)
-		return os.WriteFile(filepath.Join(to, "ca.crt"), authority.PEM, 0o644) //nolint:gosec // a public certificate
-	}
-	for _, h := range hosts {
-		names := strings.Split(h, ",")
-		if err := issue(names[0], "node", append(names, loopbackNames...)); err != nil {
-			return err
-		}
-	}
-	if err := issue("client", "client", nil); err != nil {
+	if err := provision.IssueCertificates(dir, hosts, out.Linef); err != nil {
 		return err
 	}
 	out.Linef(`

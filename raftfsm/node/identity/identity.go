@@ -57,6 +57,9 @@ type Record struct {
 	Removed  bool `json:"removed"`
 }
 
+// isBound reports whether the node has a cluster, has promised to join one, or was removed from one.
+func (r Record) isBound() bool { return r.ClusterID != "" || r.PromisedTo != "" || r.Removed }
+
 // envelope is the file format: the encoded record with a format version and a checksum.
 type envelope struct {
 	Version int             `json:"version"`
@@ -172,7 +175,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 			i.dir,
 		)
 	}
-	bound := rec.ClusterID != "" || rec.PromisedTo != "" || rec.Removed
+	bound := rec.isBound()
 	if name := NodeID(rec.RaftID); name != nodeID {
 		if bound {
 			return fmt.Errorf(

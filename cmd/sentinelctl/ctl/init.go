@@ -1,0 +1,85 @@
+package ctl
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/provision"
+)
+
+// initCmd returns "init", which writes the files for a cluster's hosts, or installs those of one host.
+func initCmd(a *app) *cobra.Command {
+	var request provision.Request
+	var install string
+	cmd := &cobra.Command{
+		Use:   "init HOST... | --install DIR",
+		Short: "Create the configuration and secrets of a new cluster, or install them",
+		Long: `Create a directory for each HOST in --dir, and print the ports to open and the next steps. HOST is
+the IP address or host name at which the other hosts reach a node. A cluster needs at least three.
+The command connects to nothing, never overwrites a file, and prints no secret.
+
+  sentineld.conf     The node's configuration. It contains no secret.
+  access.conf        The passwords and users of clients.
+  secret, password   The cluster secret, and a generated password.
+  sentinelctl.conf   The nodes' addresses and the credentials for sentinelctl.
+  safe-restart.conf  The file that redis.conf includes for safe restarts.
+
+With --tls, the command also creates the files of "sentinelctl tls init". Every port then needs TLS,
+and Sentinel clients connect to port 26380. To renew the certificates, pass the same --dir to
+"sentinelctl tls init --renew".
+
+With --from-sentinel-conf, the nodes take over the password, users, TLS settings and ports of a
+Redis Sentinel. They read the certificates from the Sentinel's paths, so the user sentineld needs
+read access there. The ports stay disabled until you copy ports.conf.next over ports.conf. The
+generated password belongs to an additional user, sentinelctl.
+
+To add a host later, run the command again with that host and the same --dir. The host gets the
+secrets and settings in --dir, so first update any secret that you have rotated.
+
+With --install, the command copies the files of one host to /etc/sentineld, and safe-restart.conf to
+/etc/redis or /etc/valkey. It sets the owners and modes, and keeps each replaced file as FILE.bak.N.
+If the configuration is invalid, it restores the previous files. It needs root, and is refused if
+the node is running or belongs to a cluster. It starts no service, and does not change redis.conf.`,
+		Example: `  sentinelctl init 10.0.0.1 10.0.0.2 10.0.0.3
+
+  # On each host, install the directory that you have copied there
+  sentinelctl init --install 10.0.0.1
+
+  # Prepare the migration from Redis Sentinel
+  sentinelctl init --from-sentinel-conf /etc/redis/sentinel.conf 10.0.0.1 10.0.0.2 10.0.0.3
+
+  # Add two hosts
+  sentinelctl init 10.0.0.4 10.0.0.5`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, hosts []string) error {
+			given := cmd.Flags().Changed
+			switch {
+			case (install != "") == (len(hosts) > 0) || request.Dir == "":
+				return exit.Usagef("usage: %s", usageLine(cmd))
+			case given("from-sentinel-conf") && request.SentinelConf == "":
+				return exit.Usagef("--from-sentinel-conf needs the path of a sentinel.conf")
+			case request.TLS && request.SentinelConf != "":
+				return exit.Usagef("--tls cannot be combined with --from-sentinel-conf, which takes over the " +
+					"Sentinel's TLS settings; enable TLS after the migration, as described in docs/guides/security.md")
+			case install == "":
+				request.Hosts = hosts
+				return provision.Generate(a.console, request)
+			case given("dir") || request.TLS || request.SentinelConf != "":
+				return exit.Usagef("--install cannot be combined with --dir, --tls or --from-sentinel-conf")
+			}
+			machine, err := provision.ThisMachine()
+			if err != nil {
+				return err
+			}
+			return provision.Install(cmd.Context(), a.console, machine, install)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&request.Dir, "dir", "sentineld-cluster", "write the hosts' directories to `DIR`")
+	// This flag hides the global one, so that "tls yes" in a configuration file of sentinelctl does not set it.
+	f.BoolVar(&request.TLS, "tls", false, "create a CA and certificates, and require TLS on all ports")
+	f.StringVar(&request.SentinelConf, "from-sentinel-conf", "",
+		"take over the password, users, TLS settings and ports from the sentinel.conf `FILE`")
+	f.StringVar(&install, "install", "", "install the files in `DIR` on this host")
+	return cmd
+}

@@ -1,0 +1,122 @@
+package config
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/acl"
+)
+
+// ParseOnly reads the named directives of a configuration, and skips all others, even invalid ones. It does not check
+// the directives against each other, or read any file that they name.
+func ParseOnly(in Input, names ...string) (*Config, error) {
+	p := newParser(in)
+	p.read(in)
+	p.applyOnly(in, func(name string) bool { return slices.Contains(names, name) })
+	p.finish()
+	c, _, err := p.result()
+	return c, err
+}
+
+// applyOnly applies the selected global directives and the defaults.
+func (p *parser) applyOnly(in Input, selected func(name string) bool) {
+	p.lines = slices.DeleteFunc(p.lines, func(l line) bool {
+		l, isGlobal := asGlobalDirective(l)
+		return !isGlobal || !selected(l.words[0])
+	})
+	p.applyDirectives()
+	p.applyDefaults(in)
+}
+
+// SentinelAccess is the part of a Redis Sentinel's configuration that its clients depend on.
+type SentinelAccess struct {
+	// Port is 0 if the Sentinel accepts only TLS.
+	Port int
+	TLS  TLS
+	// Users has the users of requirepass, the user lines and the ACL file.
+	Users acl.Users
+	// PeerUser and PeerPassword are the credentials that the Sentinel sends to other Sentinels.
+	PeerUser, PeerPassword string
+	// Lines are the directives that give a node the same users, TLS settings and treatment of host names. They do
+	// not include the ports. Paths are absolute, and users have hashes instead of passwords.
+	Lines []string
+	// HostSpecific names the directives in the file that apply only to the Sentinel's own host.
+	HostSpecific []string
+}
+
+var (
+	// sharedDirectives are copied to [SentinelAccess.Lines], like the TLS directives.
+	sharedDirectives = []string{"protected-mode", "resolve-hostnames", "announce-hostnames"}
+	// hostDirectives can have another value on each host.
+	hostDirectives = []string{"bind", "announce-ip", "announce-port"}
+)
+
+// ParseSentinelAccess reads the access settings of a sentinel.conf, and skips all other lines. It reads the ACL file,
+// but no certificates. Errors and warnings are as for [Parse].
+func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
+	p := newParser(in)
+	p.read(in)
+	if len(p.faults) == 0 && !slices.ContainsFunc(p.lines, func(l line) bool { return l.words[0] == "sentinel" }) {
+		p.addFault(Location{}, "no line begins with \"sentinel\", so this is not the configuration of a Sentinel")
+	}
+	access := &SentinelAccess{
+		PeerUser:     p.lastValue("sentinel", "sentinel-user"),
+		PeerPassword: cmp.Or(p.lastValue("sentinel", "sentinel-pass"), p.lastValue("requirepass")),
+	}
+	p.applyOnly(in, func(name string) bool {
+		return isSharedDirective(name) || slices.Contains(hostDirectives, name) ||
+			slices.Contains([]string{"port", "tls-port", "dir", "requirepass", "user", "aclfile"}, name)
+	})
+	p.loadUsers(in)
+	p.finish()
+	c, warnings, err := p.result()
+	if err != nil {
+		return nil, warnings, err
+	}
+	access.Port, access.TLS, access.Users = c.Port, c.TLS, c.Users
+	access.Lines = slices.Concat(c.Users.Lines(), p.sharedLines())
+	for _, name := range hostDirectives {
+		if _, given := p.applied[name]; given {
+			access.HostSpecific = append(access.HostSpecific, name)
+		}
+	}
+	return access, warnings, nil
+}
+
+// isSharedDirective reports whether a node takes over a directive of a Sentinel unchanged. In Redis, tls-cluster
+// applies only to Redis Cluster.
+func isSharedDirective(name string) bool {
+	return slices.Contains(sharedDirectives, name) ||
+		strings.HasPrefix(name, "tls-") && name != "tls-port" && name != "tls-cluster"
+}
+
+// sharedLines returns the lines of the applied directives for which [isSharedDirective] is true.
+func (p *parser) sharedLines() (lines []string) {
+	// Redis Sentinel has no protected mode by default.
+	if _, given := p.applied["protected-mode"]; !given && p.config.Users.Default().Open() {
+		lines = append(lines, "protected-mode no")
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.applied)) {
+		if !isSharedDirective(name) {
+			continue
+		}
+		words := slices.Clone(p.applied[name].words)
+		if isPath := strings.HasSuffix(name, "-file") || strings.HasSuffix(name, "-dir"); isPath && words[1] != "" {
+			words[1] = p.config.Path(words[1])
+		}
+		lines = append(lines, formatLine(words...))
+	}
+	return lines
+}
+
+// lastValue returns the only value of the last line that begins with the given words, or "" if there is none.
+func (p *parser) lastValue(prefix ...string) string {
+	for _, l := range slices.Backward(p.lines) {
+		if last := len(l.words) - 1; slices.EqualFunc(l.words[:last], prefix, strings.EqualFold) {
+			return l.words[last]
+		}
+	}
+	return ""
+}
