@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Creates a Debian root file system in bin/rootfs, with systemd and a Redis server whose unit is
-# disabled. The hosts of test/systemd boot it, and the script also provides the programs for that.
+# Creates a Debian root file system in bin/rootfs, with systemd, and with Redis, Redis Sentinel and SSH,
+# whose units are disabled. The hosts of test/systemd boot it, and the script also provides the programs for that.
 # Needs root. For another Debian release, run "scripts/get-rootfs.sh trixie". For other packages and
 # no boot support, run "scripts/get-rootfs.sh bookworm git,make".
 set -euo pipefail
@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 release=${1:-bookworm}
 root=$PWD/bin/rootfs/$release${2:+-${2//,/-}} # a comma would end the path in mount options
 
-inside=${2:-systemd,systemd-sysv,dbus,init-system-helpers,iproute2,procps,redis-server}
+inside=${2:-systemd,systemd-sysv,dbus,init-system-helpers,iproute2,procps,redis-server,redis-sentinel,openssh-server,sudo}
 programs=(debootstrap)
 [ -n "${2:-}" ] || programs+=(systemd-nspawn:systemd-container nft:nftables ip:iproute2)
 
@@ -60,5 +60,5 @@ if ! debootstrap --variant=minbase --include="$inside" "$release" "$root" "$mirr
 	exit 1
 fi
 rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/var/lib/apt/lists/*
-[ -n "${2:-}" ] || rm "$root/etc/systemd/system/multi-user.target.wants/redis-server.service"
+[ -n "${2:-}" ] || rm "$root"/etc/systemd/system/multi-user.target.wants/{redis-server,redis-sentinel,ssh}.service
 touch "$mark"

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -93,6 +94,27 @@ func (n *Network) DropPort(name, port string) error {
 		}
 	}`, port))
 }
+
+// AllowOnly replaces the firewall of a host with one that drops all new TCP connections from other hosts, except those
+// to the given ports from the given IP addresses.
+func (n *Network) AllowOnly(name string, sources map[int][]string) error {
+	var rules strings.Builder
+	for port, from := range sources {
+		fmt.Fprintf(&rules, "tcp dport %d ip saddr { %s } accept\n", port, strings.Join(from, ", "))
+	}
+	return nft(On(name), fmt.Sprintf(`flush ruleset
+	table ip firewall {
+		chain input {
+			type filter hook input priority 0;
+			iifname lo accept
+			%s
+			tcp flags & (syn | ack) == syn drop
+		}
+	}`, &rules))
+}
+
+// OwnAddr returns the address of this process on the bridge.
+func (n *Network) OwnAddr() string { return Subnet + strconv.Itoa(ownHostNumber) }
 
 // Heal undoes CutOff, Part, BreakLink and Lose.
 func (n *Network) Heal() error {

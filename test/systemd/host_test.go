@@ -37,6 +37,8 @@ type host struct {
 	place int
 	dir   string
 	api   *api
+	// redisPassword is empty if Redis needs none.
+	redisPassword string
 
 	mu     sync.Mutex
 	nspawn *exec.Cmd     // nil while the power is off

@@ -4,6 +4,7 @@ package systemd
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -31,12 +32,20 @@ type lab struct {
 	network *network.Network
 	hosts   []*host
 	begun   time.Time
+	clients clientSettings
+}
+
+// clientSettings are the settings with which applications connect to the Sentinel port.
+type clientSettings struct {
+	port, user, password string
+	// tls is nil for plaintext connections.
+	tls *tls.Config
 }
 
 // newLab boots the hosts, which can resolve each other's names.
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	l := &lab{begun: time.Now()}
+	l := &lab{begun: time.Now(), clients: clientSettings{port: "26379"}}
 	var err error
 	if l.network, err = network.New(); err != nil {
 		t.Fatal(err)

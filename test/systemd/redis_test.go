@@ -42,6 +42,9 @@ func startRedis(t *testing.T, h, master *host) {
 	t.Helper()
 	const path = "/etc/redis/redis.conf"
 	config := sh(t, h, "cat", path) + "\n" + redisConf
+	if h.redisPassword != "" {
+		config += "requirepass " + h.redisPassword + "\nmasterauth " + h.redisPassword + "\n"
+	}
 	if master != nil {
 		config += "replicaof " + master.addr + " " + redisPort + "\n"
 	}
@@ -152,7 +155,10 @@ func (l *lab) awaitNewMaster(t *testing.T, before *host, nodes ...*host) *host {
 
 // lookupMaster returns the host of the master that a node returns over the Sentinel protocol.
 func (l *lab) lookupMaster(ctx context.Context, node *host) (*host, error) {
-	c := redis.NewSentinelClient(&redis.Options{Addr: net.JoinHostPort(node.addr, "26379"), MaxRetries: -1})
+	c := redis.NewSentinelClient(&redis.Options{
+		Addr: net.JoinHostPort(node.addr, l.clients.port), Username: l.clients.user, Password: l.clients.password,
+		TLSConfig: l.clients.tls, MaxRetries: -1,
+	})
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -208,7 +214,7 @@ type role struct {
 
 // role sends ROLE to the host's Redis instance.
 func (h *host) role(ctx context.Context) (role, error) {
-	c := redis.NewClient(&redis.Options{Addr: h.redis(), MaxRetries: -1})
+	c := redis.NewClient(&redis.Options{Addr: h.redis(), Password: h.redisPassword, MaxRetries: -1})
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -236,11 +242,12 @@ func (l *lab) startWriter(t *testing.T) *writer.Writer {
 	t.Helper()
 	var sentinels []string
 	for _, h := range l.hosts {
-		sentinels = append(sentinels, net.JoinHostPort(h.addr, "26379"))
+		sentinels = append(sentinels, net.JoinHostPort(h.addr, l.clients.port))
 	}
 	c := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: masterName, SentinelAddrs: sentinels, MaxRetries: -1, DialTimeout: time.Second,
-		ReadTimeout: time.Second, WriteTimeout: time.Second,
+		ReadTimeout: time.Second, WriteTimeout: time.Second, Password: l.hosts[0].redisPassword,
+		SentinelUsername: l.clients.user, SentinelPassword: l.clients.password, TLSConfig: l.clients.tls,
 	})
 	w := writer.Start(t.Context(), writer.Options{Prefix: "written", Period: 5 * time.Millisecond}, writer.To(c))
 	t.Cleanup(func() {
@@ -253,7 +260,7 @@ func (l *lab) startWriter(t *testing.T) *writer.Writer {
 // countMissing returns the number of writes that the host's Redis does not have.
 func (h *host) countMissing(t *testing.T, writes []writer.Write) int {
 	t.Helper()
-	c := redis.NewClient(&redis.Options{Addr: h.redis()})
+	c := redis.NewClient(&redis.Options{Addr: h.redis(), Password: h.redisPassword})
 	defer func() { _ = c.Close() }()
 	missing, err := writer.Missing(t.Context(), c, writes)
 	must(t, err)

@@ -42,6 +42,11 @@ func TestSystemd(t *testing.T) {
 		{"safe restarts", safeRestarts},
 		{"journals", checkJournals},
 		{"purge", purge},
+		// Each of the following chapters starts with new hosts.
+		{"quickstart", quickstart},
+		{"init with TLS", initWithTLS},
+		{"migration", migration},
+		{"migration with TLS and users", migrationWithTLS},
 	} {
 		begun := time.Now()
 		out := t.Run(chapter.name, func(t *testing.T) { chapter.run(t, l) })
