@@ -101,7 +101,7 @@ e2e: redis nft runner ## all end-to-end tests; those with network partitions nee
 	@$(RUN) TEST_EXTENDED=1 -timeout 20m ./test/e2e
 
 .PHONY: test-clients
-test-clients: redis clients runner ## real client libraries, HAProxy and redis_exporter
+test-clients: redis nft clients runner ## real client libraries, HAProxy and redis_exporter
 	@$(RUN) TEST_EXTENDED=1 ./test/clients
 
 # Each part must take less than an hour. .github/workflows/long.yml runs each in a job of its own.

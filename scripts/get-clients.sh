@@ -136,6 +136,11 @@ if [ -z "$php" ]; then
 fi
 provide php "$php"
 
+# The long tier also tests a recent redis-py, whose defaults differ from those of Debian's version.
+if [ -n "${TEST_LONG:-}" ]; then
+	scripts/get-conda-tools.sh redis-py redis-py=7.4
+fi
+
 # Install the npm packages if the lock file has changed.
 if ! cmp -s test/clients/node/package-lock.json "$room/complete.json"; then
 	echo "getting ioredis, node-redis and BullMQ by: npm ci" >&2
