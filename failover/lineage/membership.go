@@ -68,13 +68,15 @@ func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 // Either the master merely lists the address, the address was reused, or the cluster has given the
 // instance up to another cluster. A foreign instance is neither reconfigured nor waited for. The
 // result is false if i is nil, and for a replica that waits for its first full resync from the
-// master.
+// master or is unassigned.
 func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
 	case i == nil || HasGroupHistory(v, i), NeverLinked(v, in, i), HasFirstSync(v, in, i):
 		return false
 	case MaintainedByCluster(v, in), AddressReused(v, in, i):
 		return true
+	case IsUnassigned(v, i):
+		return false
 	}
 	replicatesElsewhere := (i.MasterLinkUp || FollowsReplica(v, i)) && !i.SyncInProgress
 	return !v.Master.IsMember(in.Addr) && (i.Role == raftfsm.RoleMaster || replicatesElsewhere)
@@ -117,8 +119,25 @@ func FollowsReplica(v observed.View, i *detector.Info) bool {
 // configuration file, that has not been connected to any master since it started. It is always
 // false in a restored group.
 func NeverLinked(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	neverConnected := !i.MasterLinkUp && i.MasterLinkDown < 0 && !i.SyncInProgress && !i.Loading
-	return in.Unconfirmed && !v.Master.Restored && i.Role == raftfsm.RoleReplica && neverConnected
+	return in.Unconfirmed && !v.Master.Restored && neverConnected(i)
+}
+
+// neverConnected reports whether an instance is a replica that has not received any data from a master yet.
+func neverConnected(i *detector.Info) bool {
+	return i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0 && !i.SyncInProgress && !i.Loading
+}
+
+// IsUnassigned reports whether an instance is an empty replica that needs to be pointed to the master. Either it
+// has restarted as a replica of the unused address, or it was still waiting for its first full resync when its
+// master was replaced. Such a replica has no data to show where it belongs, and none to lose. The result is always
+// false in a restored group.
+func IsUnassigned(v observed.View, i *detector.Info) bool {
+	if i.Keys != 0 || v.Master.Restored {
+		return false
+	}
+	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	missedFirstResync := err == nil && neverConnected(i) && FollowsReplica(v, i) && v.Master.IsMember(at)
+	return missedFirstResync || i.ReplicatesFromUnusedAddr()
 }
 
 // targetsGroupMaster reports whether an instance is configured to replicate from a member of the

@@ -292,11 +292,8 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	}
 	known := !in.Unconfirmed || lineage.HasGroupHistory(v, i) || lineage.HasOldMasterHistory(v, i) ||
 		lineage.ReplacedAsMaster(v, in.Addr)
-	// A new replica that restarts as a replica of the unused address before its first resync has no data to
-	// show where it belongs, and none to lose.
-	unassigned := i.ReplicatesFromUnusedAddr() && i.Keys == 0 && !m.Restored
 	return !lineage.IsForeign(v, in, i) &&
-		(lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i) || unassigned)
+		(lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i) || lineage.IsUnassigned(v, i))
 }
 
 // NeedsRepoint reports whether, and why, the instance at address a must be repointed now. It uses
