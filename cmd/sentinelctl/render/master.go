@@ -138,7 +138,7 @@ func Maintenance(p *sentinelv1.Pause) string {
 	if p == nil {
 		return ""
 	}
-	text := "by " + p.GetActor()
+	text := "by " + cmp.Or(p.GetActor(), "the cluster")
 	if p.GetUntil() != nil {
 		text += " until " + Time(p.GetUntil())
 	}
