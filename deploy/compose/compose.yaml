@@ -1,10 +1,11 @@
 # Runs a master with two replicas, three sentineld nodes that monitor them, and a proxy that routes clients to the master.
 #
 #   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # first time only; arm64 also works
-#   docker compose up -d --wait
+#   docker compose up -d --wait                    # returns when the master accepts writes and can be failed over
 #   redis-cli -p 6379 set greeting hello           # goes through the proxy
 #   docker compose kill redis1                     # crashes the master; a replica takes over after 2 s
-#   docker compose exec n1 sentinelctl history     # shows the new master, the cause and any lost writes
+#   redis-cli -p 6379 get greeting                 # the proxy holds the connection until there is a new master
+#   docker compose exec n1 sentinelctl history     # shows the failover and the new master
 #   docker compose start redis1                    # the old master rejoins as a replica
 #   docker compose down -v
 #
@@ -49,7 +50,13 @@ services:
     <<: *redis
     command: redis-server --replicaof 127.0.0.1 1 --replica-announce-ip redis3 --protected-mode no --appendonly yes
     volumes: ["redis3:/data"]
-  n1: {<<: *node, hostname: n1, volumes: ["n1:/var/lib/sentineld"], ports: ["127.0.0.1:26679:26679"]}
+  n1:
+    <<: *node
+    hostname: n1
+    volumes: ["n1:/var/lib/sentineld"]
+    ports: ["127.0.0.1:26679:26679"]
+    # A node is ready even if there is no master yet. This check makes "up --wait" wait until a replica could take over.
+    healthcheck: {test: [CMD, sentinelctl, explain, mymaster], interval: 2s, timeout: 5s, retries: 30}
   n2: {<<: *node, hostname: n2, volumes: ["n2:/var/lib/sentineld"]}
   n3: {<<: *node, hostname: n3, volumes: ["n3:/var/lib/sentineld"]}
   proxy:

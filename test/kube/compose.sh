@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# deploy/compose by the real docker-compose: up, a crash, and what a user types. Run by `lab.sh compose`.
+# Tests deploy/compose with the real docker-compose. Run by `lab.sh compose`. STARTS sets the number of fresh starts.
 set -euo pipefail
 cd "$1"
 export REDIS_IMAGE=localhost/redis:8 SENTINELD_IMAGE=localhost/sentineld:latest
@@ -15,27 +15,35 @@ until_() {
 	done
 }
 ctl() { docker-compose exec -T n1 sentinelctl "$@"; }
-redis() { docker-compose exec -T redis2 redis-cli -h proxy "$@"; }
-is() { [ "$("${@:2}")" = "$1" ]; }
+docker() { [ "$1" = compose ] && timeout 90 docker-compose "${@:2}"; }
+redis-cli() { timeout 20 "$LAB/redis6/bin/redis-cli" "$@"; }
 
-begun=$SECONDS
-docker-compose up -d --wait --wait-timeout 40 --pull never
-until_ 15 is OK redis set greeting hello
-echo "up after $((SECONDS - begun)) s"
-until_ 15 ctl explain mymaster
-master=$(ctl get-master-addr mymaster | cut -d ' ' -f 1)
-docker-compose kill "$master"
-begun=$SECONDS
-client=redis2
-[ "$master" != redis2 ] || client=redis3
-redis() { docker-compose exec -T $client redis-cli -h proxy "$@"; }
-until_ 15 is OK redis set after crash
-echo "the master $master was killed; written again after $((SECONDS - begun)) s"
-is hello redis get greeting
-ctl history mymaster
-docker-compose start "$master"
-until_ 20 sh -c "docker-compose exec -T $master redis-cli info replication | grep -q master_link_status:up"
-docker-compose down -v -t 1
+# expect PATTERN: fails unless the output of the last command matches.
+expect() { grep -Eq "$1" <<<"$output" || { echo "the output does not match: $1"; exit 1; }; }
+
+# rejoined succeeds if both other instances replicate from the new master, and none has been put into maintenance.
+rejoined() {
+	[ "$(redis-cli -p 6379 info replication | grep -c state=online)" = 2 ] &&
+		[ "$(ctl events | grep -c maintenance)" = 0 ]
+}
+
+# The commands at the top of compose.yaml run as written, with no wait or retry between them. Only the line that builds
+# the image is omitted, because lab.sh has built it. The final "down" waits until the old master has rejoined.
+mapfile -t commands < <(sed -n '/^#   make /d; s/^#   //p' compose.yaml)
+for start in $(seq "${STARTS:-3}"); do
+	begun=$SECONDS checked=
+	for command in "${commands[@]}"; do
+		[[ $command != *" down "* ]] || until_ 30 rejoined
+		echo "start $start, $((SECONDS - begun)) s: ${command%%  *}"
+		output=$(eval "$command" 2>&1 </dev/null) || { echo "$output"; exit 1; }
+		case $command in
+		*" set greeting "*) echo "$output" && expect '^OK$' && checked+=" set" ;;
+		*" get greeting "*) echo "$output" && expect '^hello$' && checked+=" get" ;;
+		*" history "*) echo "$output" && expect 'redis1:6379.*redis[23]:6379' && checked+=" history" ;;
+		esac
+	done
+	[ "$checked" = " set get history" ] || { echo "compose.yaml is missing a command; checked:$checked"; exit 1; }
+done
 
 # Beside Sentinels: paused, refused while they are active, taken over once they are gone.
 address() { podman inspect "$1" --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}'; }

@@ -45,7 +45,7 @@ get() {
 	# The root of the namespaces may have no right to read the checkout.
 	rm -rf "$LAB"/bin/{chart,compose,guides,usual}
 	cp -rL "$here"/{*.sh,usual} deploy/{chart,compose} docs/guides "$LAB/bin/"
-	chmod -R a+rX "$LAB"/{bin,images,k8s}
+	chmod -R a+rX "$LAB"/{bin,images,k8s,redis6}
 }
 
 # exporter builds an image from Debian's redis_exporter. Installing the package would start a service.
