@@ -387,8 +387,8 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 // configuration files dictate, the committed master now replicates from another member that has the
 // master role. That member is adopted once the resync has finished, unless it is empty or has replaced
 // data, in which case the committed master is promoted again.
-// The result is nil if this is not the situation, or if
-// [adoptionNeedsOperator].
+// The result is nil if this is not the situation, if [adoptionNeedsOperator], or if an operator has
+// decided against that member and the resync has not finished.
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	targetsOtherMaster := err == nil && len(masters) == 1 && masters[0] == at
@@ -401,7 +401,7 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 		return steps.Measure{
 			Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod(),
 		}
-	case lineage.WouldUndoRestore(v, v.Master.Address):
+	case lineage.WouldUndoRestore(v, v.Master.Address), operatorDecidedAgainst(v, at) && !master.InSync():
 		return nil
 	case lineage.WouldUndoRestore(v, at) && candidates.ReappointRelation(v, master) != lineage.None:
 		return steps.Reappoint{

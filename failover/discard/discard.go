@@ -75,9 +75,8 @@ const (
 
 // Decide returns the first reason that allows a resync to discard the data of an instance, or [None].
 func Decide(e Evidence) Reason {
-	masterChosen := e.Waiver == raftfsm.WaiverMasterChosen || e.PredatesRestore && e.MasterRestored
 	switch {
-	case e.Waiver == raftfsm.WaiverDiscarded, masterChosen && !e.MasterEmpty:
+	case IsWaived(e.Waiver, e.MasterEmpty), e.PredatesRestore && e.MasterRestored && !e.MasterEmpty:
 		return OperatorDecided
 	case e.wasRepaired():
 		return None
@@ -93,6 +92,12 @@ func Decide(e Evidence) Reason {
 		return NoSignOfDifference
 	}
 	return None
+}
+
+// IsWaived reports whether an operator has given up the data of an instance with the waiver w. The choice of a master
+// does not count if that master is empty.
+func IsWaived(w raftfsm.Waiver, masterEmpty bool) bool {
+	return w == raftfsm.WaiverDiscarded || w == raftfsm.WaiverMasterChosen && !masterEmpty
 }
 
 // A former master's AOF counts as repaired if it has at least repairedKeys keys, and repairedFactor times as

@@ -35,7 +35,8 @@ you to choose which instance is the master:
   --enforce          keep the master that sentineld has recorded
 
 With either --adopt or --enforce, every instance except the chosen master becomes a replica. Data
-that exists only on those replicas is lost.
+that exists only on those replicas is lost. If the chosen master is down, it is failed over as
+usual, which can promote an instance that you have decided against.
 
 The resume is refused if Redis Sentinel still monitors the master. It is also refused if no instance
 responds, because sentineld then cannot check whether Redis Sentinel is still running. Use --force
