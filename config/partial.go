@@ -65,6 +65,9 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 		PeerUser:     p.lastValue("sentinel", "sentinel-user"),
 		PeerPassword: cmp.Or(p.lastValue("sentinel", "sentinel-pass"), p.lastValue("requirepass")),
 	}
+	if !strings.EqualFold(p.lastValue("acl-pubsub-default"), "resetchannels") {
+		in.Open = p.allowChannelsByDefault(in.Open)
+	}
 	p.applyOnly(in, func(name string) bool {
 		return isSharedDirective(name) || slices.Contains(hostDirectives, name) ||
 			slices.Contains([]string{"port", "tls-port", "dir", "requirepass", "user", "aclfile"}, name)
@@ -83,6 +86,41 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 		}
 	}
 	return access, warnings, nil
+}
+
+// allowChannelsByDefault gives all channels to each user that has no channel rule, as Redis 6 does. A file does not
+// show its Redis version, and clients that cannot subscribe would miss failovers. The method changes the user lines, and
+// returns a version of open that changes the ACL file.
+func (p *parser) allowChannelsByDefault(open func(string) ([]File, error)) func(string) ([]File, error) {
+	for i, l := range p.lines {
+		if isUserWithoutChannelRule(l.words) {
+			p.lines[i].words = append(l.words, "&*")
+		}
+	}
+	return func(name string) ([]File, error) {
+		files, err := open(name)
+		for i, f := range files {
+			text, textErr := NormalizeText(f.Text)
+			if textErr != nil {
+				continue // The caller reports it.
+			}
+			lines := strings.Split(text, "\n")
+			for j, l := range lines {
+				if isUserWithoutChannelRule(strings.Fields(l)) {
+					lines[j] = strings.TrimSpace(l) + " &*"
+				}
+			}
+			files[i].Text = strings.Join(lines, "\n")
+		}
+		return files, err
+	}
+}
+
+func isUserWithoutChannelRule(words []string) bool {
+	return len(words) > 2 && words[0] == "user" && !slices.ContainsFunc(words[2:], func(rule string) bool {
+		return strings.HasPrefix(rule, "&") || strings.EqualFold(rule, "allchannels") ||
+			strings.EqualFold(rule, "resetchannels")
+	})
 }
 
 // isSharedDirective reports whether a node takes over a directive of a Sentinel unchanged. In Redis, tls-cluster

@@ -31,7 +31,8 @@ and Sentinel clients connect to port 26380. To renew the certificates, pass the 
 With --from-sentinel-conf, the nodes take over the password, users, TLS settings and ports of a
 Redis Sentinel. They read the certificates from the Sentinel's paths, so the user sentineld needs
 read access there. The ports stay disabled until you copy ports.conf.next over ports.conf. The
-generated password belongs to an additional user, sentinelctl.
+generated password belongs to an additional user, sentinelctl. As in Redis 6, a user without a
+channel rule may subscribe to all channels, unless the file has "acl-pubsub-default resetchannels".
 
 To add a host later, run the command again with that host and the same --dir. The host gets the
 secrets and settings in --dir, so first update any secret that you have rotated.

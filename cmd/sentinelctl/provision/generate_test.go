@@ -219,7 +219,14 @@ func TestMigrationKeepsTheAccessOfClients(t *testing.T) {
 		}},
 		{"ACL file", "aclfile " + aclFile + "\nbind 10.0.0.1\n", "not taken over: bind", func(c *config.Config) bool {
 			app, ok := c.Users.Login("app", "of-app")
-			return ok && app.May("ping") && !app.May("sentinel|set") && !c.Users.Default().On
+			return ok && app.May("ping") && !app.May("sentinel|set") && app.Channels() == "&*" && !c.Users.Default().On
+		}},
+		{"Redis 6.0", "user default on >p ~* +@all\nuser few on resetchannels &+sdown\n", "", func(c *config.Config) bool {
+			few, _ := c.Users.Get("few")
+			return c.Users.Default().Channels() == "&*" && few.Channels() == "&+sdown"
+		}},
+		{"no channels", "acl-pubsub-default resetchannels\nuser default on >p +@all\n", "", func(c *config.Config) bool {
+			return c.Users.Default().Channels() == ""
 		}},
 		{"TLS", "requirepass p\nport 0\ntls-port 26379\ntls-cert-file a.crt\ntls-key-file \"/my keys/a.key\"\n" +
 			"tls-auth-clients no\ntls-replication yes\nsentinel announce-hostnames yes\n", "", func(c *config.Config) bool {

@@ -65,6 +65,10 @@ func (g *generated) print(out *console.Console) error {
 	if len(g.Created) == 0 {
 		return nil
 	}
+	if g.added {
+		out.Linef("\nThe hosts are added to the cluster in %s. If you meant to correct a host before\n"+
+			"you have installed any, delete %[1]s instead, and run the command again with all hosts.", g.Dir)
+	}
 	out.Linef("\nThe directories contain secrets. Keep %s in a safe place; you need it to add a host.", g.Dir)
 	if g.tls {
 		out.Linef("Keep it on a host that runs no node, because %s signs certificates.\n"+
