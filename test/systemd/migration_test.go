@@ -136,6 +136,11 @@ func (l *lab) migrate(t *testing.T) {
 	if out := sh(t, first, "sh", "-c", "sentineld --check-config "+configFile+" 2>&1"); out != "configuration is valid" {
 		t.Errorf("the configuration check printed %q; want no warning", out)
 	}
+	takeOver := g.block(t, "4. Take over from the Sentinels")
+	if f := mustFail(t, first, operatorShell(takeOver)...); !strings.Contains(f.stderr, masterName) {
+		t.Errorf("the takeover before the import failed with %v; want an error about the master", f)
+	}
+	checkUnit(t, first, "redis-sentinel.service", "ActiveState=active")
 	paste(t, first, strings.ReplaceAll(g.block(t, "2. Import the masters"), ":26379", ":"+l.clients.port))
 
 	for command := range strings.Lines(g.block(t, "3. Verify the import")) {
@@ -152,7 +157,6 @@ func (l *lab) migrate(t *testing.T) {
 		}
 	}
 
-	takeOver := g.block(t, "4. Take over from the Sentinels")
 	begun := time.Now()
 	paste(t, first, takeOver)
 	l.checkLookups(t, first)

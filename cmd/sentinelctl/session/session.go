@@ -5,6 +5,8 @@ package session
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -103,7 +105,12 @@ func (s *Session) loginOptions() ([]grpc.DialOption, error) {
 // because its file may be a pipe.
 func (s *Session) Password() (password string, err error) {
 	if s.password == "" && s.Settings.PasswordFile != "" {
-		if s.password, err = s.console.ReadPasswordFile(s.Settings.PasswordFile); err != nil {
+		s.password, err = s.console.ReadPasswordFile(s.Settings.PasswordFile)
+		if errors.Is(err, fs.ErrPermission) {
+			return "", exit.Usagef("--password-file: %w; use sudo, or set SENTINELCTL_PASSWORD_FILE to a copy that "+
+				"you can read", err)
+		}
+		if err != nil {
 			return "", exit.Usagef("--password-file: %w", err)
 		}
 	}
