@@ -4,6 +4,7 @@
 # Metrics from a node without a leader are ignored: the node may be partitioned, and its view of the masters may be stale.
 # runbook_url links to the steps to take. findings_url links to the matching entry in the findings reference.
 # Master names in commands are shell-quoted. Keep the rules in this order, because later rules use the results of earlier ones.
+# deploy/chart/rules.yml is a copy of deploy/prometheus/sentineld.rules.yml, because a chart cannot read outside its folder.
 groups:
   - name: sentineld
     interval: 15s # RedisClientsFailing needs this interval, and a scrape_interval of 15s or less, to page within 90 s.
