@@ -139,6 +139,8 @@ type Seed struct {
 	// quorum of the monitor line, in the order of the option table.
 	ExplicitOptions []ExplicitOption
 	Location        Location
+	// Faults lists the skipped options; see [Input.DeferOptionFaults]. A master must not be added without them.
+	Faults Faults
 }
 
 // ExplicitOption is an option that is set explicitly, with the location of the last line that sets
@@ -235,6 +237,8 @@ type parser struct {
 	zoneOfPattern map[string]string
 	// mastersOnly skips the directives that concern only a node.
 	mastersOnly bool
+	// deferOptionFaults is [Input.DeferOptionFaults].
+	deferOptionFaults bool
 }
 
 // newParser returns a parser whose configuration has the fixed defaults. It reads no lines yet.
@@ -260,6 +264,8 @@ func newParser(in Input) *parser {
 		rejected:      map[string]bool{},
 		listedKinds:   map[string]bool{},
 		zoneOfPattern: map[string]string{},
+
+		deferOptionFaults: in.DeferOptionFaults,
 	}
 }
 

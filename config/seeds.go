@@ -158,6 +158,24 @@ func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 		}
 		return
 	}
+	before := len(p.faults)
+	p.parseOptionLine(drafts, name, l)
+	if p.deferOptionFaults && len(l.words) > 2 && drafts[l.words[2]] != nil {
+		p.deferFaults(drafts[l.words[2]], before)
+	}
+}
+
+// deferFaults moves the faults from the given index on to the master d, and reports them as warnings.
+func (p *parser) deferFaults(d *seedDraft, from int) {
+	for _, f := range p.faults[from:] {
+		d.Faults = append(d.Faults, f)
+		p.warn(f.Location, "%s. If master %s already exists, this line is skipped", f.Text, d.Name)
+	}
+	p.faults = p.faults[:from]
+}
+
+// parseOptionLine applies a line that sets the named option of a master, or records a fault.
+func (p *parser) parseOptionLine(drafts map[string]*seedDraft, name string, l line) {
 	opt, ok := raftfsm.LookupOption(name)
 	if !ok || opt.Name == "quorum" || opt.Internal {
 		p.addFault(l.location, "unknown directive \"sentinel %s\"%s", name,
@@ -230,12 +248,12 @@ func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 		p.warn(l.location, "sentinel %s %s is set more than once; this value overrides the one at %s", opt.Name,
 			d.Name, before)
 	}
-	d.optionLocations[key] = l.location
 	opts, err := d.Options.Set(opt.Name, strings.Join(l.words[3:], " "))
 	if err != nil {
 		p.addFault(l.location, "sentinel %s %s: %v", opt.Name, d.Name, err)
 		return
 	}
+	d.optionLocations[key] = l.location
 	// This is no fault, because the cluster may have stored the value, and the node must then still start.
 	if err := raftfsm.CheckNewValues(d.Options, opts); err != nil && !p.mastersOnly {
 		p.warn(l.location, "sentinel %s %s: %v. The master is not added with this value", opt.Name, d.Name, err)

@@ -36,6 +36,8 @@ type Input struct {
 	// CheckCertificates returns an error if the certificates cannot be used. If it is nil, the
 	// check is skipped.
 	CheckCertificates func(TLS) error
+	// DeferOptionFaults turns the fault of a master's option into a warning, and records it in [Seed.Faults].
+	DeferOptionFaults bool
 }
 
 // line is one directive with its arguments. The first word is the directive's name in lower case.

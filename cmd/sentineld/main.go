@@ -137,6 +137,8 @@ func parseConfig(args []string) (*config.Config, []config.Warning, error) {
 	return config.Parse(config.Input{
 		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open,
 		CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
+		// Kubernetes changes the file of all pods without a check, so a typo would otherwise cost the majority.
+		DeferOptionFaults: kubernetes.ReleaseFile() != "",
 	})
 }
 

@@ -37,6 +37,8 @@ func TestMain(m *testing.M) {
 
 // harness is a network in memory with Redis instances and nodes.
 type harness struct {
+	// inPod parses configurations as a node of the Helm chart does.
+	inPod bool
 	t     *testing.T
 	dir   string
 	net   *sim.Network
@@ -125,7 +127,7 @@ func (w *harness) config(n, size int, more ...string) *config.Config {
 		peers += fmt.Sprintf(" 127.0.1.%d:26479", i+1)
 	}
 	c, _, err := config.Parse(config.Input{
-		Args: []string{"test.conf"}, HostName: "test", WorkDir: dir,
+		Args: []string{"test.conf"}, HostName: "test", WorkDir: dir, DeferOptionFaults: w.inPod,
 		Open: func(name string) ([]config.File, error) {
 			return []config.File{{Path: name, Text: strings.Join(append(append(lines, peers), more...), "\n")}}, nil
 		},

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
@@ -97,6 +98,12 @@ func (d *Daemon) Run(ctx context.Context) error {
 	})
 	start(&workers, working, "seeds", func(ctx context.Context) error {
 		d.seeder.Run(ctx, d.config.Seeds, d.config.Settings, fresh)
+		return nil
+	})
+	start(&workers, working, "new master", func(ctx context.Context) error {
+		if err := d.seeder.AwaitInvalidSeed(ctx, d.config.Seeds); err != nil {
+			return fmt.Errorf("%w: %w", setup.ErrConfig, err)
+		}
 		return nil
 	})
 	start(&workers, working, "reload", func(ctx context.Context) error { return d.reloadOnSignal(ctx, hup) })

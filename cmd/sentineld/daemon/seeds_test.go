@@ -2,12 +2,14 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -472,4 +474,27 @@ func TestConflictingSeedsPauseTheMaster(t *testing.T) {
 			n.stopAndCheck()
 		}
 	})
+}
+
+func TestBadOptionInAPodStopsTheNodeOnlyForANewMaster(t *testing.T) {
+	const monitor = "sentinel monitor m 10.9.0.1 6379 1"
+	for _, bad := range []string{"sentinel down-after-milisecond m 3000", "sentinel parallel-syncs m many"} {
+		simulate(t, func(t *testing.T, w *harness) {
+			w.inPod = true
+			w.redis.Add(first.String())
+			n := w.run(w.config(1, 1, monitor, bad))
+			err := <-n.done
+			if _, added := n.State().Master("m"); added || !errors.Is(err, setup.ErrConfig) {
+				t.Fatalf("%s: got %v, and the master was added: %t; want only a configuration error", bad, err, added)
+			}
+
+			n = w.run(w.config(1, 1, monitor))
+			n.verifiedMaster()
+			n.stopAndCheck()
+			n = w.run(w.config(1, 1, monitor, bad))
+			defer n.stopAndCheck()
+			time.Sleep(time.Minute)
+			n.mustCommand("SENTINEL", "SET", "m", "parallel-syncs", "2")
+		})
+	}
 }

@@ -125,6 +125,40 @@ func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (
 	return false
 }
 
+// AwaitInvalidSeed returns the faults of a seed that has invalid options, as soon as it is known that the cluster
+// needs that seed. It returns nil if the cluster has or has removed all such masters, or if ctx is done.
+func (s *Seeder) AwaitInvalidSeed(ctx context.Context, seeds []config.Seed) error {
+	for _, seed := range seeds {
+		if len(seed.Faults) == 0 {
+			continue
+		}
+		state := s.awaitState(ctx)
+		if state == nil {
+			return nil
+		}
+		_, known := state.Master(seed.Name)
+		if _, removed := state.Tombstone(seed.Name); !known && !removed {
+			return seed.Faults
+		}
+	}
+	return nil
+}
+
+// awaitState returns the state as confirmed by the leader, or nil if ctx is done first.
+func (s *Seeder) awaitState(ctx context.Context) *raftfsm.State {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, leaderTimeout)
+		state, err := s.node.Read(attempt)
+		cancel()
+		if err == nil {
+			return state
+		}
+		if !sleep(ctx, firstRetryDelay) {
+			return nil
+		}
+	}
+}
+
 // logOverriddenOptions logs one warning if the cluster has other values for master options that the
 // file sets. The warning shows the first difference and the command that applies the file.
 func (s *Seeder) logOverriddenOptions(seeds []config.Seed) {
@@ -248,6 +282,9 @@ func (s *Seeder) trySeed(ctx context.Context, seed config.Seed) (reason string, 
 		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name,
 			"place", seed.Location, "removed_at", at)
 		return "", nil
+	}
+	if len(seed.Faults) > 0 {
+		return seed.Faults.Error(), nil
 	}
 	if err := state.CheckNewOptions(raftfsm.Options{}, seed.Options); err != nil {
 		return err.Error(), nil
