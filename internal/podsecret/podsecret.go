@@ -53,11 +53,14 @@ func Read(dir string) (Data, error) {
 	return normalize(raw), nil
 }
 
-// Decode reads a Secret in the format of "kubectl get secret -o json", like [Read].
-func Decode(r io.Reader) (Data, error) {
-	var secret struct{ Data map[string][]byte }
-	err := json.NewDecoder(r).Decode(&secret)
-	return normalize(secret.Data), err
+// Decode reads a Secret in the format of "kubectl get secret -o json", like [Read], and also returns its name.
+func Decode(r io.Reader) (name string, data Data, err error) {
+	var secret struct {
+		Metadata struct{ Name string }
+		Data     map[string][]byte
+	}
+	err = json.NewDecoder(r).Decode(&secret)
+	return secret.Metadata.Name, normalize(secret.Data), err
 }
 
 func normalize(raw map[string][]byte) Data {

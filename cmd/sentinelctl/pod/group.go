@@ -46,6 +46,10 @@ type groupFile struct {
 	Instances []string
 	// Options has the options of a new master, including its quorum.
 	Options map[string]string
+	// Secret is the name of the group's own Secret.
+	Secret string
+	// NodesSecret is the Secret with the password of the shared nodes, and the key of that password.
+	NodesSecret struct{ Name, Key string }
 }
 
 func (g Group) read() (f groupFile, err error) {
@@ -116,14 +120,14 @@ func (h *Hooks) register(ctx context.Context, self *sentinelv1.Address) error {
 	if err != nil {
 		return err
 	}
-	_, err = h.API.AddProxy(
+	added, err := h.API.AddProxy(
 		ctx,
 		&sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: f.Master, Port: uint32(port)}},
 	)
 	if err != nil {
 		return exit.Checkf("the proxy for sharedNodes.proxyPort cannot be added: %s", exit.Message(err))
 	}
-	return nil
+	return h.recordRegistration(added.GetClusterId())
 }
 
 // monitor adds the master that f describes. It lists every pod, so that the nodes choose the master only
@@ -131,17 +135,16 @@ func (h *Hooks) register(ctx context.Context, self *sentinelv1.Address) error {
 func (h *Hooks) monitor(ctx context.Context, f groupFile) (*sentinelv1.Master, error) {
 	// The other pods may not run yet, and the proxy can be added only afterwards.
 	req := &sentinelv1.MonitorMasterRequest{Name: f.Master, Options: &sentinelv1.MasterOptions{}, Force: true}
+	var pods []*sentinelv1.Address
 	for _, instance := range f.Instances {
 		at, err := session.ParseAddress(instance)
 		if err != nil {
 			return nil, err
 		}
-		if req.Address == nil {
-			req.Address = at
-		} else {
-			req.Replicas = append(req.Replicas, at)
-		}
+		pods = append(pods, at)
 	}
+	master := currentMaster(pods, h.readPods(ctx, pods))
+	req.Address, req.Replicas = pods[master], slices.Concat(pods[:master], pods[master+1:])
 	password, err := h.redisPassword()
 	if err != nil {
 		return nil, err

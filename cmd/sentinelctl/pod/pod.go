@@ -57,6 +57,8 @@ type API interface {
 		...grpc.CallOption) (*sentinelv1.MonitorMasterResponse, error)
 	UpdateMaster(context.Context, *sentinelv1.UpdateMasterRequest,
 		...grpc.CallOption) (*sentinelv1.UpdateMasterResponse, error)
+	ListMasters(context.Context, *sentinelv1.ListMastersRequest,
+		...grpc.CallOption) (*sentinelv1.ListMastersResponse, error)
 	AddProxy(context.Context, *sentinelv1.AddProxyRequest, ...grpc.CallOption) (*sentinelv1.AddProxyResponse, error)
 }
 

@@ -37,7 +37,8 @@ func (h *Hooks) saveInitialSecret() error {
 }
 
 // Sync is the readiness probe of the pod at addr. It applies any change of the Secret or the certificate
-// to Redis, and succeeds if Redis has the Secret's passwords and responds.
+// to Redis, and succeeds if Redis has the Secret's passwords and responds. On shared nodes, it also keeps the
+// group registered.
 func (h *Hooks) Sync(ctx context.Context, addr string) error {
 	h.saveServiceAddress(ctx)
 	own, err := h.dialUpToDateRedis(ctx, addr)
@@ -45,6 +46,7 @@ func (h *Hooks) Sync(ctx context.Context, addr string) error {
 		return err
 	}
 	defer func() { _ = own.Close() }()
+	h.tryKeepRegistered(ctx, addr)
 	h.tryAnnouncePassword(ctx)
 	if err := own.Ping(ctx).Err(); !isReply(err) || redis.IsAuthError(err) {
 		return err
@@ -91,11 +93,23 @@ func (h *Hooks) applySecret(ctx context.Context, own *redis.Client) error {
 }
 
 // WaitForSecret waits until the pod has applied the Secret that is on standard input. It works in
-// the pods of both Redis and the nodes.
+// the pods of both Redis and the nodes. A group on shared nodes also accepts the Secret of those nodes.
 func (h *Hooks) WaitForSecret(ctx context.Context) error {
-	want, err := podsecret.Decode(h.Console.In)
+	name, want, err := podsecret.Decode(h.Console.In)
 	if err != nil || len(want) == 0 {
 		return exit.Usagef("standard input is not a Secret; pipe kubectl get secret NAME -o json into kubectl exec -i")
+	}
+	if h.Group.File != "" {
+		f, err := h.Group.read()
+		if err != nil {
+			return err
+		}
+		if name != "" && name == f.NodesSecret.Name {
+			// The group may use the same Secret for Redis.
+			if err := h.waitForNodesPassword(ctx, want[f.NodesSecret.Key]); err != nil || name != f.Secret {
+				return err
+			}
+		}
 	}
 	// The chart lists the keys that it mounts. An existing Secret may use other names than the files.
 	var mounted []struct{ Key, Path string }
@@ -119,6 +133,17 @@ func (h *Hooks) WaitForSecret(ctx context.Context) error {
 			return poll.NotYet("the nodes have not received this group's password: %s", exit.Message(err))
 		}
 		return nil
+	})
+}
+
+// waitForNodesPassword waits until the pod authenticates to its shared nodes with the given password.
+func (h *Hooks) waitForNodesPassword(ctx context.Context, want string) error {
+	return poll.Until(ctx, func() error {
+		mounted, err := h.Console.ReadValue("@" + h.PasswordFile)
+		if err == nil && mounted != want {
+			return poll.NotYet("this pod has not received the password of the shared nodes; check the pod's events")
+		}
+		return err
 	})
 }
 

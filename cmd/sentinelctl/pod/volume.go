@@ -30,7 +30,7 @@ func (h *Hooks) join(
 	master := &detector.Info{}
 	if info.HasData() {
 		var err error
-		if master, err = h.readMaster(ctx, at); err != nil {
+		if master, err = h.readPod(ctx, at); err != nil {
 			return fmt.Errorf("cannot compare the data of %s with the master %s: %w", addr, client.HostPort(at), err)
 		}
 	}
@@ -57,7 +57,7 @@ func (h *Hooks) join(
 		addr, describeData(info), client.HostPort(at), describeData(master), why, at.GetHost(), at.GetPort())
 }
 
-func (h *Hooks) readMaster(ctx context.Context, at *sentinelv1.Address) (*detector.Info, error) {
+func (h *Hooks) readPod(ctx context.Context, at *sentinelv1.Address) (*detector.Info, error) {
 	o, err := h.podOptions(client.HostPort(at), at.GetHost())
 	if err != nil {
 		return nil, err

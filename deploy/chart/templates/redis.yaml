@@ -19,7 +19,9 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{ include "sentineld.labels" $component }}
 data:
-  group.json: {{ dict "master" .Values.masterName "instances" $instances "options" $options | toJson | quote }}
+  {{- $nodesSecret := include "sentineld.nodesPassword" . | fromYaml }}
+  {{- $nodesSecret = dict "name" $nodesSecret.secretName "key" (first $nodesSecret.items).key }}
+  group.json: {{ dict "master" .Values.masterName "instances" $instances "options" $options "secret" (include "sentineld.secret" .) "nodesSecret" $nodesSecret | toJson | quote }}
 ---
 {{- end }}
 {{ include "sentineld.statefulSet" $component }}
