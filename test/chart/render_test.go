@@ -139,7 +139,7 @@ func wantEqual(t *testing.T, name string, got, want any) {
 	}
 }
 
-// copyChart copies a chart to a new directory, and resolves its symbolic links.
+// copyChart copies a chart to a new directory, and resolves the symbolic links of older charts.
 func copyChart(t *testing.T, from, to string) {
 	t.Helper()
 	must(t, os.MkdirAll(to, 0o700))

@@ -1,6 +1,9 @@
 package chart
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 const onSharedNodes = "sharedNodes.release=all,sharedNodes.proxyPort=7001,"
 
@@ -35,13 +38,27 @@ func TestSharedGroupIsNotRestartedByOptionsOrScaling(t *testing.T) {
 
 func TestEnforceMasterOptionsRendersJobThatSetsOptions(t *testing.T) {
 	render(t, chartDir, "").wantNowhere(t, "helm.sh/hook")
-	render(
-		t,
-		chartDir,
-		"enforceMasterOptions=true,synchronous=true,masterOptions.failover-timeout=1800000",
-	).want(t, fields{
-		"Job/r-options spec template spec containers options args": "[set, --timeout=30s, --, mymaster, announce-proxy=yes, " +
+	const values = "enforceMasterOptions=true,synchronous=true,masterOptions.failover-timeout=1800000"
+	m := render(t, chartDir, values)
+	job := optionsJob(t, m)
+	m.want(t, fields{
+		job + " spec template spec containers options args": "[set, --timeout=30s, --, mymaster, announce-proxy=yes, " +
 			"down-after-milliseconds=5000, failover-timeout=1800000, sync-replication=on]",
 	})
+	if optionsJob(t, render(t, chartDir, values)) == job {
+		t.Errorf("%s has the same name each time, so kubectl apply would not run it again", job)
+	}
 	wantRejected(t, chartDir, "enforceMasterOptions=true,redis.enabled=false", "redis.enabled is false")
+}
+
+// optionsJob returns the ID of the Job that sets the options.
+func optionsJob(t *testing.T, m manifests) string {
+	t.Helper()
+	for id := range m {
+		if strings.HasPrefix(id, "Job/r-options-") {
+			return id
+		}
+	}
+	t.Fatal("the chart has rendered no Job for the options")
+	return ""
 }

@@ -103,8 +103,9 @@ func joinsNoForeignGroup(t *testing.T, nodes *release) {
 	legacy.run(
 		"! helm upgrade legacy " + *lab + "/bin/chart --reuse-values --timeout 1s --set enforceMasterOptions=true",
 	)
-	legacy.retry("kubectl logs job/legacy-options -c check-group | grep -F 'belongs to another release'")
-	legacy.run("kubectl delete job legacy-options")
+	options := legacy.selector() + ",app.kubernetes.io/component=options"
+	legacy.retry("kubectl logs" + options + " -c check-group | grep -F 'belongs to another release'")
+	legacy.run("kubectl delete jobs" + options)
 }
 
 // upgradeWithExternalNodes upgrades a release of the last chart, whose master was added by hand.

@@ -55,6 +55,7 @@ define the order in which they are rendered.
 {{- if hasKey $options "replicate-users" }}
 {{- fail "masterOptions must not have replicate-users, because the chart manages the Redis users itself: remove the option" }}
 {{- end }}
+{{- include "sentineld.checkMasterOptions" $options }}
 {{- toJson $options }}
 {{- end }}
 

@@ -101,12 +101,14 @@ bootstrap-expect {{ .Values.nodes.replicas }}
 resolve-hostnames yes
 announce-hostnames yes
 {{- if .Values.redis.enabled }}
-sentinel monitor {{ .Values.masterName }} {{ $redis }}-0.{{ $redis }}.{{ $domain }} 6379 {{ add1 (div .Values.nodes.replicas 2) }}
+{{- $options := include "sentineld.masterOptions" . | fromJson }}
+sentinel monitor {{ .Values.masterName }} {{ $redis }}-0.{{ $redis }}.{{ $domain }} 6379 {{ $options.quorum | default (add1 (div .Values.nodes.replicas 2)) }}
 {{- range $i := untilStep 1 (int .Values.redis.replicas) 1 }}
 sentinel known-replica {{ $.Values.masterName }} {{ $redis }}-{{ $i }}.{{ $redis }}.{{ $domain }} 6379
 {{- end }}
-{{- range $option, $value := include "sentineld.masterOptions" . | fromJson }}
-sentinel {{ $option }} {{ $.Values.masterName }} {{ $value }}
+{{- range $option, $value := omit $options "quorum" }}
+{{- $needsQuotes := and (ne $option "rename-command") (regexMatch `^$|^[^"'].*[\s"']` $value) }}
+sentinel {{ $option }} {{ $.Values.masterName }} {{ $needsQuotes | ternary (quote $value) $value }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -12,7 +12,8 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $fullname }}-options
+  {{- /* A Job is immutable and runs only once, so `helm template | kubectl apply` needs a new name each time. */}}
+  name: {{ $fullname }}-options-{{ randAlphaNum 5 | lower }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
   # A new master already starts with these options.
@@ -20,6 +21,7 @@ metadata:
 spec:
   # The nodes may be restarting for the same upgrade.
   backoffLimit: 3
+  ttlSecondsAfterFinished: 3600
   template:
     metadata:
       labels: {{ $labels }}

@@ -1,0 +1,98 @@
+package kube
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+const sharedGuide = "kubernetes-shared-nodes.md"
+
+// TestSharedNodesRecover checks that the groups on shared nodes outlast faults of the nodes and of other groups.
+func TestSharedNodesRecover(t *testing.T) {
+	nodes := newLongRelease(t, "common", "chart")
+	nodes.helm("redis.enabled=false")
+	cart := sharedGroup(t, nodes, "cart", 7001, "masterOptions.parallel-syncs=2")
+	gone := sharedGroup(t, nodes, "gone", 7002, "redis.replicas=2")
+	cart.startServiceWriter()
+	gone.waitReady()
+	cart.runFaults(installed)
+	cart.run("kubectl create --dry-run=server --validate=strict -f - <<'E'\n" +
+		cart.guide(sharedGuide, "Install the nodes and a group", 2)[1] + "E")
+
+	cart.runFaults(
+		fault{name: "administrator password rotated", maxPause: masterDeleted.maxPause, do: rotateSharedPassword},
+		fault{name: "options applied without Helm", maxPause: time.Second, do: applyOptionsWithKubectl},
+	)
+	nodes.run(nodes.ctl("proxy remove 7002") + " && " + nodes.ctl("remove gone --yes"))
+	gone.retry(`for n in 0 1; do kubectl exec gone-redis-$n -- grep -x removed /run/redis/registered || exit; done`)
+	if cart.master() == "cart-redis-0" { // The registration must not rely on the order of the pods.
+		cart.run(cart.ctl("switchover cart"))
+	}
+	cart.runFaults(fault{name: "nodes lose their volumes", maxPause: waitLimit, do: loseNodeVolumes})
+	if masters := nodes.run(nodes.ctl("masters")); strings.Contains(masters, "gone") {
+		t.Errorf("the removed group has registered again:\n%s", masters)
+	}
+
+	// The other team registers its group again, and then uninstalls it without removing it.
+	gone.deletePods("gone-redis-0")
+	gone.waitReady()
+	gone.uninstall()
+	nodes.retry("{ " + nodes.ctl("status") + "; test $? = 5; } || { " + nodes.ctl("doctor gone") + "; test $? = 5; }")
+	cart.run(cart.run("helm get notes cart | sed -n 's/^Health check: *//p'"))
+}
+
+// rotateSharedPassword follows the guide, and then deletes the master's pod, whose hook needs the new password.
+func rotateSharedPassword(r *release) {
+	steps, sh := r.guide("kubernetes-passwords.md", "Rotate the password and the cluster secret", 4), r.shell()
+	selection := r.guide(sharedGuide, "Rotate the administrator password", 1)[0]
+	selection = strings.NewReplacer("shared-", r.nodes+"-", "shop", "cart", "jobs", "gone").Replace(selection)
+	old := r.secret(r.nodes+"-sentineld", "password")
+	sh(selection + strings.SplitN(steps[0], "\n", 3)[2])
+	for _, step := range steps[1:] {
+		sh(step)
+	}
+	if r.secret(r.nodes+"-sentineld", "password") == old {
+		r.Fatal("the password has not changed")
+	}
+	r.deletePods(r.master())
+}
+
+// applyOptionsWithKubectl changes an option and reverts it, as a pipeline without Helm's hooks would.
+func applyOptionsWithKubectl(r *release) {
+	for _, value := range []string{"3", "2"} {
+		r.run("helm get values cart -o yaml | helm template cart " + *lab + "/bin/chart -f - -s templates/options.yaml " +
+			"--set enforceMasterOptions=true,masterOptions.parallel-syncs=" + value + " | kubectl apply -f -")
+		r.retry(r.ctl("master cart -o json") + ` | grep -E '"parallel_syncs": ?` + value + `\b'`)
+	}
+	r.run("kubectl delete jobs" + r.selector())
+}
+
+// loseNodeVolumes replaces all nodes with empty ones. The group must return with the same master and options.
+func loseNodeVolumes(r *release) {
+	master, nodes := r.master(), " -l app.kubernetes.io/instance="+r.nodes
+	uncordon := r.cordonHosts() // No new node may copy the state of an old one.
+	r.run("kubectl delete pvc --wait=false" + nodes)
+	r.deletePods(nodes)
+	uncordon()
+	r.retry(r.ctl("get-master-addr cart") + " | grep -F " + master + ".")
+	r.waitHealthy()
+	if r.master() != master || r.option("parallel_syncs") != "2" {
+		r.Errorf("the master is %s, with parallel-syncs %s; want %s and 2", r.master(), r.option("parallel_syncs"), master)
+	}
+}
+
+// TestNodesOutlastAMistypedOption checks the chart's validation, and a bad option that bypasses it.
+func TestNodesOutlastAMistypedOption(t *testing.T) {
+	r := newLongRelease(t, "typo", "chart")
+	r.helm("redis.image=localhost/redis:8,redis.replicas=2")
+	r.password = r.secret("typo-sentineld", "password")
+	r.startWriters()
+	r.runFaults(installed, fault{name: "mistyped option", maxPause: time.Second, do: func(r *release) {
+		r.run("{ helm upgrade typo " + *lab + "/bin/chart --reuse-values --set masterOptions.down-after-milisecond=3000 " +
+			"2>&1 || true; } | grep 'is not an option'")
+		r.helm("nodes.config=sentinel down-after-milisecond mymaster 3000")
+		r.waitReady()
+		r.retry(r.ctl("doctor") + " | grep down-after-milisecond")
+	}})
+}
