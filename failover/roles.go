@@ -385,10 +385,9 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 
 // handleSwappedRoles returns the step for a restart that has swapped the roles: as their
 // configuration files dictate, the committed master now replicates from another member that has the
-// master role. That member is adopted once the resync has finished, unless it is empty or has replaced
-// data, in which case the committed master is promoted again.
-// The result is nil if this is not the situation, if [adoptionNeedsOperator], or if an operator has
-// decided against that member and the resync has not finished.
+// master role. That member is adopted once the resync has finished. If it is empty or has replaced data,
+// or an operator has decided against it, the committed master is promoted again instead.
+// The result is nil if this is not the situation, or if [adoptionNeedsOperator].
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	targetsOtherMaster := err == nil && len(masters) == 1 && masters[0] == at
@@ -401,7 +400,7 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 		return steps.Measure{
 			Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod(),
 		}
-	case lineage.WouldUndoRestore(v, v.Master.Address), operatorDecidedAgainst(v, at) && !master.InSync():
+	case lineage.WouldUndoRestore(v, v.Master.Address):
 		return nil
 	case lineage.WouldUndoRestore(v, at) && candidates.ReappointRelation(v, master) != lineage.None:
 		return steps.Reappoint{
@@ -409,6 +408,8 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 		}
 	case lineage.EmptyWhileOthersHaveKeys(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
+	case operatorDecidedAgainst(v, at) && master.HasData() && !master.InSync():
+		return steps.Reappoint{Reason: fmt.Sprintf("an operator chose it as the master instead of %s", at)}
 	case adoptionNeedsOperator(v, at):
 		return nil
 	case master.InSync() && master.History().SameHistory(i.History()):
