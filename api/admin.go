@@ -468,7 +468,7 @@ func quorumWarning(st *raftfsm.State, name string) []string {
 		return nil
 	}
 	return []string{
-		fmt.Sprintf("the quorum of %s is %d, but the cluster has only %s, so no failover can start until more nodes join",
+		fmt.Sprintf("the quorum of %s is %d, but the cluster has only %s, so failovers must wait for more nodes",
 			name, m.Options.Quorum, text.Count(st.Voters(), "voter")),
 	}
 }

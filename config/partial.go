@@ -94,7 +94,7 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 func (p *parser) allowChannelsByDefault(open func(string) ([]File, error)) func(string) ([]File, error) {
 	for i, l := range p.lines {
 		if isUserWithoutChannelRule(l.words) {
-			p.lines[i].words = append(l.words, "&*")
+			p.lines[i].words = append(p.lines[i].words, "&*")
 		}
 	}
 	return func(name string) ([]File, error) {

@@ -58,8 +58,8 @@ func TestChartAcceptsTheSameOptionsAsTheNodes(t *testing.T) {
 			t.Errorf("the nodes reject the configuration for %q: %v", values, err)
 		}
 	}
-	wantRejected(t, chartDir, "masterOptions.down-after-milisecond=3000", "is not an option")
-	wantRejected(t, chartDir, onSharedNodes+"masterOptions.down-after-milisecond=3000", "is not an option")
+	wantRejected(t, chartDir, "masterOptions.down-after-millis=3000", "is not an option")
+	wantRejected(t, chartDir, onSharedNodes+"masterOptions.down-after-millis=3000", "is not an option")
 }
 
 func TestCopyOfTheChartRendersTheCurrentAlertRules(t *testing.T) {

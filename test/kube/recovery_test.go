@@ -61,8 +61,10 @@ func rotateSharedPassword(r *release) {
 // applyOptionsWithKubectl changes an option and reverts it, as a pipeline without Helm's hooks would.
 func applyOptionsWithKubectl(r *release) {
 	for _, value := range []string{"3", "2"} {
-		r.run("helm get values cart -o yaml | helm template cart " + *lab + "/bin/chart -f - -s templates/options.yaml " +
-			"--set enforceMasterOptions=true,masterOptions.parallel-syncs=" + value + " | kubectl apply -f -")
+		r.run(
+			"helm get values cart -o yaml | helm template cart " + *lab + "/bin/chart -f - -s templates/options.yaml " +
+				"--set enforceMasterOptions=true,masterOptions.parallel-syncs=" + value + " | kubectl apply -f -",
+		)
 		r.retry(r.ctl("master cart -o json") + ` | grep -E '"parallel_syncs": ?` + value + `\b'`)
 	}
 	r.run("kubectl delete jobs" + r.selector())
@@ -78,7 +80,12 @@ func loseNodeVolumes(r *release) {
 	r.retry(r.ctl("get-master-addr cart") + " | grep -F " + master + ".")
 	r.waitHealthy()
 	if r.master() != master || r.option("parallel_syncs") != "2" {
-		r.Errorf("the master is %s, with parallel-syncs %s; want %s and 2", r.master(), r.option("parallel_syncs"), master)
+		r.Errorf(
+			"the master is %s, with parallel-syncs %s; want %s and 2",
+			r.master(),
+			r.option("parallel_syncs"),
+			master,
+		)
 	}
 }
 
@@ -89,10 +96,10 @@ func TestNodesOutlastAMistypedOption(t *testing.T) {
 	r.password = r.secret("typo-sentineld", "password")
 	r.startWriters()
 	r.runFaults(installed, fault{name: "mistyped option", maxPause: time.Second, do: func(r *release) {
-		r.run("{ helm upgrade typo " + *lab + "/bin/chart --reuse-values --set masterOptions.down-after-milisecond=3000 " +
+		r.run("{ helm upgrade typo " + *lab + "/bin/chart --reuse-values --set masterOptions.down-after-millis=3000 " +
 			"2>&1 || true; } | grep 'is not an option'")
-		r.helm("nodes.config=sentinel down-after-milisecond mymaster 3000")
+		r.helm("nodes.config=sentinel down-after-millis mymaster 3000")
 		r.waitReady()
-		r.retry(r.ctl("doctor") + " | grep down-after-milisecond")
+		r.retry(r.ctl("doctor") + " | grep down-after-millis")
 	}})
 }

@@ -15,10 +15,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 )
 
-const (
-	migrationGuide guide = "migrate-from-sentinel.md"
-	sentinelConf         = "/etc/redis/sentinel.conf"
-)
+const migrationGuide guide = "migrate-from-sentinel.md"
+
+const sentinelConf = "/etc/redis/sentinel.conf"
 
 // migration runs the guide for Sentinels with a password, while a client writes.
 func migration(t *testing.T, l *lab) {
@@ -133,7 +132,13 @@ func (l *lab) migrate(t *testing.T) {
 	install := g.blocks(t, "1. Install sentineld alongside the Sentinels", 2)
 	l.openPrintedPorts(t, paste(t, first, install[0]))
 	paste(t, first, install[1])
-	if out := sh(t, first, "sh", "-c", "sentineld --check-config "+configFile+" 2>&1"); out != "configuration is valid" {
+	if out := sh(
+		t,
+		first,
+		"sh",
+		"-c",
+		"sentineld --check-config "+configFile+" 2>&1",
+	); out != "configuration is valid" {
 		t.Errorf("the configuration check printed %q; want no warning", out)
 	}
 	takeOver := g.block(t, "4. Take over from the Sentinels")

@@ -116,7 +116,8 @@ func checkInstalledFiles(t *testing.T, h *host) {
 	before := sh(t, h, "cat", secretFile)
 	paste(t, h, "sentinelctl init --dir other "+h.addr+" n2 n3")
 	f := mustFail(t, h, operatorShell("sudo sentinelctl init --install other/"+h.addr)...)
-	if f.code != 4 || !strings.Contains(f.stderr, "already belongs to a cluster") || sh(t, h, "cat", secretFile) != before {
+	if f.code != 4 || !strings.Contains(f.stderr, "already belongs to a cluster") ||
+		sh(t, h, "cat", secretFile) != before {
 		t.Errorf("installing another cluster's files gave %v; want exit code 4 and an unchanged secret", f)
 	}
 }

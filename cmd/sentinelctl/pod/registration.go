@@ -114,6 +114,7 @@ func currentMaster(pods []*sentinelv1.Address, infos []*detector.Info) int {
 		return master
 	}
 	return max(0, slices.IndexFunc(pods, func(at *sentinelv1.Address) bool {
-		return slices.ContainsFunc(infos, func(i *detector.Info) bool { return i != nil && i.MasterHost == at.GetHost() })
+		isItsReplica := func(i *detector.Info) bool { return i != nil && i.MasterHost == at.GetHost() }
+		return slices.ContainsFunc(infos, isItsReplica)
 	}))
 }

@@ -203,7 +203,8 @@ func readSentinel(out *console.Console, path string) (*config.SentinelAccess, er
 	if err != nil {
 		return nil, err
 	}
-	s, warnings, err := config.ParseSentinelAccess(config.Input{Args: []string{path}, WorkDir: workDir, Open: files.Open})
+	in := config.Input{Args: []string{path}, WorkDir: workDir, Open: files.Open}
+	s, warnings, err := config.ParseSentinelAccess(in)
 	for _, w := range warnings {
 		out.Noticef("warning: %s", render.Printable(w.String()))
 	}

@@ -111,7 +111,8 @@ func TestNewClusterSharesSecretsThatAreNeverPrinted(t *testing.T) {
 
 		for _, name := range []string{secretFile, passwordFile} {
 			secret := strings.TrimSpace(set[name])
-			if len(secret) < 26 || set[name] != first[name] || strings.Contains(out+set[nodeConf]+set[ctlConf], secret) {
+			if len(secret) < 26 || set[name] != first[name] ||
+				strings.Contains(out+set[nodeConf]+set[ctlConf], secret) {
 				t.Errorf("the %s of %s is short, differs from the first host's, or is disclosed", name, host)
 			}
 		}
@@ -186,7 +187,11 @@ func TestAddedHostsOnlyJoin(t *testing.T) {
 	dir := t.TempDir()
 	mustGenerate(t, Request{Dir: dir, Hosts: threeHosts, TLS: true})
 	first := readHost(t, dir, threeHosts[0])
-	writeFile(t, filepath.Join(dir, threeHosts[0], nodeConf), first[nodeConf]+"raft-timing wan\nnode-id one\nzone east\n")
+	writeFile(
+		t,
+		filepath.Join(dir, threeHosts[0], nodeConf),
+		first[nodeConf]+"raft-timing wan\nnode-id one\nzone east\n",
+	)
 	mustGenerate(t, Request{Dir: dir, Hosts: []string{"10.0.0.4"}})
 	mustGenerate(t, Request{Dir: dir, Hosts: append(slices.Clone(threeHosts), "10.0.0.5")})
 
