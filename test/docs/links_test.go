@@ -85,32 +85,8 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// TestAnchorsOfReleasedAlertRulesExist protects the links of alert rules that are already deployed.
-func TestAnchorsOfReleasedAlertRulesExist(t *testing.T) {
-	for _, anchor := range []string{
-		"sentinelctl-or-a-client-gets-no-answer",
-		"no-cluster-or-no-leader",
-		"an-alert-names-a-code",
-		"prometheus-gets-no-metrics",
-		"a-master-is-down-and-nobody-takes-over",
-		"a-master-is-held",
-		"a-master-rejects-the-password",
-		"failovers-without-a-crash",
-		"a-former-master-does-not-come-back-as-a-replica",
-		"clients-stay-with-the-former-master",
-		"masters-move-back-and-forth",
-		"a-master-refuses-writes-noreplicas",
-		"writes-are-missing",
-		"a-warning-about-the-nodes",
-		"a-node-does-not-start",
-		"nothing-of-this-helps",
-	} {
-		checkLink(t, "v0.13.0", "docs/troubleshooting.md", anchor)
-	}
-}
-
-// TestReleasedPagesAndAnchorsExist protects the links in bookmarks and runbooks. If you rename or move a section,
-// leave <a id="old-anchor"></a> where readers find its contents, or a link to them.
+// TestReleasedPagesAndAnchorsExist protects the links in programs and alert rules that are already deployed. If you
+// rename or move such a section, leave <a id="old-anchor"></a> where readers find its contents, or a link to them.
 func TestReleasedPagesAndAnchorsExist(t *testing.T) {
 	for line := range strings.Lines(read(t, "test/docs/testdata/released_anchors")) {
 		words := strings.Fields(line)
