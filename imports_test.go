@@ -57,7 +57,7 @@ var allowed = map[string][]string{
 		"cmd/sentinelctl/promotion", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/demo": {
-		"api/client", "cmd/sentinelctl/harness", "cmd/sentinelctl/render", "detector/redisconn", "proto/sentinel/v1",
+		"api/client", "internal/launcher", "cmd/sentinelctl/render", "detector/redisconn", "proto/sentinel/v1",
 	},
 	"cmd/sentinelctl/drain": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
@@ -74,8 +74,8 @@ var allowed = map[string][]string{
 		"cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll",
 		"proto/sentinel/v1",
 	},
-	"cmd/sentinelctl/harness": {},
-	"cmd/sentinelctl/hook":    {"cmd/sentinelctl/exit", "internal/terminal"},
+	"internal/launcher":    {},
+	"cmd/sentinelctl/hook": {"cmd/sentinelctl/exit", "internal/terminal"},
 	"cmd/sentinelctl/lost": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/quarantine",
 		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/replay", "internal/lostwrites",

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // untilFewRounds waits until two seconds pass with hardly more rounds than the limit for an echo.
@@ -82,7 +82,7 @@ func (s *syncSite) serveIn(mode string) func() *redisClient {
 func TestSyncReplicaThroughProxyIsRateLimited(t *testing.T) {
 	forEachBarrierUser(t, func(t *testing.T, s *syncSite) {
 		s.serve(s.replicas...)
-		proxied := s.startRedis(harness.RedisOptions{ReplicaOf: s.addr})
+		proxied := s.startRedis(launcher.RedisOptions{ReplicaOf: s.addr})
 		c := s.client()
 		for _, value := range []string{"first", "second"} {
 			c.send("SET k " + value).expect("+OK")

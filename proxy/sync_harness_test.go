@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	polling "github.com/raftsentinel/raftsentinel/test/wait"
 )
@@ -27,9 +27,9 @@ var poll = polling.Poller{Limit: limit, Interval: 2 * time.Millisecond}
 // syncSite is a proxy in front of a real master and its replicas. The test takes the leader's part.
 type syncSite struct {
 	t        *testing.T
-	harness  *harness.Harness
-	master   *harness.Redis
-	replicas []*harness.Redis
+	launcher *launcher.Launcher
+	master   *launcher.Redis
+	replicas []*launcher.Redis
 	// source is the proxy's view, and leader is the state that Confirm returns.
 	source, leader *fakeSource
 	proxy          *Proxy
@@ -48,14 +48,14 @@ type syncSite struct {
 func newSyncSite(t *testing.T, replicaConfigs ...string) *syncSite {
 	t.Helper()
 	t.Parallel()
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
-	h, err := harness.New(t.TempDir())
+	h, err := launcher.New(t.TempDir())
 	must(t, err)
 	t.Cleanup(func() { must(t, h.Close()) })
 	s := &syncSite{
-		t: t, harness: h, source: &fakeSource{changed: make(chan struct{})},
+		t: t, launcher: h, source: &fakeSource{changed: make(chan struct{})},
 		leader:   &fakeSource{changed: make(chan struct{})},
 		settings: Settings{Services: []Service{{Name: "m", To: Master}}, Wait: limit},
 	}
@@ -81,9 +81,9 @@ func inspectAs(user, password string) func(context.Context, string, Backend) (In
 	}
 }
 
-func (s *syncSite) startMaster(config ...string) *harness.Redis {
+func (s *syncSite) startMaster(config ...string) *launcher.Redis {
 	s.t.Helper()
-	return s.startRedis(harness.RedisOptions{Config: append(config, "repl-diskless-sync no")})
+	return s.startRedis(launcher.RedisOptions{Config: append(config, "repl-diskless-sync no")})
 }
 
 // addReplicas starts one replica for each line of configuration, and waits until all are online.
@@ -91,7 +91,7 @@ func (s *syncSite) addReplicas(configs ...string) {
 	s.t.Helper()
 	for _, line := range configs {
 		s.replicas = append(s.replicas,
-			s.startRedis(harness.RedisOptions{ReplicaOf: s.master.Addr(), Config: []string{line}}))
+			s.startRedis(launcher.RedisOptions{ReplicaOf: s.master.Addr(), Config: []string{line}}))
 	}
 	poll.True(s.t, "the replicas to be online", func() bool {
 		return strings.Count(s.direct("INFO", "replication"), "state=online") == len(s.replicas)
@@ -116,9 +116,9 @@ func targetAt(addr string) redisconn.Target {
 	return redisconn.Target{Addr: at}
 }
 
-func (s *syncSite) startRedis(o harness.RedisOptions) *harness.Redis {
+func (s *syncSite) startRedis(o launcher.RedisOptions) *launcher.Redis {
 	s.t.Helper()
-	r, err := s.harness.Redis(o)
+	r, err := s.launcher.Redis(o)
 	must(s.t, err)
 	must(s.t, r.Start(s.t.Context()))
 	return r
@@ -130,7 +130,7 @@ func (s *syncSite) direct(args ...string) string {
 	return s.directAt(s.master, args...)
 }
 
-func (s *syncSite) directAt(server *harness.Redis, args ...string) string {
+func (s *syncSite) directAt(server *launcher.Redis, args ...string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
@@ -161,7 +161,7 @@ func (s *syncSite) calls(command string) int {
 }
 
 // syncGroup returns the group with an in-sync set for the master's current process.
-func (s *syncSite) syncGroup(version uint64, members ...*harness.Redis) Group {
+func (s *syncSite) syncGroup(version uint64, members ...*launcher.Redis) Group {
 	g := group(s.master.Addr())
 	g.Sync = &SyncSet{Version: version, MasterRunID: s.info("run_id")}
 	for _, r := range members {
@@ -205,7 +205,7 @@ func (s *syncSite) start() {
 }
 
 // serve runs the proxy with the given members, and waits until a barrier has passed.
-func (s *syncSite) serve(members ...*harness.Redis) {
+func (s *syncSite) serve(members ...*launcher.Redis) {
 	s.t.Helper()
 	s.commit(s.syncGroup(1, members...))
 	s.start()

@@ -39,7 +39,7 @@ func (s *syncSite) enableTLS() (addr string, client, server *tls.Config) {
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})...)
 	file := filepath.Join(t.TempDir(), "redis.pem")
 	must(t, os.WriteFile(file, both, 0o600))
-	port, err := s.harness.Port()
+	port, err := s.launcher.Port()
 	must(t, err)
 	s.master = s.startMaster("tls-port "+strconv.Itoa(port), "tls-auth-clients no", "tls-cert-file "+file,
 		"tls-key-file "+file, "tls-ca-cert-file "+file)

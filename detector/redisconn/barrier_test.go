@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -23,7 +23,7 @@ func mustDialBarrier(t *testing.T, tg Target) *Barrier {
 // A barrier works with the documented ACL permissions and with renamed commands, and reports a
 // rejected command by name.
 func TestBarrierWorksWithTheDocumentedPermissions(t *testing.T) {
-	master := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{"rename-command WAIT HOLD"}})
+	master := realRedis(t, newStage(t), launcher.RedisOptions{Config: []string{"rename-command WAIT HOLD"}})
 	tg := target(t, master.Addr())
 	admin := mustDial(t, new(Dialer), tg, "")
 	setUser := func(rules ...string) {
@@ -62,7 +62,7 @@ func TestBarrierWorksWithTheDocumentedPermissions(t *testing.T) {
 
 // With hz 1, an idle master would notice each timeout only after a second.
 func TestBarrierWakesIdleMaster(t *testing.T) {
-	master := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{"hz 1"}})
+	master := realRedis(t, newStage(t), launcher.RedisOptions{Config: []string{"hz 1"}})
 	b := mustDialBarrier(t, target(t, master.Addr()))
 	const waits = 10
 	began := time.Now()
@@ -80,8 +80,8 @@ func TestBarrierWakesIdleMaster(t *testing.T) {
 // next exchange.
 func TestBarrierAbandonsOverdueExchange(t *testing.T) {
 	stage := newStage(t)
-	master := realRedis(t, stage, harness.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
-	realRedis(t, stage, harness.RedisOptions{ReplicaOf: master.Addr()})
+	master := realRedis(t, stage, launcher.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
+	realRedis(t, stage, launcher.RedisOptions{ReplicaOf: master.Addr()})
 	tg := target(t, master.Addr())
 	admin, b := mustDial(t, new(Dialer), tg, ""), mustDialBarrier(t, tg)
 	poll.True(t, "TryBegin to list the replica", func() bool {
@@ -114,8 +114,8 @@ func TestBarrierAbandonsOverdueExchange(t *testing.T) {
 
 func TestBarrierListsReplicasWithoutAllocating(t *testing.T) {
 	stage := newStage(t)
-	master := realRedis(t, stage, harness.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
-	realRedis(t, stage, harness.RedisOptions{
+	master := realRedis(t, stage, launcher.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
+	realRedis(t, stage, launcher.RedisOptions{
 		ReplicaOf: master.Addr(), Config: []string{"replica-announce-ip fd00::1", "replica-announce-port 7"},
 	})
 	b := mustDialBarrier(t, target(t, master.Addr()))

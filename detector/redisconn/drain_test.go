@@ -7,14 +7,14 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // A client counts as receiving only while the instance cannot write its reply. That is also reported
 // if the instance refuses the pause.
 func TestRealClientsWithPendingOutputAreListed(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
 	mustDial(t, &Dialer{}, target(t, r.Addr()), "idle")
 	if _, err := c.Do(bounded(t), "SETRANGE", "large", strconv.Itoa(32<<20), "x"); err != nil {
@@ -51,7 +51,7 @@ func TestRealClientsWithPendingOutputAreListed(t *testing.T) {
 // Redis crashes if CLIENT UNBLOCK reaches a client that waits in a write pause.
 func TestRealUnblockWaitsForWritePause(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
 	c, inspector := mustDial(t, &Dialer{}, target(t, r.Addr()), ""), mustDial(t, &Dialer{}, target(t, r.Addr()), "")
 	writer := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
 	if err := c.PauseWrites(bounded(t), limit); err != nil {

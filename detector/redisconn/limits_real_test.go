@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -15,7 +15,7 @@ func TestRealSaveConfigWithLimitsChangesOnlyTheFile(t *testing.T) {
 		"default": nil, "out of memory": {"maxmemory 1"}, "without MULTI": {"user default on nopass ~* +@all -multi"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := realRedis(t, newStage(t), harness.RedisOptions{Config: config})
+			r := realRedis(t, newStage(t), launcher.RedisOptions{Config: config})
 			c := mustDial(t, &Dialer{}, target(t, r.Addr()), "n")
 			if err := c.SaveConfigWithLimits(bounded(t), raftfsm.WriteLimits{ToWrite: 2, MaxLag: 7}); err != nil {
 				t.Fatal(err)

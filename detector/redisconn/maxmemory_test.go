@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -15,7 +15,7 @@ var atMaxmemory = []string{"maxmemory 1", "maxmemory-policy noeviction"}
 func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	to := target(t, realRedis(t, s, harness.RedisOptions{}).Addr()).Addr
+	to := target(t, realRedis(t, s, launcher.RedisOptions{}).Addr()).Addr
 	follow := func(t *testing.T, c *Conn) (int64, error) {
 		offset, rewriteErr, err := c.Follow(bounded(t), to, true)
 		if rewriteErr != nil {
@@ -37,7 +37,7 @@ func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			old := realRedis(t, s,
-				harness.RedisOptions{Config: append([]string{"user nodes on >pw " + tt.acl}, atMaxmemory...)})
+				launcher.RedisOptions{Config: append([]string{"user nodes on >pw " + tt.acl}, atMaxmemory...)})
 			tg := target(t, old.Addr())
 			app := mustDial(t, &Dialer{}, tg, "app")
 			tg.User, tg.Pass = "nodes", raftfsm.NewSecret("pw")
@@ -67,7 +67,7 @@ func TestMasterAtMaxmemoryIsDemoted(t *testing.T) {
 func TestPermissionsAreCheckedAtMaxmemory(t *testing.T) {
 	t.Parallel()
 	r := realRedis(t, newStage(t),
-		harness.RedisOptions{Config: append([]string{"user nodes on >pw +@all -replicaof -slaveof"}, atMaxmemory...)})
+		launcher.RedisOptions{Config: append([]string{"user nodes on >pw +@all -replicaof -slaveof"}, atMaxmemory...)})
 	tg := target(t, r.Addr())
 	tg.User, tg.Pass = "nodes", raftfsm.NewSecret("pw")
 	got, err := mustDial(t, &Dialer{}, tg, "").CheckPermissions(bounded(t))

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -43,8 +43,8 @@ func TestPermissionsAndSettingsAreReadWithoutSideEffects(t *testing.T) {
 	} {
 		config = append(config, "user "+name+" on >pw ~* &* "+users[name])
 	}
-	master := realRedis(t, s, harness.RedisOptions{})
-	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr(), Config: config})
+	master := realRedis(t, s, launcher.RedisOptions{})
+	replica := realRedis(t, s, launcher.RedisOptions{ReplicaOf: master.Addr(), Config: config})
 	for _, c := range []struct {
 		user       string
 		rename     map[string]string

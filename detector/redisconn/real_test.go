@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
@@ -22,12 +22,12 @@ import (
 // limit is a generous timeout, not an expected duration.
 const limit = 20 * time.Second
 
-func newStage(t *testing.T) *harness.Harness {
+func newStage(t *testing.T) *launcher.Launcher {
 	t.Helper()
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test installs one", err)
 	}
-	s, err := harness.New(t.TempDir())
+	s, err := launcher.New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func newStage(t *testing.T) *harness.Harness {
 }
 
 // realRedis starts a server; without a Redis on the machine the error says what to install.
-func realRedis(t *testing.T, s *harness.Harness, o harness.RedisOptions) *harness.Redis {
+func realRedis(t *testing.T, s *launcher.Launcher, o launcher.RedisOptions) *launcher.Redis {
 	t.Helper()
 	r, err := s.Redis(o)
 	if err != nil {
@@ -93,8 +93,8 @@ func infoOf(t *testing.T, c *Conn) *detector.Info {
 func TestRealPingInfoPromoteAndFollow(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	master := realRedis(t, s, harness.RedisOptions{})
-	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr(), Config: []string{"replica-priority 42"}})
+	master := realRedis(t, s, launcher.RedisOptions{})
+	replica := realRedis(t, s, launcher.RedisOptions{ReplicaOf: master.Addr(), Config: []string{"replica-priority 42"}})
 	ctx := bounded(t)
 	mc := mustDial(t, &Dialer{}, target(t, master.Addr()), "sentineld-control:n1:7")
 	rc := mustDial(t, &Dialer{}, target(t, replica.Addr()), "sentineld-control:n1:7")
@@ -148,7 +148,7 @@ func TestRealPingInfoPromoteAndFollow(t *testing.T) {
 	if err != nil || len(got.(string)) != 5000 {
 		t.Errorf("GET: %.20v, %v; want 5000 bytes and no error", got, err)
 	}
-	for _, r := range []*harness.Redis{master, replica} {
+	for _, r := range []*launcher.Redis{master, replica} {
 		conf, err := os.ReadFile(r.Dir() + "/redis.conf")
 		if err != nil || strings.Contains(string(conf), "replicaof") != (r == master) {
 			t.Errorf("%s: configuration after the switch, %v:\n%s\nwant no error, and replicaof in it: %t", r.Name(),
@@ -159,7 +159,7 @@ func TestRealPingInfoPromoteAndFollow(t *testing.T) {
 
 func TestRealControlConnectionsAreListedAndKilled(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
 	ctx := bounded(t)
 	old := mustDial(t, &Dialer{}, target(t, r.Addr()), "sentineld-control:n2:6")
 	mustDial(t, &Dialer{}, target(t, r.Addr()), "sentineld-probe:n2")
@@ -187,9 +187,9 @@ func TestRealControlConnectionsAreListedAndKilled(t *testing.T) {
 // command.
 func TestRealSurveyFindsSentinelsAndRenamedCommands(t *testing.T) {
 	s := newStage(t)
-	r := realRedis(t, s, harness.RedisOptions{Config: []string{"rename-command CONFIG GUESS"}})
+	r := realRedis(t, s, launcher.RedisOptions{Config: []string{"rename-command CONFIG GUESS"}})
 	host, port, _ := strings.Cut(r.Addr(), ":")
-	v, err := s.Sentinel(harness.SentinelOptions{Config: []string{"sentinel monitor m " + host + " " + port + " 1"}})
+	v, err := s.Sentinel(launcher.SentinelOptions{Config: []string{"sentinel monitor m " + host + " " + port + " 1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,12 +240,12 @@ func TestRealSurveyFindsSentinelsAndRenamedCommands(t *testing.T) {
 func TestRealDialAuthenticatesWithCurrentOrFormerCredentials(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	locked := realRedis(t, s, harness.RedisOptions{Config: []string{
+	locked := realRedis(t, s, launcher.RedisOptions{Config: []string{
 		"requirepass newpass",
 		"user watcher on >w1 allchannels -@all +ping +auth +info +client|setname",
 		"rename-command CONFIG cfg-x", "rename-command REPLICAOF follow-x", "rename-command MULTI multi-x",
 	}})
-	open := realRedis(t, s, harness.RedisOptions{})
+	open := realRedis(t, s, launcher.RedisOptions{})
 	pass := raftfsm.NewSecret
 	for _, c := range []struct {
 		name string
@@ -325,7 +325,7 @@ func TestRealDialAuthenticatesWithCurrentOrFormerCredentials(t *testing.T) {
 func TestRealSaveConfigReportsAFailedRewrite(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	r := realRedis(t, s, harness.RedisOptions{})
+	r := realRedis(t, s, launcher.RedisOptions{})
 	if err := os.Remove(r.Dir() + "/redis.conf"); err != nil {
 		t.Fatal(err)
 	}
@@ -345,7 +345,7 @@ func TestRealSaveConfigReportsAFailedRewrite(t *testing.T) {
 func TestRealFrozenAndKilledServersHaveTheRightCause(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	r := realRedis(t, s, harness.RedisOptions{})
+	r := realRedis(t, s, launcher.RedisOptions{})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "n")
 	if err := r.Freeze(); err != nil {
 		t.Fatal(err)
@@ -381,7 +381,7 @@ func TestRealFrozenAndKilledServersHaveTheRightCause(t *testing.T) {
 
 func TestRealOpenConnectionWorksAtMaxClients(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{"maxclients 2"}})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{Config: []string{"maxclients 2"}})
 	tg := target(t, r.Addr())
 	first := mustDial(t, &Dialer{}, tg, "a")
 	poll.True(t, "a refusal", func() bool {
@@ -401,7 +401,7 @@ func TestRealOpenConnectionWorksAtMaxClients(t *testing.T) {
 func TestRealInfoLargerThanAMebibyteIsRead(t *testing.T) {
 	t.Parallel()
 	const databases = 50_000
-	r := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{fmt.Sprint("databases ", databases)}})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{Config: []string{fmt.Sprint("databases ", databases)}})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "a")
 	if _, err := c.Do(bounded(t), "EVAL",
 		"for i = 0, ARGV[1] - 1 do redis.call('SELECT', i) redis.call('SET', 'key', 1) end", "0",
@@ -415,7 +415,7 @@ func TestRealInfoLargerThanAMebibyteIsRead(t *testing.T) {
 
 func TestRealDialAndPingWorkDuringABusyScript(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{"busy-reply-threshold 10"}})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{Config: []string{"busy-reply-threshold 10"}})
 	tg := target(t, r.Addr())
 	c := mustDial(t, &Dialer{}, tg, "n")
 	script := mustDial(t, &Dialer{}, tg, "script")
@@ -452,13 +452,13 @@ func TestRealDialAndPingWorkDuringABusyScript(t *testing.T) {
 func TestRealInfoHasTheSizeOfAReplica(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	master := realRedis(t, s, harness.RedisOptions{})
+	master := realRedis(t, s, launcher.RedisOptions{})
 	const fill = "for n = 1, tonumber(ARGV[1]) do redis.call('SET', 'key' .. n, n) end return 'done'"
 	writer := mustDial(t, &Dialer{}, target(t, master.Addr()), "")
 	if _, err := writer.Do(bounded(t), "EVAL", fill, "0", strconv.Itoa(2*fewKeys)); err != nil {
 		t.Fatal(err)
 	}
-	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr()})
+	replica := realRedis(t, s, launcher.RedisOptions{ReplicaOf: master.Addr()})
 	c := mustDial(t, &Dialer{}, target(t, replica.Addr()), "")
 	poll.True(t, "the replica to sync", func() bool { return infoOf(t, c).InSync() })
 	if i := infoOf(t, c); i.Keys != 2*fewKeys || i.Size == 0 {
@@ -468,7 +468,7 @@ func TestRealInfoHasTheSizeOfAReplica(t *testing.T) {
 
 func TestRealIdleConnectionKeepsSmallBuffers(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "n")
 	infoOf(t, c)
 	if _, err := c.Ping(bounded(t)); err != nil {
@@ -486,7 +486,7 @@ func TestRealIdleConnectionKeepsSmallBuffers(t *testing.T) {
 // send errors to blocked clients and to writers.
 func TestDemoteClosesClients(t *testing.T) {
 	s := newStage(t)
-	old, next := realRedis(t, s, harness.RedisOptions{}), realRedis(t, s, harness.RedisOptions{})
+	old, next := realRedis(t, s, launcher.RedisOptions{}), realRedis(t, s, launcher.RedisOptions{})
 	c := mustDial(t, &Dialer{}, target(t, old.Addr()), "")
 	var clients []net.Conn
 	waits := func(command string) {
@@ -539,8 +539,8 @@ func TestDemotionKeepsOffsets(t *testing.T) {
 		},
 	} {
 		quiet := []string{"repl-ping-replica-period 3600", "repl-timeout 3600"}
-		first := realRedis(t, s, harness.RedisOptions{Config: quiet})
-		second := realRedis(t, s, harness.RedisOptions{Config: quiet, ReplicaOf: first.Addr()})
+		first := realRedis(t, s, launcher.RedisOptions{Config: quiet})
+		second := realRedis(t, s, launcher.RedisOptions{Config: quiet, ReplicaOf: first.Addr()})
 		old, next := mustDial(t, &Dialer{}, target(t, first.Addr()), ""),
 			mustDial(t, &Dialer{}, target(t, second.Addr()), "")
 		poll.True(t, "the replica has a link", func() bool { return infoOf(t, next).MasterLinkUp })

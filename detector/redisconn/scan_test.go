@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
@@ -65,7 +65,7 @@ func TestScanDiscardsHugeKeyNames(t *testing.T) {
 // commands.
 func TestScanSkipsExpiredKeys(t *testing.T) {
 	t.Parallel()
-	server := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{
+	server := realRedis(t, newStage(t), launcher.RedisOptions{Config: []string{
 		"user ours on >pw " + recommendedFor60(t), "user limited on >pw +info +client",
 	}})
 	admin := mustDial(t, &Dialer{}, target(t, server.Addr()), "")

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -50,8 +50,8 @@ func resyncCounts(t *testing.T, c *Conn) (full, partial string) {
 func TestRealReadWritesReturnsDivergedWritesWithoutResync(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	old := realRedis(t, s, harness.RedisOptions{})
-	next := realRedis(t, s, harness.RedisOptions{ReplicaOf: old.Addr()})
+	old := realRedis(t, s, launcher.RedisOptions{})
+	next := realRedis(t, s, launcher.RedisOptions{ReplicaOf: old.Addr()})
 	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"),
 		mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
 	poll.True(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() })
@@ -147,8 +147,8 @@ func TestRealReadWritesReturnsDivergedWritesWithoutResync(t *testing.T) {
 func TestRealReadWritesSeparatesExpiredAndEvictedKeys(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	old := realRedis(t, s, harness.RedisOptions{})
-	next := realRedis(t, s, harness.RedisOptions{ReplicaOf: old.Addr()})
+	old := realRedis(t, s, launcher.RedisOptions{})
+	next := realRedis(t, s, launcher.RedisOptions{ReplicaOf: old.Addr()})
 	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"),
 		mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
 	write(t, app, "set session 1", "set evicted 1")
@@ -180,8 +180,8 @@ func TestRealReadWritesSeparatesExpiredAndEvictedKeys(t *testing.T) {
 func TestRealStreamReaderIsNotListedAsAReplica(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	master := realRedis(t, s, harness.RedisOptions{})
-	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr()})
+	master := realRedis(t, s, launcher.RedisOptions{})
+	replica := realRedis(t, s, launcher.RedisOptions{ReplicaOf: master.Addr()})
 	c := mustDial(t, &Dialer{}, target(t, master.Addr()), "")
 	poll.True(t, "the replica", func() bool { return len(infoOf(t, c).Replicas) == 1 })
 	reader, at := mustDial(t, &Dialer{}, target(t, master.Addr()), ""), infoOf(t, c)
@@ -267,7 +267,7 @@ func TestReadWritesKeepsCompleteCommandsAtTheSizeLimit(t *testing.T) {
 // The permission for PSYNC is checked without a full resync.
 func TestRealMayReadWritesChecksPermissionsWithoutResync(t *testing.T) {
 	t.Parallel()
-	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
 	c := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
 	// Redis 6.0 allows all channels and has no channel rules.
 	if _, err := c.Do(bounded(t), "ACL", "SETUSER", "may", "on", ">p", "&*", "+subscribe", "+psync"); err != nil {

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -126,7 +126,7 @@ func TestRefusedTLSHandshakeCountsAsAnAuthFailure(t *testing.T) {
 // A real Redis on a plaintext port ignores the ClientHello. It counts as alive, but a stopped
 // process does not.
 func TestTLSDialOfAPlaintextPortCountsAsAnAuthFailure(t *testing.T) {
-	r := realRedis(t, newStage(t), harness.RedisOptions{})
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
 	d := &Dialer{TLSDefault: true}
 	dial := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

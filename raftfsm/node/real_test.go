@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	fixture "github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	fixture "github.com/raftsentinel/raftsentinel/internal/launcher"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/tier"

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -142,11 +142,11 @@ func newRoutes(ctx context.Context, s *lab.Lab, binary string) (*routes, error) 
 		return nil, err
 	}
 	for _, o := range []struct {
-		harness.ProgramOptions
+		launcher.ProgramOptions
 		pid *int
 	}{
-		{harness.ProgramOptions{Name: "haproxy", Path: program, Args: []string{"-db", "-f", file}}, &w.haproxyPID},
-		{harness.ProgramOptions{
+		{launcher.ProgramOptions{Name: "haproxy", Path: program, Args: []string{"-db", "-f", file}}, &w.haproxyPID},
+		{launcher.ProgramOptions{
 			Name: "alone", Path: binary,
 			Args: append([]string{"proxy", "--proxy", lab.MasterName, strconv.Itoa(ports[2]), "--endpoints"},
 				d.GRPCAddrs()...),

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -84,7 +84,7 @@ func crashWithLeader(ctx context.Context, l *lab.Site) (time.Duration, error) {
 		return 0, err
 	}
 	return measureFailover(ctx, l.Master.Addr(), addrsExcept(l, leader), func() error {
-		return harness.KillAll(l.Master.Process, l.Procs()[leader])
+		return launcher.KillAll(l.Master.Process, l.Procs()[leader])
 	})
 }
 

@@ -4,14 +4,14 @@ import (
 	"context"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // TestDashboardListsInstancesByHost checks the page of instances while a host dies and returns.
 func TestDashboardListsInstancesByHost(t *testing.T) {
 	t.Parallel()
 	_, site, nodes := newGroup(t)
-	far, err := site.Group.Add(harness.RedisOptions{
+	far, err := site.Group.Add(launcher.RedisOptions{
 		Host: "127.0.0.2", ReplicaOf: site.Master.At, Config: []string{"maxmemory 64mb", "replica-priority 0"},
 	})
 	if err == nil {

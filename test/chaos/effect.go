@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
 )
@@ -22,14 +22,14 @@ var (
 // kill kills the processes simultaneously. It returns an error unless all of them were running and
 // have now exited.
 func kill(victims ...*member) error {
-	var procs []*harness.Process
+	var procs []*launcher.Process
 	for _, m := range victims {
 		if !m.Running() {
 			return fmt.Errorf("%w: %s was not running", errNoEffect, m.Name())
 		}
 		procs = append(procs, m.Process)
 	}
-	return harness.KillAll(procs...)
+	return launcher.KillAll(procs...)
 }
 
 // stop sends SIGSTOP and waits until the kernel reports the processes as stopped.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -61,7 +61,7 @@ func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group,
 		}
 		name := fmt.Sprint(g.Name, "-", s.port)
 		data := filepath.Join(w.lab.Dir(), name, "data")
-		o := harness.RedisOptions{
+		o := launcher.RedisOptions{
 			Name: name, Binary: p.program.path, Host: s.host, Port: s.port,
 			Config: []string{fmt.Sprintf("dir %q", data), "save 86400 1"},
 		}

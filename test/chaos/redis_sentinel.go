@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -29,7 +29,7 @@ func newRedisSentinel(ctx context.Context, w *world, server program) (*redisSent
 		name := fmt.Sprint("n", i+1)
 		data := filepath.Join(w.lab.Dir(), name, "data")
 		conf := filepath.Join(data, "sentinel.conf")
-		p, err := w.lab.Program(harness.ProgramOptions{
+		p, err := w.lab.Program(launcher.ProgramOptions{
 			Name: name, Path: server.path, Args: []string{conf, "--sentinel"},
 		})
 		if err != nil {

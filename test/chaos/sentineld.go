@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -33,7 +33,7 @@ func newSentineld(ctx context.Context, w *world, binary, ctl string) (*sentineld
 	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 8)), 0o600); err != nil {
 		return nil, err
 	}
-	o := harness.ClusterOptions{Binary: binary, Config: []string{"protected-mode no", "cluster-secret-file " + secret}}
+	o := launcher.ClusterOptions{Binary: binary, Config: []string{"protected-mode no", "cluster-secret-file " + secret}}
 	for _, g := range w.groups {
 		o.Config = append(o.Config, fmt.Sprint("proxy ", g.Name, " ", g.proxyPort))
 		// Synchronous mode promises nothing to clients that connect to the master directly.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -51,7 +51,7 @@ type world struct {
 
 // member is a process with its own host and disk.
 type member struct {
-	*harness.Process
+	*launcher.Process
 	site string
 	host string
 	addr string
@@ -176,7 +176,7 @@ func (w *world) newHost(site string) (string, error) {
 }
 
 // attach binds a process to the member and mounts the member's disk at dir.
-func (m *member) attach(ctx context.Context, p *harness.Process, addr, dir string) (err error) {
+func (m *member) attach(ctx context.Context, p *launcher.Process, addr, dir string) (err error) {
 	m.Process, m.addr = p, addr
 	m.disk, err = newDisk(ctx, dir)
 	return err

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -20,7 +20,7 @@ import (
 func TestSentinelCommandsWorkWithRedisCLI(t *testing.T) {
 	t.Parallel()
 	s, l := newGroup(t)
-	other, err := s.Redis(harness.RedisOptions{})
+	other, err := s.Redis(launcher.RedisOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ var commandCases = []commandCase{
 }
 
 // checkSubcommands runs [commandCases] and checks the replies.
-func checkSubcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
+func checkSubcommands(t *testing.T, l *lab.Site, other *launcher.Redis) {
 	t.Helper()
 	ports := strings.NewReplacer("PORT", portOf(l.Master.Addr()), "OTHER", portOf(other.Addr()),
 		"SECOND", portOf(l.Addrs()[1]), "THIRD", portOf(l.Addrs()[2]))
@@ -275,7 +275,7 @@ func checkRESP3Maps(t *testing.T, l *lab.Site) {
 
 // checkSubscriber checks that a subscriber receives the events when a master is added, changed and
 // removed.
-func checkSubscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis) {
+func checkSubscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *launcher.Redis) {
 	t.Helper()
 	node, port := l.Addrs()[0], portOf(other.Addr())
 	p := start(t, s, "redis-cli", "-p", portOf(node), "PSUBSCRIBE", "*")

@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
@@ -97,7 +97,7 @@ func startScript(t *testing.T, s *lab.Lab, name, program, file string, sentinels
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := launch(t, s, harness.ProgramOptions{
+	p := launch(t, s, launcher.ProgramOptions{
 		Name: name, Path: filepath.Join(clientsDir, program),
 		Args: append([]string{filepath.Join(here, file), lab.MasterName, name}, sentinels...),
 		Env:  append(env, "NODE_PATH="+filepath.Join(clientsDir, "node_modules")),
@@ -108,7 +108,7 @@ func startScript(t *testing.T, s *lab.Lab, name, program, file string, sentinels
 
 // outputReader reads the output of a running client process incrementally.
 type outputReader struct {
-	process *harness.Process
+	process *launcher.Process
 	offset  int64
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	sdk "github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -49,7 +49,7 @@ func appUser(t *testing.T) string {
 
 func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 	t.Helper()
-	c, err := s.NewCluster(3, harness.ClusterOptions{Binary: sentineld(t), Config: []string{
+	c, err := s.NewCluster(3, launcher.ClusterOptions{Binary: sentineld(t), Config: []string{
 		"requirepass door", appUser(t), "tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"),
 		"tls-ca-cert-file " + p.file("ca.crt"),
 	}})

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	sdk "github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/docs"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -199,7 +199,7 @@ func newGuideHosts(t *testing.T, announce string) *guideHosts {
 	must(t, os.WriteFile(secret, []byte(strings.Repeat("secret", 8)), 0o600))
 	cluster := &lab.Cluster{}
 	for _, host := range h.hosts {
-		n, err := h.lab.NewNode(harness.NodeOptions{
+		n, err := h.lab.NewNode(launcher.NodeOptions{
 			Name: "node-" + host, Binary: os.Getenv(enclosedEnv), Host: host, Port: 26379, Peers: peers,
 			Config: []string{
 				"requirepass " + sentinelPassword, "cluster-secret-file " + secret, "proxy " + lab.MasterName + " 6400",
@@ -221,7 +221,7 @@ func newGuideHosts(t *testing.T, announce string) *guideHosts {
 	h.group = h.lab.NewGroup(lab.MasterName)
 	h.group.Password = redisPassword
 	for i, host := range h.hosts {
-		o := harness.RedisOptions{
+		o := launcher.RedisOptions{
 			Name: "redis-" + host, Host: host, Port: 6379,
 			Config: []string{"requirepass " + redisPassword, "masterauth " + redisPassword},
 		}
@@ -261,7 +261,7 @@ func (h *guideHosts) start(t *testing.T, libraries []guideLibrary, mode string) 
 	t.Helper()
 	for _, l := range libraries {
 		name := l.name + "-" + mode
-		p, err := h.lab.Program(harness.ProgramOptions{
+		p, err := h.lab.Program(launcher.ProgramOptions{
 			Name: name, Path: l.command[0], Args: slices.Concat(l.command[1:], []string{name, mode}),
 		})
 		must(t, err)

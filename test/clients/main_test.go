@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
@@ -107,13 +107,13 @@ func setOptions(t *testing.T, node *lab.Node, o *sentinelv1.MasterOptions) strin
 }
 
 // start launches a program from [clientsDir].
-func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Process {
+func start(t *testing.T, s *lab.Lab, name string, args ...string) *launcher.Process {
 	t.Helper()
-	return launch(t, s, harness.ProgramOptions{Name: name, Path: filepath.Join(clientsDir, name), Args: args})
+	return launch(t, s, launcher.ProgramOptions{Name: name, Path: filepath.Join(clientsDir, name), Args: args})
 }
 
 // launch starts any program, and does not wait for it.
-func launch(t *testing.T, s *lab.Lab, o harness.ProgramOptions) *harness.Process {
+func launch(t *testing.T, s *lab.Lab, o launcher.ProgramOptions) *launcher.Process {
 	t.Helper()
 	p, err := s.Program(o)
 	if err == nil {
@@ -126,7 +126,7 @@ func launch(t *testing.T, s *lab.Lab, o harness.ProgramOptions) *harness.Process
 }
 
 // checkRunning returns an error with the end of the log if the process has exited.
-func checkRunning(p *harness.Process) error {
+func checkRunning(p *launcher.Process) error {
 	if p.Running() {
 		return nil
 	}

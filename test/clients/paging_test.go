@@ -18,7 +18,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -81,7 +81,7 @@ func TestPrometheusPagesOnlyIfClientsFail(t *testing.T) {
 	s := newLab(t)
 	var stages []*stage
 	for _, x := range situations {
-		cluster, err := s.NewCluster(x.nodes, harness.ClusterOptions{Prefix: x.job, Binary: sentineld(t)})
+		cluster, err := s.NewCluster(x.nodes, launcher.ClusterOptions{Prefix: x.job, Binary: sentineld(t)})
 		if err != nil {
 			t.Fatal(err)
 		}

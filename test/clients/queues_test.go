@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
@@ -168,7 +168,7 @@ func (q *queueSite) startRole(t *testing.T, w workload, role string) *client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := launch(t, q.lab, harness.ProgramOptions{
+	p := launch(t, q.lab, launcher.ProgramOptions{
 		Name: w.name + "-" + role, Path: filepath.Join(clientsDir, w.program), Args: []string{script, role},
 		Env: []string{
 			"SENTINELS=" + strings.Join(q.Addrs(), " "), "QUEUE=" + w.name,
@@ -220,7 +220,7 @@ func (q *queueSite) roll(t *testing.T, sentinelctl string) error {
 	for _, server := range q.Group.Servers {
 		oldPIDs = append(oldPIDs, server.PID())
 	}
-	p := launch(t, q.lab, harness.ProgramOptions{
+	p := launch(t, q.lab, launcher.ProgramOptions{
 		Name: "roll", Path: sentinelctl, Env: []string{"CLI=" + filepath.Join(clientsDir, "redis-cli")},
 		Args: []string{
 			"--endpoints", q.nodes[0].GRPCAddr(),

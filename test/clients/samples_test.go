@@ -18,8 +18,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/youmark/pkcs8"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -140,18 +140,18 @@ func TestNodeAcceptsTypicalSentinelConfigFiles(t *testing.T) {
 
 // startSample starts a node, or redis-sentinel, with a configuration file. Flags add the missing
 // settings, and override those that would reach outside the test.
-func startSample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
+func startSample(t *testing.T, s *lab.Lab, name, conf string) *launcher.Process {
 	t.Helper()
 	path, args := sentineld(t),
 		[]string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
 	if *useRedisSentinel {
-		redisServer, err := harness.FindRedis(t.TempDir())
+		redisServer, err := launcher.FindRedis(t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
 		path, args = redisServer, []string{conf, "--sentinel", "--daemonize", "no"}
 	}
-	p, err := s.Program(harness.ProgramOptions{
+	p, err := s.Program(launcher.ProgramOptions{
 		Name: strings.TrimSuffix(name, ".conf"), Path: path,
 		Args: append(args, "--bind", "127.0.0.1", "--dir", t.TempDir()),
 	})
@@ -243,7 +243,7 @@ type server struct{ plain, tls string }
 func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 	t.Helper()
 	port := freePort(t, s)
-	r, err := s.Redis(harness.RedisOptions{Config: append(config, "tls-port "+port, "tls-cert-file "+p.file("node.crt"),
+	r, err := s.Redis(launcher.RedisOptions{Config: append(config, "tls-port "+port, "tls-cert-file "+p.file("node.crt"),
 		"tls-key-file "+p.file("node.key"), "tls-ca-cert-file "+p.file("ca.crt"))})
 	if err == nil {
 		err = r.Start(t.Context())
@@ -256,7 +256,7 @@ func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 
 // checkLookup checks that go-redis and redis-cli get the master's local port from a node. If the
 // default user has a password, it also checks that a client without it is rejected.
-func (p pki) checkLookup(t *testing.T, node *harness.Process, at string, c caller, port string) {
+func (p pki) checkLookup(t *testing.T, node *launcher.Process, at string, c caller, port string) {
 	t.Helper()
 	goRedis := func(user, password string) ([]string, error) {
 		client := redis.NewSentinelClient(&redis.Options{

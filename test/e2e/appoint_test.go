@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -52,7 +52,7 @@ func (s *group) waitExplains(what string) {
 // unusedAddr returns the address of a server that is never started.
 func (s *group) unusedAddr() string {
 	s.t.Helper()
-	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-gone"})
+	r, err := s.stage.Redis(launcher.RedisOptions{Name: s.Name + "-gone"})
 	s.must(err)
 	return r.Addr()
 }
@@ -80,7 +80,7 @@ func (s *group) monitorWithReplicas() {
 func freshInstallOfReplicas(s *group) {
 	gone := s.unusedAddr()
 	for n := range 3 {
-		s.add(harness.RedisOptions{Name: fmt.Sprint("fresh-", n), ReplicaOf: gone})
+		s.add(launcher.RedisOptions{Name: fmt.Sprint("fresh-", n), ReplicaOf: gone})
 	}
 	s.monitorWithReplicas()
 	s.waitSettled(s.Servers[0])
@@ -123,8 +123,8 @@ func masterRestartsAsReplica(s *group) {
 // The empty instance must be appointed only after both have responded.
 func oneInstanceStartsLate(s *group) {
 	gone := s.unusedAddr()
-	first := s.add(harness.RedisOptions{Name: "missing-0", ReplicaOf: gone})
-	late := s.add(harness.RedisOptions{Name: "missing-1", ReplicaOf: gone})
+	first := s.add(launcher.RedisOptions{Name: "missing-0", ReplicaOf: gone})
+	late := s.add(launcher.RedisOptions{Name: "missing-1", ReplicaOf: gone})
 	s.must(late.Kill())
 	s.monitorWithReplicas()
 	s.waitExplains("REPLICAOF NO ONE and CONFIG REWRITE on " + first.At)
@@ -146,7 +146,7 @@ func keylessGroupCrashes(s *group) {
 	s.must(master.Client.Del(s.t.Context(), "key").Err())
 	s.waitDataKnown(master)
 	began := time.Now()
-	s.must(harness.KillAll(master.Process, replica.Process))
+	s.must(launcher.KillAll(master.Process, replica.Process))
 	s.restartEmpty(replica)
 	s.waitNewMaster(master)
 	if took := time.Since(began); took < timeout {
@@ -160,7 +160,7 @@ func masterReplicatesForeignData(s *group) {
 	const patience = 5 * time.Second // Longer than the full resyncs take.
 	s.Servers = s.newGroup(s.Name, groupOptions{downAfter: patience}).Servers
 	master, other := s.Servers[0], s.emptyGroup("other")
-	x := other.add(harness.RedisOptions{Name: "other"})
+	x := other.add(launcher.RedisOptions{Name: "other"})
 	s.must(x.Client.Set(s.t.Context(), "foreign", 1, 0).Err())
 	s.must(master.ReplicaOf(s.t.Context(), x))
 	s.eventually("all have the foreign data", waitLimit, func(ctx context.Context) error {
@@ -183,7 +183,7 @@ func masterReplicatesForeignData(s *group) {
 func masterDiesAfterFirstStart(s *group) {
 	follows := ""
 	for n := range 2 {
-		v, err := s.Add(harness.RedisOptions{Name: fmt.Sprint("unseen-", n), ReplicaOf: follows})
+		v, err := s.Add(launcher.RedisOptions{Name: fmt.Sprint("unseen-", n), ReplicaOf: follows})
 		s.must(err)
 		follows = v.At
 	}
@@ -208,7 +208,7 @@ func masterDiesAfterFirstStart(s *group) {
 func formerMasterReturnsWithData(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
 	master, replica := s.Servers[0], s.Servers[1]
-	x := s.emptyGroup("dump").add(harness.RedisOptions{Name: "dump"})
+	x := s.emptyGroup("dump").add(launcher.RedisOptions{Name: "dump"})
 	s.must(x.Client.Set(s.t.Context(), "old", 1, 0).Err())
 	s.save(x)
 	dump, err := os.ReadFile(filepath.Join(x.Dir(), "dump.rdb"))
@@ -236,7 +236,7 @@ func formerMasterReturnsWithData(s *group) {
 // including the announced address. The leader must report the conflict.
 func replicaAnnouncesOtherAddress(s *group) {
 	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
-	s.emptyGroup("twin").add(harness.RedisOptions{
+	s.emptyGroup("twin").add(launcher.RedisOptions{
 		Name: "twin", ReplicaOf: s.Servers[0].At,
 		Config: []string{fmt.Sprint("replica-announce-port ", s.Servers[1].Port())},
 	})

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -94,7 +94,7 @@ func TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk(t *testing.T) {
 			s.must(replica.Client.ConfigRewrite(s.t.Context()).Err())
 			s.save(replica)
 			s.writeForDisconnectDuration(master)
-			s.must(harness.KillAll(master.Process, replica.Process))
+			s.must(launcher.KillAll(master.Process, replica.Process))
 			s.must(replica.Restart(s.t.Context()))
 			s.sleep(6 * time.Second)
 			s.restartAwaitedMaster(master)
@@ -102,7 +102,7 @@ func TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk(t *testing.T) {
 		{"in-sync replica dies too and restarts", 2, withPersistence, func(s *group, master, replica *server) {
 			complete := s.Servers[2]
 			s.makeReplicaLag(master, replica)
-			s.must(harness.KillAll(master.Process, complete.Process))
+			s.must(launcher.KillAll(master.Process, complete.Process))
 			s.waitMasterAwaited()
 			s.must(complete.Restart(s.t.Context()))
 			s.waitReplacedBy(complete)

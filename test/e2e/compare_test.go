@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -27,7 +27,7 @@ func TestDiffCommandsRemoveConfigurationDrift(t *testing.T) {
 	list, err := master.Client.Do(ctx, "ACL", "LIST").StringSlice()
 	l.must(err)
 	l.must(os.WriteFile(users, []byte(list[0]+"\n"), 0o600))
-	other := s.add(harness.RedisOptions{
+	other := s.add(launcher.RedisOptions{
 		Name: "alike-2", ReplicaOf: master.At,
 		Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password},
 	})

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -165,7 +165,7 @@ func TestLeaderAndMasterCrashCausesExactlyOneFailover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("both", groupOptions{})
 	leader, master := l.leader(), s.Servers[0]
-	l.must(harness.KillAll(leader.Process, master.Process))
+	l.must(launcher.KillAll(leader.Process, master.Process))
 	to := s.waitNewMaster(master)
 	l.must(leader.Restart(t.Context()))
 	l.must(master.Restart(t.Context()))

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -81,7 +81,7 @@ func TestNewSafeGroupWithEveryServerGivenByName(t *testing.T) {
 	s := newLab(t).emptyGroup("m")
 	var replicas []string
 	for n := range 2 {
-		v := s.add(harness.RedisOptions{Name: fmt.Sprint("m-", n), ReplicaOf: raftfsm.QuarantineAddr.String()})
+		v := s.add(launcher.RedisOptions{Name: fmt.Sprint("m-", n), ReplicaOf: raftfsm.QuarantineAddr.String()})
 		replicas = append(replicas, "--replica", byName(v))
 	}
 	master := s.Servers[0]

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -186,9 +186,9 @@ func (s *group) remove() {
 		_, err := s.Nodes[0].Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: s.Name, AllowMissing: true})
 		return err
 	})
-	var all []*harness.Process
+	var all []*launcher.Process
 	for _, v := range s.Servers {
 		all = append(all, v.Process)
 	}
-	s.must(harness.KillAll(all...))
+	s.must(launcher.KillAll(all...))
 }

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
@@ -132,7 +132,7 @@ func TestFenceLimitsSplitBrainInAPartition(t *testing.T) {
 					master, beside := s.Servers[0], hosts[0]
 					if replicas == 2 { // One replica on each side of the partition.
 						beside = hosts[2]
-						s.add(harness.RedisOptions{Name: s.Name + "-beside", Host: beside, ReplicaOf: master.At})
+						s.add(launcher.RedisOptions{Name: s.Name + "-beside", Host: beside, ReplicaOf: master.At})
 						s.waitSettled(master)
 					}
 					if fence {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // waitOutput waits until the text that ask returns contains want.
@@ -28,7 +28,7 @@ func (l *testLab) waitOutput(who, want string, ask func(context.Context) string)
 // startAndWaitLog starts sentineld and waits until its log contains want.
 func (l *testLab) startAndWaitLog(name, want string, args ...string) {
 	l.t.Helper()
-	p, err := l.stage.Program(harness.ProgramOptions{Name: name, Path: paths.node, Args: args})
+	p, err := l.stage.Program(launcher.ProgramOptions{Name: name, Path: paths.node, Args: args})
 	l.must(err)
 	l.must(p.Launch())
 	l.waitOutput(name, want, func(context.Context) string { return p.Log(64 << 10) })

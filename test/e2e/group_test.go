@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -64,7 +64,7 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 	}
 	s := l.emptyGroup(name)
 	s.Password = o.password
-	master := s.add(harness.RedisOptions{Name: name + "-0", Host: o.masterHost, Config: o.config})
+	master := s.add(launcher.RedisOptions{Name: name + "-0", Host: o.masterHost, Config: o.config})
 	if o.proxied != nil {
 		master.At = o.proxied(master.Addr())
 		// As a replica, the server must announce the same address. A second address would replace
@@ -75,7 +75,7 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 		l.must(master.Client.ConfigSet(l.t.Context(), "replica-announce-port", port).Err())
 	}
 	for i := range o.replicas {
-		s.add(harness.RedisOptions{
+		s.add(launcher.RedisOptions{
 			Name: fmt.Sprintf("%s-%d", name, i+1), Host: o.replicaHost, ReplicaOf: master.At, Config: o.config,
 		})
 	}
@@ -96,7 +96,7 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 	return s
 }
 
-func (s *group) add(o harness.RedisOptions) *server {
+func (s *group) add(o launcher.RedisOptions) *server {
 	s.t.Helper()
 	v, err := s.Add(o)
 	s.must(err)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/network"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -79,7 +79,7 @@ func TestNodeBoundToAllInterfacesAnnouncesReachableAddress(t *testing.T) {
 	net, err := network.New()
 	l.must(err)
 	l.must(net.Join(host, 1))
-	n, err := l.stage.NewNode(harness.NodeOptions{
+	n, err := l.stage.NewNode(launcher.NodeOptions{
 		Binary: paths.node, Host: host, Config: []string{"bind *", "protected-mode no"},
 	})
 	l.must(err)

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -109,7 +109,7 @@ func TestPodRestoreNamesTheCause(t *testing.T) {
 	l.must(server.Client.Save(t.Context()).Err())
 	rdb, err := os.ReadFile(filepath.Join(server.Dir(), "dump.rdb"))
 	l.must(err)
-	program, err := harness.FindRedis(t.TempDir())
+	program, err := launcher.FindRedis(t.TempDir())
 	l.must(err)
 	var compressed bytes.Buffer
 	compressor := gzip.NewWriter(&compressed)

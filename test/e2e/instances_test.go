@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // TestInstancesShowsCurrentReadings lists a master with too many keys for the routine probes to read its memory,
@@ -50,6 +50,6 @@ func TestInstancesShowsCurrentReadings(t *testing.T) {
 	shows(rows, "--host", "127.0.0.2")
 	s.start("instances", "--host", "127.0.0.3").expectExit(exit.Refused, `no monitored master has an instance on`)
 
-	s.must(harness.KillAll(l.Nodes[1].Process, l.Nodes[2].Process))
+	s.must(launcher.KillAll(l.Nodes[1].Process, l.Nodes[2].Process))
 	shows(rows, "--host", "127.0.0.2")
 }

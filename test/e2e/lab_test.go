@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -59,7 +59,7 @@ func newLabOn(t *testing.T, hosts []string, config ...string) *testLab {
 	l := newEmptyLab(t)
 	var err error
 	l.Cluster, err = l.stage.NewCluster(3,
-		harness.ClusterOptions{Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts})
+		launcher.ClusterOptions{Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts})
 	l.must(err)
 	l.must(l.Start(t.Context()))
 	l.waitFormed()

@@ -16,7 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -288,7 +288,7 @@ func (s *group) keys(v *server) map[string]bool {
 // keys.
 func (s *group) keysAfterPipe(file string) map[string]bool {
 	s.t.Helper()
-	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-played"})
+	r, err := s.stage.Redis(launcher.RedisOptions{Name: s.Name + "-played"})
 	s.must(err)
 	s.must(r.Start(s.t.Context()))
 	in, err := os.Open(file)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -99,7 +99,7 @@ func TestHostDrainMovesMastersDespiteLeaderCrash(t *testing.T) {
 	for i, hosts := range [][]string{{far, near, near}, {far, near, far, near}, {near, far, near}, {near, far}} {
 		s := l.emptyGroup(fmt.Sprintf("drain%d", i))
 		for k, host := range hosts {
-			o := harness.RedisOptions{Name: fmt.Sprintf("%s-%d", s.Name, k), Host: host}
+			o := launcher.RedisOptions{Name: fmt.Sprintf("%s-%d", s.Name, k), Host: host}
 			if k > 0 {
 				o.ReplicaOf = s.Servers[0].At
 			}

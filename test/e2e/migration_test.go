@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -18,7 +18,7 @@ import (
 type migration struct {
 	*testLab
 	groups    []*group
-	sentinels []*harness.Sentinel
+	sentinels []*launcher.Sentinel
 	writers   []*migratingApp
 }
 
@@ -40,7 +40,7 @@ func newMigration(t *testing.T) *migration {
 	}
 	var at []string
 	for i := range 3 {
-		v, err := m.stage.Sentinel(harness.SentinelOptions{Name: fmt.Sprintf("sentinel-%d", i+1), Config: lines})
+		v, err := m.stage.Sentinel(launcher.SentinelOptions{Name: fmt.Sprintf("sentinel-%d", i+1), Config: lines})
 		m.must(err)
 		m.must(v.Start(t.Context()))
 		m.sentinels, at = append(m.sentinels, v), append(at, v.Addr())
@@ -150,7 +150,7 @@ func TestLiveMigrationFromSentinelLosesNoWrite(t *testing.T) {
 	if n, f := countEvents(guarded.events("guarded"), "+switch-master"), guarded.failovers(); n > 0 || len(f) > 0 {
 		t.Errorf("the cluster acted on a paused master: %d switches, %v", n, f)
 	}
-	m.must(lab.Each(m.sentinels, (*harness.Sentinel).Stop))
+	m.must(lab.Each(m.sentinels, (*launcher.Sentinel).Stop))
 
 	// During the handover nothing fails over, but the nodes still vote.
 	m.must(gap.Servers[0].Kill())

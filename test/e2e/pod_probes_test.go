@@ -13,14 +13,14 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // redisPod is a Redis that is started like a pod of the chart, but without Kubernetes or nodes.
 type redisPod struct {
 	*testLab
-	process            *harness.Process
+	process            *launcher.Process
 	env                []string
 	port, data, secret string
 }
@@ -32,7 +32,7 @@ func newRedisPod(t *testing.T, config ...string) *redisPod {
 	p.testLab = newEmptyLab(t)
 	port, err := p.stage.Port()
 	p.must(err)
-	server, err := harness.FindRedis(run)
+	server, err := launcher.FindRedis(run)
 	p.must(err)
 	p.port = fmt.Sprint(port)
 	p.env = []string{
@@ -43,7 +43,7 @@ func newRedisPod(t *testing.T, config ...string) *redisPod {
 			"\nappendfsync always\ndir " + p.data + "\n" + strings.Join(config, "\n"),
 	}
 	p.setSecret("one", "")
-	p.process, err = p.stage.Program(harness.ProgramOptions{
+	p.process, err = p.stage.Program(launcher.ProgramOptions{
 		Name: "pod", Path: "/usr/bin/env",
 		Args: slices.Concat(p.env, []string{paths.ctl, "pod", "start", filepath.Join(run, "redis.conf")}),
 	})
@@ -162,7 +162,7 @@ func TestPodRestoresAnRDBFile(t *testing.T) {
 func TestPodStopsAfterSecretIsOverwritten(t *testing.T) {
 	tier.Extended(t)
 	p := newRedisPod(t)
-	nodes, err := p.stage.NewCluster(1, harness.ClusterOptions{
+	nodes, err := p.stage.NewCluster(1, launcher.ClusterOptions{
 		Binary: paths.node, Config: []string{"requirepass one", "sentinel monitor m 127.0.0.2 " + p.port + " 1"},
 	})
 	p.must(err)

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -17,7 +17,7 @@ func TestPodStopAndReadyHooks(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("pods")
-	first := s.add(harness.RedisOptions{Name: "pod-0", Host: "127.0.0.2"})
+	first := s.add(launcher.RedisOptions{Name: "pod-0", Host: "127.0.0.2"})
 	s.monitor(l.Nodes[0], groupOptions{})
 	tools := t.TempDir()
 	l.ctl(l.Nodes[0], 0, "pod", "init", tools)
@@ -34,7 +34,7 @@ func TestPodStopAndReadyHooks(t *testing.T) {
 	}
 	l.eventually("a master without a replica gives up", waitLimit, step("stop", first, 4))
 
-	second := s.add(harness.RedisOptions{Name: "pod-1", ReplicaOf: "127.0.0.1:1"})
+	second := s.add(launcher.RedisOptions{Name: "pod-1", ReplicaOf: "127.0.0.1:1"})
 	l.eventually("a new pod is not ready", waitLimit, step("ready", second, 5))
 	l.eventually("the new pod gets in sync", waitLimit, step("ready", second, 0))
 	s.waitSettled(first)

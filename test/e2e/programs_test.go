@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 func isTimeout(err error) bool {
@@ -29,8 +29,8 @@ func containsAny(s string, words ...string) bool {
 	return false
 }
 
-func redisOptions(name, replicaOf string, config ...string) harness.RedisOptions {
-	return harness.RedisOptions{Name: name, ReplicaOf: replicaOf, Config: config}
+func redisOptions(name, replicaOf string, config ...string) launcher.RedisOptions {
+	return launcher.RedisOptions{Name: name, ReplicaOf: replicaOf, Config: config}
 }
 
 // hasDebugDirective reports whether the server has a directive that allows DEBUG; before Redis 7 it

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -21,7 +21,7 @@ import (
 // If port is 0, a free port is used.
 func (s *group) attachThrough(p *proxyClient, host string, port int) *server {
 	s.t.Helper()
-	v := s.add(harness.RedisOptions{Name: host, Host: host, Port: port, Config: []string{`replica-announce-ip ""`}})
+	v := s.add(launcher.RedisOptions{Name: host, Host: host, Port: port, Config: []string{`replica-announce-ip ""`}})
 	// Redis 6 does not have the setting, and connects from its bind address.
 	if err := v.Client.ConfigSet(s.t.Context(), "bind-source-addr", host).Err(); err != nil &&
 		!strings.Contains(err.Error(), "Unsupported CONFIG parameter") {
@@ -91,7 +91,7 @@ func TestReplicaOfProxyIsRepointedInSyncMode(t *testing.T) {
 	}
 
 	// The proxy holds the handshake of the last member, which must not take down-after to resolve.
-	l.must(harness.KillAll(added.Process, members[1].Process))
+	l.must(launcher.KillAll(added.Process, members[1].Process))
 	s.waitMembers(members[0])
 	s.pointTo(members[0], p)
 	l.eventually("the last member is repointed", waitLimit, func(ctx context.Context) error {
@@ -109,7 +109,7 @@ func TestReplicaOfTLSPassThroughProxyIsDiagnosed(t *testing.T) {
 	master := f.startServers()[0]
 	f.adminCtl("monitor", "m", "127.0.0.1", strconv.Itoa(master.Port()), "2")
 	p := f.newProxyClient()
-	standalone, err := f.stage.Program(harness.ProgramOptions{Name: "proxy", Path: paths.node, Args: []string{
+	standalone, err := f.stage.Program(launcher.ProgramOptions{Name: "proxy", Path: paths.node, Args: []string{
 		"proxy", "--proxy", "m", p.port(), "--endpoints", f.endpoints[0], "--tls-cluster", "yes",
 		"--tls-cert-file", f.file("node.example", "node.crt"), "--tls-key-file", f.file("node.example", "node.key"),
 		"--tls-ca-cert-file", f.file("ca.crt"), "--password-file", f.passwordFile("door"),
@@ -118,7 +118,7 @@ func TestReplicaOfTLSPassThroughProxyIsDiagnosed(t *testing.T) {
 	f.must(standalone.Launch())
 	f.adminCtl("set", "m", "down-after-milliseconds=1000", "announce-proxy="+p.at)
 
-	o := harness.RedisOptions{Host: "127.0.0.4", Port: f.port(), ReplicaOf: p.at}
+	o := launcher.RedisOptions{Host: "127.0.0.4", Port: f.port(), ReplicaOf: p.at}
 	o.Config = append(f.tlsDirectives(o.Port), `replica-announce-ip ""`)
 	replica, err := f.stage.Redis(o)
 	f.must(err)

@@ -17,7 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -73,7 +73,7 @@ func TestProxiesRouteToCurrentMasterAndReplicas(t *testing.T) {
 		l.newProxyClient()
 	l.reloadWith(last, "proxy m "+master.port(), "proxy m "+readers.port()+" replicas")
 	endpoints := l.GRPCAddrs()
-	p, err := l.stage.Program(harness.ProgramOptions{
+	p, err := l.stage.Program(launcher.ProgramOptions{
 		Name: "alone", Path: paths.node,
 		Args: append([]string{
 			"proxy", "--proxy", "m", alone.port(), "--proxy", "m", aloneReaders.port(), "replicas", "--endpoints",
@@ -103,7 +103,7 @@ func TestProxiesRouteToCurrentMasterAndReplicas(t *testing.T) {
 
 	// Without a majority, the proxy routes to the last known master, and /readyz makes load
 	// balancers prefer another node.
-	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
+	l.must(launcher.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	l.eventually("the surviving node is not ready", waitLimit, func(context.Context) error {
 		if code, text := readyz(last); code != http.StatusServiceUnavailable {
 			return fmt.Errorf("/readyz is %d: %s", code, text)

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // TestStandaloneProxyReopensItsLog renames the log file and sends SIGHUP, as logrotate does. The file
@@ -22,7 +22,7 @@ func TestStandaloneProxyReopensItsLog(t *testing.T) {
 	l.must(err)
 	l.must(os.WriteFile(config, fmt.Appendf(nil, "bind 127.0.0.1\ncluster-peers 127.0.0.1:%d\nproxy m %s\nlogfile %s\n",
 		absentNode, l.newProxyClient().port(), log), 0o600))
-	process, err := l.stage.Program(harness.ProgramOptions{
+	process, err := l.stage.Program(launcher.ProgramOptions{
 		Name: "proxy", Path: paths.node, Args: []string{"proxy", config},
 	})
 	l.must(err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -45,7 +45,7 @@ func TestRecoverRebuildsClusterFromOneSurvivor(t *testing.T) {
 	s.waitSettled(second)
 	replID, err := second.Info(t.Context(), "replication", "master_replid")
 	l.must(err)
-	l.must(harness.KillAll(lost[0].Process, lost[1].Process))
+	l.must(launcher.KillAll(lost[0].Process, lost[1].Process))
 	old := filepath.Join(t.TempDir(), "old")
 	l.must(os.Rename(dataDir(lost[0]), old))
 	l.must(os.RemoveAll(dataDir(lost[1])))

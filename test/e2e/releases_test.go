@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -30,8 +30,8 @@ func serverPath(t *testing.T, name string) string {
 // newMixedGroup starts and monitors a master and a replica that run the given programs.
 func (l *testLab) newMixedGroup(name, masterPath, replicaPath string) *group {
 	s := l.emptyGroup(name)
-	master := s.add(harness.RedisOptions{Name: name + "-0", Binary: masterPath})
-	s.add(harness.RedisOptions{Name: name + "-1", Binary: replicaPath, ReplicaOf: master.At})
+	master := s.add(launcher.RedisOptions{Name: name + "-0", Binary: masterPath})
+	s.add(launcher.RedisOptions{Name: name + "-1", Binary: replicaPath, ReplicaOf: master.At})
 	s.monitor(l.Nodes[0], steady)
 	s.waitSettled(master)
 	return s

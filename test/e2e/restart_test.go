@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -92,7 +92,7 @@ func TestRolesAreRestoredIfAllInstancesRestartAsMasters(t *testing.T) {
 	l := newLab(t)
 	s := l.emptyGroup("roles")
 	for i := range 3 {
-		s.add(harness.RedisOptions{
+		s.add(launcher.RedisOptions{
 			Name: fmt.Sprint("roles-", i), Config: []string{"appendonly yes", `rename-command CONFIG ""`},
 		})
 	}

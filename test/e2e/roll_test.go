@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -143,9 +143,9 @@ func TestRollRestartsHostsUnderWrites(t *testing.T) {
 	var apps []*goredisApp
 	for i := range hosts {
 		s := l.emptyGroup(fmt.Sprint("m", i))
-		master := s.add(harness.RedisOptions{Name: s.Name + "-0", Host: hosts[i]})
+		master := s.add(launcher.RedisOptions{Name: s.Name + "-0", Host: hosts[i]})
 		for k := 1; k < 3; k++ {
-			s.add(harness.RedisOptions{Name: fmt.Sprint(s.Name, "-", k), Host: hosts[(i+k)%3], ReplicaOf: master.At})
+			s.add(launcher.RedisOptions{Name: fmt.Sprint(s.Name, "-", k), Host: hosts[(i+k)%3], ReplicaOf: master.At})
 		}
 		s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
 		groups = append(groups, s)
@@ -201,7 +201,7 @@ func TestRollRestartsHostsUnderWrites(t *testing.T) {
 	if newer == "" {
 		return
 	}
-	older, err := harness.FindRedis(t.TempDir())
+	older, err := launcher.FindRedis(t.TempDir())
 	l.must(err)
 	s := groups[0]
 	command = l.serviceManager("$HOST:$PORT", func(string) error {
@@ -285,9 +285,9 @@ func TestRollWithHostDrain(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("m")
-	master := s.add(harness.RedisOptions{Name: "m-0"})
-	s.add(harness.RedisOptions{Name: "m-1", ReplicaOf: master.At})
-	s.add(harness.RedisOptions{Name: "m-2", Host: "127.0.0.2", ReplicaOf: master.At})
+	master := s.add(launcher.RedisOptions{Name: "m-0"})
+	s.add(launcher.RedisOptions{Name: "m-1", ReplicaOf: master.At})
+	s.add(launcher.RedisOptions{Name: "m-2", Host: "127.0.0.2", ReplicaOf: master.At})
 	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
 	s.waitSettled(s.Servers[0])
 	command := l.serviceManager("$HOST", func(host string) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
@@ -393,7 +393,7 @@ func TestRotatePasswordWithUnusualServers(t *testing.T) {
 	r.start(withoutLogin()...).expectExit(exit.Failed, "rename-command")
 	r.start("set", s.Name, "rename-command", "CONFIG", "SETTINGS").expectExit(exit.OK)
 
-	server, err := harness.FindRedis(t.TempDir())
+	server, err := launcher.FindRedis(t.TempDir())
 	l.must(err)
 	l.must(replica.Stop())
 	args := fmt.Sprintf("--bind 127.0.0.1 --port %d --replicaof 127.0.0.1 %d --%s",

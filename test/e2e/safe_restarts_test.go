@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
@@ -19,7 +19,7 @@ func (l *testLab) startSafeGroup(name string) *group {
 	l.t.Helper()
 	s := l.emptyGroup(name)
 	for n := range 3 {
-		v, err := s.Add(harness.RedisOptions{Name: fmt.Sprint(name, "-", n)})
+		v, err := s.Add(launcher.RedisOptions{Name: fmt.Sprint(name, "-", n)})
 		l.must(err)
 		l.must(os.WriteFile(includedFile(v), []byte("replicaof 127.0.0.1 1\n"), 0o600))
 		s.editRedisConf(v, func(text string) string { return includeLine(v) + text })

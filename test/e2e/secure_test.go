@@ -17,7 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -29,7 +29,7 @@ type secureLab struct {
 	sentinels []string
 	endpoints []string
 	secret    string
-	nodes     [3]*harness.Process
+	nodes     [3]*launcher.Process
 	configure func(i int, cluster string) // writes the configuration of a node
 	plain     bool                        // if true, sentinelctl connects without TLS
 }
@@ -111,7 +111,7 @@ func newSecureLab(t *testing.T, cluster string) *secureLab {
 	for i := range f.nodes {
 		f.configure(i, cluster)
 		var err error
-		f.nodes[i], err = f.stage.Program(harness.ProgramOptions{
+		f.nodes[i], err = f.stage.Program(launcher.ProgramOptions{
 			Name: fmt.Sprint("n", i+1), Path: paths.node, Args: []string{filepath.Join(dirs[i], "node.conf")},
 		})
 		f.must(err)
@@ -200,7 +200,7 @@ func (f *secureLab) clientTLS() *tls.Config {
 }
 
 // connect returns a TLS client for one server.
-func (f *secureLab) connect(r *harness.Redis, password string) *redis.Client {
+func (f *secureLab) connect(r *launcher.Redis, password string) *redis.Client {
 	f.t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: r.Addr(), Password: password, TLSConfig: f.clientTLS(), MaxRetries: -1})
 	f.t.Cleanup(func() { _ = c.Close() })
@@ -208,11 +208,11 @@ func (f *secureLab) connect(r *harness.Redis, password string) *redis.Client {
 }
 
 // startServers starts a master with two replicas.
-func (f *secureLab) startServers(config ...string) []*harness.Redis {
+func (f *secureLab) startServers(config ...string) []*launcher.Redis {
 	f.t.Helper()
-	var all []*harness.Redis
+	var all []*launcher.Redis
 	for i := range 3 {
-		o := harness.RedisOptions{Port: f.port()}
+		o := launcher.RedisOptions{Port: f.port()}
 		o.Config = append(f.tlsDirectives(o.Port), config...)
 		if i > 0 {
 			o.ReplicaOf = all[0].Addr()
@@ -337,11 +337,11 @@ func TestFailoverWorksDuringCredentialRotation(t *testing.T) {
 	servers := f.startServers("requirepass one", "masterauth one")
 	f.adminCtl("monitor", "m", "127.0.0.1", fmt.Sprint(servers[0].Port()), "2", "--set", "auth-pass=one")
 	f.adminCtl("set", "m", "down-after-milliseconds=1000", "failover-cooldown=0")
-	die := func(what string) *harness.Redis {
+	die := func(what string) *launcher.Redis {
 		t.Helper()
 		f.waitFailoverReady()
 		at := f.master()
-		i := slices.IndexFunc(servers, func(r *harness.Redis) bool { return r.Addr() == at })
+		i := slices.IndexFunc(servers, func(r *launcher.Redis) bool { return r.Addr() == at })
 		if i < 0 {
 			t.Fatalf("%s is not a server of this test", at)
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // notifySocket is the socket on which a service manager receives sd_notify(3) messages.
@@ -48,7 +48,7 @@ func TestNodeNotifiesSystemd(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	manager := &notifySocket{t, conn}
-	n, err := s.Node(harness.NodeOptions{
+	n, err := s.Node(launcher.NodeOptions{
 		Binary: paths.node, Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=1000000"},
 	})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -243,7 +243,7 @@ func (s *group) resolve(f *sentinelv1.Finding) {
 }
 
 // crashAndStart kills a process, so that it can save nothing on shutdown, and starts it again.
-func (l *testLab) crashAndStart(p *harness.Process) {
+func (l *testLab) crashAndStart(p *launcher.Process) {
 	l.t.Helper()
 	l.must(p.Kill())
 	l.must(p.Start(l.t.Context()))

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // standaloneProxy is a process of `sentineld proxy` for the master m.
 type standaloneProxy struct {
 	*proxyClient
-	process  *harness.Process
+	process  *launcher.Process
 	httpPort int
 }
 
@@ -31,7 +31,7 @@ func (l *testLab) startStandaloneProxy(name, password string, flags ...string) *
 	p.httpPort, err = l.stage.Port()
 	l.must(err)
 	args := []string{"proxy", "--proxy", "m", p.port(), "--http-port", strconv.Itoa(p.httpPort), "--endpoints"}
-	p.process, err = l.stage.Program(harness.ProgramOptions{
+	p.process, err = l.stage.Program(launcher.ProgramOptions{
 		Name: name, Path: paths.node, Args: slices.Concat(args, l.GRPCAddrs(), flags),
 	})
 	l.must(err)
@@ -86,7 +86,7 @@ func TestStandaloneProxyInSynchronousMode(t *testing.T) {
 	p.waitRoutesTo(master)
 	s.waitMembers(s.others(master)...)
 
-	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
+	l.must(launcher.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	l.must(p.Set(t.Context(), "k", "without a majority", 0).Err())
 	member := s.Servers[0]
 	l.must(member.Freeze())

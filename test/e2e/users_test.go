@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -98,7 +98,7 @@ func TestACLUsersInOneNodesFileApplyOnlyToThatNode(t *testing.T) {
 	says(least, lookUp, where(next))
 	says(l.client(l.Nodes[0].Addr(), ""), lookUp, where(next))
 
-	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
+	l.must(launcher.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	says(least, ckquorum, "NOQUORUM ")
 	says(least, lookUp, where(next))
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -185,7 +185,7 @@ func (s *group) restoreBackup(f *sentinelv1.Finding, v *server) *server {
 		return err
 	})
 	name := s.Name + "-backup"
-	backup := s.emptyGroup(name).add(harness.RedisOptions{Name: name})
+	backup := s.emptyGroup(name).add(launcher.RedisOptions{Name: name})
 	s.must(os.WriteFile(filepath.Join(backup.Dir(), "dump.rdb"), data, 0o600))
 	s.crashAndStart(backup.Process)
 	s.eventually("the backup is loaded", waitLimit, func(ctx context.Context) error {
@@ -367,7 +367,7 @@ func removeSentinel(l *testLab, password string) {
 	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
 	s.waitSettled(s.Servers[1])
 	s.waitFindingGone("not_examined")
-	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{
+	sentinel, err := l.stage.Sentinel(launcher.SentinelOptions{Config: []string{
 		fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.Servers[0].Port()),
 		fmt.Sprintf("requirepass %q", password),
 	}})

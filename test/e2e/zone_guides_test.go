@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/docs"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
@@ -35,7 +35,7 @@ func newGuideLab(t *testing.T, nodeZones, serverZones []string) guideLab {
 	l := newEmptyLab(t)
 	var err error
 	l.Cluster, err = l.stage.NewCluster(len(nodeZones),
-		harness.ClusterOptions{Binary: paths.node, Hosts: guideHosts(nodeZones, 1)})
+		launcher.ClusterOptions{Binary: paths.node, Hosts: guideHosts(nodeZones, 1)})
 	l.must(err)
 	for i, zone := range nodeZones {
 		l.must(l.Nodes[i].AppendConfig(strings.Replace(labels[0], "east", zone, 1)))
@@ -45,7 +45,7 @@ func newGuideLab(t *testing.T, nodeZones, serverZones []string) guideLab {
 
 	s := guideLab{l.emptyGroup("mymaster")}
 	for i, host := range guideHosts(serverZones, 11) {
-		o := harness.RedisOptions{Host: host, Config: []string{"appendonly yes"}}
+		o := launcher.RedisOptions{Host: host, Config: []string{"appendonly yes"}}
 		if i > 0 {
 			o.ReplicaOf = s.Servers[0].At
 		}
@@ -133,7 +133,7 @@ func (s guideLab) waitMasterIn(zone string, former *server) *server {
 // loseEast kills the first two nodes and the first two servers.
 func (s guideLab) loseEast() {
 	s.t.Helper()
-	s.must(harness.KillAll(s.Nodes[0].Process, s.Nodes[1].Process, s.Servers[0].Process, s.Servers[1].Process))
+	s.must(launcher.KillAll(s.Nodes[0].Process, s.Nodes[1].Process, s.Servers[0].Process, s.Servers[1].Process))
 }
 
 // TestCommandsInZonesGuideWork runs every command of the guide to availability zones.
@@ -160,7 +160,7 @@ func TestCommandsInZonesGuideWork(t *testing.T) {
 
 	manual := docs.CodeBlocks(t, zonesGuide, "Choose automatic or manual failover across zones", 2)
 	s.run(manual[0])
-	s.must(harness.KillAll(s.Nodes[0].Process, east.Process))
+	s.must(launcher.KillAll(s.Nodes[0].Process, east.Process))
 	s.eventually("status reports the cost of a promotion", waitLimit, func(context.Context) error {
 		status := s.start("status")
 		_ = status.Wait() // The exit code is not 0 while the master is down.

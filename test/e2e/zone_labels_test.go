@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // TestZoneLabels follows the zones of a group through all three sources, apply, the death of the
@@ -18,7 +18,7 @@ func TestZoneLabels(t *testing.T) {
 	l := newLab(t, "zone north")
 	s := l.newServers("zoned", groupOptions{replicas: 1})
 	master := s.Servers[0]
-	s.add(harness.RedisOptions{Name: "zoned-far", Host: "127.0.0.2", ReplicaOf: master.At})
+	s.add(launcher.RedisOptions{Name: "zoned-far", Host: "127.0.0.2", ReplicaOf: master.At})
 	ownZone := "reported"
 	if err := master.Client.ConfigSet(t.Context(), "availability-zone", ownZone).Err(); err != nil {
 		t.Logf("this server cannot report a zone: %v", err)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -25,7 +25,7 @@ func newGroupInZones(t *testing.T) *group {
 	hosts := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
 	l := newEmptyLab(t)
 	var err error
-	l.Cluster, err = l.stage.NewCluster(3, harness.ClusterOptions{Binary: paths.node, Hosts: hosts})
+	l.Cluster, err = l.stage.NewCluster(3, launcher.ClusterOptions{Binary: paths.node, Hosts: hosts})
 	l.must(err)
 	for i, zone := range []string{"a", "b", "c"} {
 		l.must(l.Nodes[i].AppendConfig("zone " + zone))
@@ -33,9 +33,9 @@ func newGroupInZones(t *testing.T) *group {
 	l.must(l.Start(t.Context()))
 	l.waitFormed()
 	s := l.emptyGroup("m")
-	master := s.add(harness.RedisOptions{Name: "m-0", Host: hosts[0]})
-	s.add(harness.RedisOptions{Name: "m-1", Host: hosts[1], ReplicaOf: master.At})
-	s.add(harness.RedisOptions{Name: "m-2", Host: hosts[2], ReplicaOf: master.At})
+	master := s.add(launcher.RedisOptions{Name: "m-0", Host: hosts[0]})
+	s.add(launcher.RedisOptions{Name: "m-1", Host: hosts[1], ReplicaOf: master.At})
+	s.add(launcher.RedisOptions{Name: "m-2", Host: hosts[2], ReplicaOf: master.At})
 	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
 	s.waitSettled(master)
 	s.eventually("every instance has a zone", waitLimit, func(context.Context) error {

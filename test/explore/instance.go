@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -21,7 +21,7 @@ const redisPort = "6379"
 
 // instance is one server of a group.
 type instance struct {
-	*harness.Process
+	*launcher.Process
 	group      *group
 	name, host string
 	release    *release
@@ -49,7 +49,7 @@ func (g *group) addInstance(setup instanceSetup) (in *instance, err error) {
 		group: g, name: string(rune('A' + index)), release: setup.release,
 		host: fmt.Sprintf("127.%d.%d.%d", 1+g.number/250%250, g.number%250, 1+index),
 	}
-	if in.Process, err = g.lab.Program(harness.ProgramOptions{
+	if in.Process, err = g.lab.Program(launcher.ProgramOptions{
 		Name: g.name + in.name, Path: g.program(in.release),
 		Args: []string{filepath.Join(g.lab.Dir(), g.name+in.name, "redis.conf")},
 	}); err != nil {

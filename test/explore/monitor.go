@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -35,7 +35,7 @@ func startMonitor(ctx context.Context, l *lab.Lab, o options) (*monitor, error) 
 		}
 		return m, sentinels.Start(ctx)
 	}
-	cluster, err := l.NewCluster(3, harness.ClusterOptions{
+	cluster, err := l.NewCluster(3, launcher.ClusterOptions{
 		Binary: o.node, Hosts: []string{nodesHost, "127.0.0.2", "127.0.0.3"},
 		Config: []string{"failover-brake 0"}, // The brake would make one story depend on the faults of the others.
 	})

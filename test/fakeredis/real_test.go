@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -240,10 +240,10 @@ func sections(ctx context.Context, t *testing.T, genuine, fake *actor) {
 
 func realActor(ctx context.Context, t *testing.T) (*actor, func()) {
 	t.Helper()
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test brings one", err)
 	}
-	s, err := harness.New(t.TempDir())
+	s, err := launcher.New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +254,7 @@ func realActor(ctx context.Context, t *testing.T) (*actor, func()) {
 	})
 	a := &actor{names: map[string]string{}}
 	for k := range a.addrs {
-		r, err := s.Redis(harness.RedisOptions{Config: []string{"repl-ping-replica-period 3600"}})
+		r, err := s.Redis(launcher.RedisOptions{Config: []string{"repl-ping-replica-period 3600"}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -18,7 +18,7 @@ type Cluster struct {
 }
 
 // NewCluster creates nodes that are configured as each other's peers and do not run yet.
-func (l *Lab) NewCluster(size int, o harness.ClusterOptions) (*Cluster, error) {
+func (l *Lab) NewCluster(size int, o launcher.ClusterOptions) (*Cluster, error) {
 	made, err := l.Cluster(size, o)
 	if err != nil {
 		return nil, err

@@ -11,13 +11,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // Server is a Redis process with a connection to it.
 type Server struct {
-	*harness.Redis
+	*launcher.Redis
 	// At is the address that the cluster knows the server by: its own, unless a test puts a proxy
 	// in front of it.
 	At     string
@@ -94,7 +94,7 @@ func (l *Lab) NewGroup(name string) *Group { return &Group{Name: name, lab: l} }
 func (l *Lab) StartGroup(ctx context.Context, name string, replicas int, config ...string) (*Group, error) {
 	g := l.NewGroup(name)
 	for i := range 1 + replicas {
-		o := harness.RedisOptions{Config: config}
+		o := launcher.RedisOptions{Config: config}
 		if i > 0 {
 			o.ReplicaOf = g.Servers[0].At
 		}
@@ -110,7 +110,7 @@ func (l *Lab) StartGroup(ctx context.Context, name string, replicas int, config 
 }
 
 // Add creates a server that does not run yet.
-func (g *Group) Add(o harness.RedisOptions) (*Server, error) {
+func (g *Group) Add(o launcher.RedisOptions) (*Server, error) {
 	r, err := g.lab.Redis(o)
 	if err != nil {
 		return nil, err

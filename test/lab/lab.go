@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/network"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
@@ -30,7 +30,7 @@ var Poll = wait.Poller{
 
 // Lab owns processes, their ports and files, and the connections to them.
 type Lab struct {
-	*harness.Harness
+	*launcher.Launcher
 
 	mu    sync.Mutex
 	owned []io.Closer
@@ -39,11 +39,11 @@ type Lab struct {
 // New creates an empty lab with a directory under parent, or under the temporary directory if
 // parent is empty. The caller closes it.
 func New(parent string) (*Lab, error) {
-	h, err := harness.New(parent)
+	h, err := launcher.New(parent)
 	if err != nil {
 		return nil, err
 	}
-	return &Lab{Harness: h}, nil
+	return &Lab{Launcher: h}, nil
 }
 
 // ForTest creates an empty lab that is closed when the test ends. If the test fails, the logs of
@@ -107,7 +107,7 @@ func (l *Lab) Close() error {
 	for _, c := range owned {
 		_ = c.Close() // a test may have closed it already
 	}
-	return l.Harness.Close()
+	return l.Launcher.Close()
 }
 
 // Plain returns the options of a client that adds nothing of its own: no handshake and no retries.
@@ -141,7 +141,7 @@ func (l *Lab) Login(addr, user, password string) *redis.Client {
 
 // enterHostNamespace makes a process start in the network namespace of its host, if the host
 // belongs to package network.
-func enterHostNamespace(p *harness.Process, host string) error {
+func enterHostNamespace(p *launcher.Process, host string) error {
 	if !strings.HasPrefix(host, network.Subnet) {
 		return nil
 	}

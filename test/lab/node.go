@@ -16,13 +16,13 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // Node is a sentineld process with connections to its gRPC and Sentinel ports.
 type Node struct {
-	*harness.Node
+	*launcher.Node
 	API
 	// Client speaks the Sentinel protocol, without credentials.
 	Client *redis.Client
@@ -37,7 +37,7 @@ type API struct {
 }
 
 // Dial returns a connection to a node, which need not run yet. The caller closes it.
-func Dial(n *harness.Node, more ...grpc.DialOption) (API, error) {
+func Dial(n *launcher.Node, more ...grpc.DialOption) (API, error) {
 	return DialAddr(n.GRPCAddr(), more...)
 }
 
@@ -65,7 +65,7 @@ func DialAddr(addr string, more ...grpc.DialOption) (API, error) {
 func (a API) Close() error { return a.conn.Close() }
 
 // NewNode creates a node that does not run yet.
-func (l *Lab) NewNode(o harness.NodeOptions) (*Node, error) {
+func (l *Lab) NewNode(o launcher.NodeOptions) (*Node, error) {
 	n, err := l.Node(o)
 	if err != nil {
 		return nil, err
@@ -73,8 +73,8 @@ func (l *Lab) NewNode(o harness.NodeOptions) (*Node, error) {
 	return l.adopt(n)
 }
 
-func (l *Lab) adopt(n *harness.Node) (*Node, error) {
-	host, _, _ := net.SplitHostPort(n.Addr()) // the harness has joined the two
+func (l *Lab) adopt(n *launcher.Node) (*Node, error) {
+	host, _, _ := net.SplitHostPort(n.Addr()) // the launcher has joined the two
 	if err := enterHostNamespace(n.Process, host); err != nil {
 		return nil, err
 	}

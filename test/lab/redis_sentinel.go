@@ -8,12 +8,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // RedisSentinel is three Redis Sentinel processes in the role of a [Watcher].
 type RedisSentinel struct {
-	sentinels []*harness.Sentinel
+	sentinels []*launcher.Sentinel
 	clients   []*redis.SentinelClient
 }
 
@@ -21,7 +21,7 @@ type RedisSentinel struct {
 func (l *Lab) NewRedisSentinel() (*RedisSentinel, error) {
 	r := &RedisSentinel{}
 	for range 3 {
-		p, err := l.Sentinel(harness.SentinelOptions{})
+		p, err := l.Sentinel(launcher.SentinelOptions{})
 		if err != nil {
 			return nil, err
 		}
@@ -49,8 +49,8 @@ func (r *RedisSentinel) Start(ctx context.Context) error {
 func (r *RedisSentinel) Name() string { return "redis-sentinel" }
 
 // Procs implements [Watcher].
-func (r *RedisSentinel) Procs() []*harness.Process {
-	var out []*harness.Process
+func (r *RedisSentinel) Procs() []*launcher.Process {
+	var out []*launcher.Process
 	for _, s := range r.sentinels {
 		out = append(out, s.Process)
 	}

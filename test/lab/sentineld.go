@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -15,7 +15,7 @@ type Sentineld struct{ *Cluster }
 
 // NewSentineld creates three nodes that do not run yet, with additional configuration lines.
 func (l *Lab) NewSentineld(binary string, config ...string) (*Sentineld, error) {
-	c, err := l.NewCluster(3, harness.ClusterOptions{Binary: binary, Config: config})
+	c, err := l.NewCluster(3, launcher.ClusterOptions{Binary: binary, Config: config})
 	if err != nil {
 		return nil, err
 	}
@@ -26,8 +26,8 @@ func (l *Lab) NewSentineld(binary string, config ...string) (*Sentineld, error) 
 func (d *Sentineld) Name() string { return "sentineld" }
 
 // Procs implements [Watcher].
-func (d *Sentineld) Procs() []*harness.Process {
-	var procs []*harness.Process
+func (d *Sentineld) Procs() []*launcher.Process {
+	var procs []*launcher.Process
 	for _, n := range d.Nodes {
 		procs = append(procs, n.Process)
 	}

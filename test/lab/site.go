@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 const (
@@ -25,7 +25,7 @@ type Watcher interface {
 	// Start starts the processes that do not run.
 	Start(ctx context.Context) error
 	// Procs returns the processes.
-	Procs() []*harness.Process
+	Procs() []*launcher.Process
 	// Addrs returns the Sentinel port of each process, in the order of Procs.
 	Addrs() []string
 	// Monitor starts to monitor a group, with a quorum of 2 and [DownAfter].

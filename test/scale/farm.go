@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -21,7 +21,7 @@ const firstPort = 10000
 
 // farm is one process with many simulated servers.
 type farm struct {
-	*harness.Process
+	*launcher.Process
 	host   string
 	groups int
 	conn   net.Conn
@@ -40,7 +40,7 @@ func newFarm(ctx context.Context, s *lab.Lab, program string, k, groups int) (*f
 	}
 	f := &farm{host: hostOf(port, k), groups: groups}
 	control := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	f.Process, err = s.Program(harness.ProgramOptions{
+	f.Process, err = s.Program(launcher.ProgramOptions{
 		Name: fmt.Sprintf("farm-%d", k), Path: program,
 		Args: []string{
 			"-host", f.host, "-port", strconv.Itoa(firstPort), "-sets", strconv.Itoa(groups), "-control", control,

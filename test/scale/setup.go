@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -33,7 +33,7 @@ type group struct {
 	name            string
 	master, replica string // HOST:PORT, as they were at first
 	// process is set for a real master. A simulated master is identified by farm and server.
-	process *harness.Process
+	process *launcher.Process
 	farm    *farm
 	server  int
 }
@@ -78,7 +78,7 @@ func prepare(ctx context.Context, o Options, of subject, n size, config ...strin
 		w.Watcher, err = s.NewRedisSentinel()
 	} else {
 		var cluster *lab.Cluster
-		cluster, err = s.NewCluster(n.nodes, harness.ClusterOptions{Binary: o.program(of, "sentineld"), Config: config})
+		cluster, err = s.NewCluster(n.nodes, launcher.ClusterOptions{Binary: o.program(of, "sentineld"), Config: config})
 		w.Watcher = &lab.Sentineld{Cluster: cluster}
 	}
 	if err != nil {
@@ -141,11 +141,11 @@ func (w *setup) startRealGroups(ctx context.Context, n int) error {
 	host := hostOf(port, 200)
 	for i := range n {
 		g := w.lab.NewGroup(fmt.Sprintf("set-%05d", len(w.groups)))
-		m, err := g.Add(harness.RedisOptions{Name: fmt.Sprintf("m%d", i), Host: host, Port: firstPort + 2*i})
+		m, err := g.Add(launcher.RedisOptions{Name: fmt.Sprintf("m%d", i), Host: host, Port: firstPort + 2*i})
 		if err != nil {
 			return err
 		}
-		r, err := g.Add(harness.RedisOptions{
+		r, err := g.Add(launcher.RedisOptions{
 			Name: fmt.Sprintf("r%d", i), Host: host, Port: firstPort + 2*i + 1, ReplicaOf: m.Addr(),
 		})
 		if err != nil {
@@ -302,7 +302,7 @@ func fields(reply any) map[string]string {
 
 // kill kills the masters of the groups simultaneously.
 func (w *setup) kill(groups []*group) error {
-	var procs []*harness.Process
+	var procs []*launcher.Process
 	byFarm := map[*farm][]string{}
 	for _, s := range groups {
 		if s.process != nil {
@@ -318,7 +318,7 @@ func (w *setup) kill(groups []*group) error {
 			wg.Go(func() { _, errs[i] = f.send(append([]string{"CRASH"}, words...)...) })
 		}
 	}
-	err := harness.KillAll(procs...)
+	err := launcher.KillAll(procs...)
 	wg.Wait()
 	return errors.Join(append(errs, err)...)
 }

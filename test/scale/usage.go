@@ -9,12 +9,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // cpuOf returns the user and system CPU time of a process, from its CPU-time clock. Unlike the
 // ticks in /proc, that clock counts nanoseconds.
-func cpuOf(p *harness.Process) (time.Duration, error) {
+func cpuOf(p *launcher.Process) (time.Duration, error) {
 	// Linux derives the clock's ID from the PID, as clock_getcpuclockid(3) does.
 	const schedulerClock = 2
 	var t unix.Timespec
@@ -25,7 +25,7 @@ func cpuOf(p *harness.Process) (time.Duration, error) {
 }
 
 // memoryOf returns the resident memory of a process in bytes (proc(5), statm).
-func memoryOf(p *harness.Process) (float64, error) {
+func memoryOf(p *launcher.Process) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 	if err != nil {
 		return 0, err
@@ -39,7 +39,7 @@ func memoryOf(p *harness.Process) (float64, error) {
 }
 
 // maxMemory returns the resident memory of the largest process in bytes.
-func maxMemory(procs []*harness.Process) (float64, error) {
+func maxMemory(procs []*launcher.Process) (float64, error) {
 	var most float64
 	for _, p := range procs {
 		m, err := memoryOf(p)
@@ -57,7 +57,7 @@ type cpuTimes struct {
 	cpu []time.Duration
 }
 
-func timesOf(procs []*harness.Process) (cpuTimes, error) {
+func timesOf(procs []*launcher.Process) (cpuTimes, error) {
 	t := cpuTimes{at: time.Now()}
 	for _, p := range procs {
 		c, err := cpuOf(p)

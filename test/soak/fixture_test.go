@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -54,7 +54,7 @@ func (l *fixture) start(t *testing.T, binary string) {
 	l.sparePort, err = s.Port()
 	must(t, err)
 	l.cluster, err = s.NewCluster(len(hosts),
-		harness.ClusterOptions{
+		launcher.ClusterOptions{
 			Binary: binary, Hosts: hosts,
 			Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"},
 		})

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -20,7 +20,7 @@ func churnNodes(ctx context.Context, l *fixture) (_ int, err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	k := l.next()
 	peers := l.cluster.GRPCAddrs()
-	x, err := s.Node(harness.NodeOptions{
+	x, err := s.Node(launcher.NodeOptions{
 		Name: fmt.Sprintf("x%d", k), Binary: l.binary, Host: address(5, k), Peers: peers, BootstrapExpect: len(peers),
 	})
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
@@ -67,7 +67,7 @@ func (c *cluster) all() *lab.Cluster {
 }
 
 // add creates a node of the given version, but does not start it.
-func (c *cluster) add(version string, o harness.NodeOptions) *node {
+func (c *cluster) add(version string, o launcher.NodeOptions) *node {
 	c.t.Helper()
 	o.Config = append(o.Config, "loglevel debug")
 	o.Binary = must(program(version))(c.t)

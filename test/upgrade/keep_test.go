@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -29,14 +29,14 @@ func TestArchiveDataOfRelease(t *testing.T) {
 		tier.Elsewhere(t, "pass -args -keep VERSION to archive the data directory and a backup of a release")
 	}
 	c := newCluster(t)
-	n := c.add(*keep, harness.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
+	n := c.add(*keep, launcher.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
 	c.start(n)
 	c.nodes = []*node{n}
 	c.waitFormed()
 	c.waitCommonLevel()
 	g := c.lab.NewGroup("mymaster")
-	master := must(g.Add(harness.RedisOptions{Port: 36001}))(t)
-	must(g.Add(harness.RedisOptions{Port: 36002, ReplicaOf: master.At}))(t)
+	master := must(g.Add(launcher.RedisOptions{Port: 36001}))(t)
+	must(g.Add(launcher.RedisOptions{Port: 36002, ReplicaOf: master.At}))(t)
 	if err := g.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -22,7 +22,7 @@ import (
 func TestRollingUpgradeFromOldestRelease(t *testing.T) {
 	c := newCluster(t)
 	old := must(released())(t)[0]
-	kept := c.add(old, harness.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
+	kept := c.add(old, launcher.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
 	archive := filepath.Join(archives, old+".tar.gz")
 	if out, err := exec.Command("tar", "-xzf", archive, "-C",
 		filepath.Join(kept.Dir(), "data")).CombinedOutput(); err != nil {
@@ -38,7 +38,7 @@ func TestRollingUpgradeFromOldestRelease(t *testing.T) {
 		return err
 	})
 	for _, name := range []string{"n2", "n3"} {
-		n := c.add(old, harness.NodeOptions{
+		n := c.add(old, launcher.NodeOptions{
 			Name: name, Peers: []string{kept.GRPCAddr()}, Config: []string{"cluster-name kept", "bootstrap-expect 0"},
 		})
 		c.start(n)
@@ -77,7 +77,7 @@ func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	c := newCluster(t)
 	versions := must(released())(t)
 	old := versions[len(versions)-1]
-	made, err := c.lab.NewCluster(3, harness.ClusterOptions{Binary: must(program(old))(t)})
+	made, err := c.lab.NewCluster(3, launcher.ClusterOptions{Binary: must(program(old))(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func (c *cluster) upgradeLast(n *node, before uint32) {
 		return
 	}
 	c.checkDowngradeRefused(n, old)
-	blank := c.add(old, harness.NodeOptions{
+	blank := c.add(old, launcher.NodeOptions{
 		Name: "blank", Peers: []string{n.GRPCAddr()},
 		Config: []string{"cluster-name " + c.name(), "bootstrap-expect 0"},
 	})

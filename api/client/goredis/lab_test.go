@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
 )
@@ -39,7 +39,7 @@ func skipExampleWithoutRedis() error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	if _, err := harness.FindRedis(dir); err != nil {
+	if _, err := launcher.FindRedis(dir); err != nil {
 		fmt.Fprintf(os.Stderr, "Example is skipped: %v; make test installs a Redis server\n", err)
 		return flag.Set("test.skip", "^Example$")
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -24,23 +24,23 @@ type realGroup struct {
 	t        *testing.T
 	node     *cluster
 	endpoint string
-	servers  []*harness.Redis
+	servers  []*launcher.Redis
 	// onPrompt, if set, runs before the first typed answer is read.
 	onPrompt func()
 }
 
 func newRealGroup(t *testing.T, replicas int) *realGroup {
 	t.Helper()
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test installs a Redis server", err)
 	}
 	t.Setenv("REDISCLI_AUTH", "secret")
 	g, node := &realGroup{t: t}, sample()
-	stage, err := harness.New(t.TempDir())
+	stage, err := launcher.New(t.TempDir())
 	g.must(err)
 	t.Cleanup(func() { g.must(stage.Close()) })
 	m := &sentinelv1.Master{Name: "cache"}
-	o := harness.RedisOptions{Config: []string{"requirepass secret", "masterauth secret", "replica-read-only no"}}
+	o := launcher.RedisOptions{Config: []string{"requirepass secret", "masterauth secret", "replica-read-only no"}}
 	for range 1 + replicas {
 		r, err := stage.Redis(o)
 		g.must(err)

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -70,11 +70,11 @@ func Run(signals context.Context, o Options) (err error) {
 		fmt.Errorf("the demo did not finish within %v", demoTimeout))
 	defer cancel()
 	redis.SetLogger(discardLogger{})
-	s, err := harness.New("")
+	s, err := launcher.New("")
 	if err != nil {
 		return err
 	}
-	d := &demo{out: o.Out, harness: s}
+	d := &demo{out: o.Out, launcher: s}
 	endShow := func() {}
 	defer func() {
 		endShow()
@@ -126,11 +126,11 @@ func Run(signals context.Context, o Options) (err error) {
 
 // demo is the state of the demonstration.
 type demo struct {
-	out     io.Writer
-	harness *harness.Harness
+	out      io.Writer
+	launcher *launcher.Launcher
 
-	redis []*harness.Redis
-	nodes *harness.Cluster
+	redis []*launcher.Redis
+	nodes *launcher.Cluster
 	// nodeClients has one client per node, and clusterClient is a client that may use any node.
 	nodeClients   []*client.Client
 	clusterClient *client.Client
@@ -158,19 +158,19 @@ func (d *demo) printf(format string, args ...any) {
 // default.
 func (d *demo) start(ctx context.Context, node string) error {
 	for i := range 3 {
-		o := harness.RedisOptions{Name: fmt.Sprintf("redis-%d", i+1)}
+		o := launcher.RedisOptions{Name: fmt.Sprintf("redis-%d", i+1)}
 		if i > 0 {
 			o.ReplicaOf = d.redis[0].Addr()
 		}
-		r, err := d.harness.Redis(o) //nolint:contextcheck // it only looks for a free port
+		r, err := d.launcher.Redis(o) //nolint:contextcheck // it only looks for a free port
 		if err != nil {
 			return err
 		}
 		d.redis = append(d.redis, r)
 	}
-	nodes, err := d.harness.Cluster(
+	nodes, err := d.launcher.Cluster(
 		3,
-		harness.ClusterOptions{Prefix: "node-", Binary: node},
+		launcher.ClusterOptions{Prefix: "node-", Binary: node},
 	) //nolint:contextcheck // it only looks for free ports
 	if err != nil {
 		return err

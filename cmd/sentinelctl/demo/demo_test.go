@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/programs"
 )
@@ -146,7 +146,7 @@ sentinelctl events -f
 // run runs the demo with real processes. It skips the test if no Redis server is installed.
 func run(t *testing.T, node string) (out, log string, err error) {
 	t.Helper()
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test installs a Redis server", err)
 	}
 	var o, l strings.Builder

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -107,7 +107,7 @@ func (d *demo) quickCrash(ctx context.Context) error {
 }
 
 // currentMaster returns the server that is currently the master.
-func (d *demo) currentMaster(ctx context.Context) (*harness.Redis, error) {
+func (d *demo) currentMaster(ctx context.Context) (*launcher.Redis, error) {
 	m, err := d.clusterClient.Master(ctx, masterName)
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -27,15 +27,15 @@ type partitionGroup struct {
 	synchronous bool
 
 	// master's own address is used only by the demo's checks. The address of toMaster is monitored.
-	master           *harness.Redis
+	master           *launcher.Redis
 	toMaster, toNode *relay
 	proxyAddr        string
-	processes        []*harness.Process
+	processes        []*launcher.Process
 }
 
 // close stops the processes and the relays of a group, even if it was only partly started.
 func (g *partitionGroup) close() error {
-	err := harness.KillAll(g.processes...)
+	err := launcher.KillAll(g.processes...)
 	for _, r := range []*relay{g.toMaster, g.toNode} {
 		if r != nil {
 			r.close()
@@ -46,7 +46,7 @@ func (g *partitionGroup) close() error {
 
 // freeAddr returns a loopback address with a free port.
 func (d *demo) freeAddr() (string, error) {
-	port, err := d.harness.Port()
+	port, err := d.launcher.Port()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), err
 }
 
@@ -77,8 +77,8 @@ func (d *demo) startGroupServers(ctx context.Context, g *partitionGroup) (err er
 }
 
 // startGroupServer starts one Redis server. If replicaOf is empty, the server is a master.
-func (d *demo) startGroupServer(ctx context.Context, g *partitionGroup, replicaOf string) (*harness.Redis, error) {
-	r, err := d.harness.Redis(harness.RedisOptions{ReplicaOf: replicaOf})
+func (d *demo) startGroupServer(ctx context.Context, g *partitionGroup, replicaOf string) (*launcher.Redis, error) {
+	r, err := d.launcher.Redis(launcher.RedisOptions{ReplicaOf: replicaOf})
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (d *demo) startGroupProxy(ctx context.Context, g *partitionGroup) (err erro
 	if g.proxyAddr, err = d.freeAddr(); err != nil {
 		return err
 	}
-	proxy, err := d.harness.Program(harness.ProgramOptions{
+	proxy, err := d.launcher.Program(launcher.ProgramOptions{
 		Name: "proxy-" + g.name, Path: d.nodes.Nodes[0].Binary(),
 		Args: []string{
 			"proxy", "--endpoints", g.toNode.addr(), "--proxy", g.name, g.proxyAddr, "--redis-no-password",

@@ -9,8 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"google.golang.org/grpc"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -45,13 +45,13 @@ func TestPodJoinsOnlyAGroupOfItsRelease(t *testing.T) {
 }
 
 func TestProbeKeepsAVolumeWithMoreData(t *testing.T) {
-	servers, err := harness.New(t.TempDir())
+	servers, err := launcher.New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = servers.Close() })
 	start := func() (*redis.Client, *sentinelv1.Address) {
-		r, err := servers.Redis(harness.RedisOptions{})
+		r, err := servers.Redis(launcher.RedisOptions{})
 		if err == nil {
 			err = r.Start(t.Context())
 		}

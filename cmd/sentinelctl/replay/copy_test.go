@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -20,7 +20,7 @@ import (
 func TestCopyFailsIfTheReplicaResyncs(t *testing.T) {
 	r := newRig(t)
 	c := Copy{
-		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Master: r.start("master", launcher.RedisOptions{}), Replica: r.start("master", launcher.RedisOptions{}),
 		Wait: 3 * time.Second,
 	}
 	r.do(c.Replica, "SET", "only-here", "value")
@@ -43,10 +43,10 @@ func TestCopyFailsIfTheReplicaResyncs(t *testing.T) {
 // nothing, so it must still work.
 func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 	r := newRig(t)
-	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
+	c := Copy{Master: r.start("master", launcher.RedisOptions{}), Wait: 20 * time.Second}
 	r.do(c.Master, "SET", "k", "master")
 	c.Replica = r.start("slave",
-		harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
+		launcher.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
 	// A master changes its replication ID when its first replica connects, and awaitCatchUp reads
 	// that ID only once.
 	wait.Poller{Limit: c.Wait}.True(t, "the replica is connected", func() bool {
@@ -66,7 +66,7 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 func TestDetachedCopyAddsMissingKeysAndDetectsEviction(t *testing.T) {
 	r := newRig(t)
 	c := Copy{
-		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Master: r.start("master", launcher.RedisOptions{}), Replica: r.start("master", launcher.RedisOptions{}),
 		Detached: true,
 	}
 	r.do(c.Master, "SET", "both", "master")
@@ -89,15 +89,15 @@ func TestDetachedCopyAddsMissingKeysAndDetectsEviction(t *testing.T) {
 // rig starts real servers, and fails the test on any error.
 type rig struct {
 	t     *testing.T
-	stage *harness.Harness
+	stage *launcher.Launcher
 }
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test installs a Redis server", err)
 	}
-	stage, err := harness.New(t.TempDir())
+	stage, err := launcher.New(t.TempDir())
 	r := &rig{t, stage}
 	r.must(err)
 	t.Cleanup(func() { r.must(stage.Close()) })
@@ -111,7 +111,7 @@ func (r *rig) must(err error) {
 	}
 }
 
-func (r *rig) start(role string, o harness.RedisOptions) *Server {
+func (r *rig) start(role string, o launcher.RedisOptions) *Server {
 	r.t.Helper()
 	process, err := r.stage.Redis(o)
 	r.must(err)
@@ -131,7 +131,7 @@ func (r *rig) do(s *Server, command ...string) {
 func TestCopyReportsAWriteWithoutAReply(t *testing.T) {
 	r := newRig(t)
 	c := Copy{
-		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Master: r.start("master", launcher.RedisOptions{}), Replica: r.start("master", launcher.RedisOptions{}),
 		Detached: true,
 	}
 	r.do(c.Replica, "SET", "k", "value")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 )
 
 // newDetachedCopy starts two unrelated servers, and runs commands on each. It then turns the second
@@ -15,7 +15,7 @@ import (
 func (r *rig) newDetachedCopy(onMaster, onReplica []string) Copy {
 	r.t.Helper()
 	c := Copy{
-		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Master: r.start("master", launcher.RedisOptions{}), Replica: r.start("master", launcher.RedisOptions{}),
 		Detached: true,
 	}
 	for _, line := range onMaster {
@@ -103,14 +103,14 @@ func TestScoresAreComparedAsNumbers(t *testing.T) {
 
 func TestDetachedCopyComparesLibraries(t *testing.T) {
 	r := newRig(t)
-	if _, err := r.start("master", harness.RedisOptions{}).Do(t.Context(), "FUNCTION", "LIST"); err != nil {
+	if _, err := r.start("master", launcher.RedisOptions{}).Do(t.Context(), "FUNCTION", "LIST"); err != nil {
 		if !strings.Contains(err.Error(), "unknown command") {
 			t.Fatal(err)
 		}
 		t.Skip("function libraries need Redis 7 or later")
 	}
 	c := Copy{
-		Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}),
+		Master: r.start("master", launcher.RedisOptions{}), Replica: r.start("master", launcher.RedisOptions{}),
 		Detached: true,
 	}
 	for s, libraries := range map[*Server]map[string]int{

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
@@ -56,7 +56,7 @@ func TestPlanDetectsFlushedKeysAndPositionalWrites(t *testing.T) {
 // If a client creates a key between the check and EXEC, nothing is written or recorded as replayed.
 func TestPlaySkipsAKeyThatAppearsBeforeExec(t *testing.T) {
 	r := newRig(t)
-	s, p := r.start("master", harness.RedisOptions{}), planOf("2 SET k old", "0 SET other old")
+	s, p := r.start("master", launcher.RedisOptions{}), planOf("2 SET k old", "0 SET other old")
 	client := redis.NewClient(&redis.Options{Addr: s.Addr, DB: 2})
 	defer func() { _ = client.Close() }()
 	journal, err := lostwrites.OpenJournal(filepath.Join(t.TempDir(), "m.resp"))
@@ -113,7 +113,7 @@ func TestPlayRetriesConflicts(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
-			s := r.start("master", harness.RedisOptions{})
+			s := r.start("master", launcher.RedisOptions{})
 			client := redis.NewClient(&redis.Options{Addr: s.Addr})
 			defer func() { _ = client.Close() }()
 			journal, err := lostwrites.OpenJournal(filepath.Join(t.TempDir(), "m.resp"))

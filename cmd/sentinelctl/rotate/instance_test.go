@@ -6,13 +6,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/replay"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 )
 
 func TestChangeWithoutAReplyHasAnUnknownOutcome(t *testing.T) {
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test installs a Redis server", err)
 	}
 	must := func(err error) {
@@ -21,10 +21,10 @@ func TestChangeWithoutAReplyHasAnUnknownOutcome(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	stage, err := harness.New(t.TempDir())
+	stage, err := launcher.New(t.TempDir())
 	must(err)
 	defer stage.Close()
-	process, err := stage.Redis(harness.RedisOptions{})
+	process, err := stage.Redis(launcher.RedisOptions{})
 	must(err)
 	must(process.Start(t.Context()))
 	server, err := replay.Dial(t.Context(), redis.Options{Addr: process.Addr()}, nil, "")

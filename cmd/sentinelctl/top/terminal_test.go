@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/harness"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
@@ -149,7 +149,7 @@ func TestTopInARealTerminal(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v; scripts/get-tmux.sh installs it", err)
 	}
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+	if _, err := launcher.FindRedis(t.TempDir()); err != nil {
 		t.Fatalf("%v; scripts/get-redis.sh installs one", err)
 	}
 	sentineld, err := programs.Sentineld()
@@ -164,7 +164,7 @@ func TestTopInARealTerminal(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	servers := startRedis(ctx, t, h)
-	nodes, err := h.NewCluster(3, harness.ClusterOptions{Binary: sentineld})
+	nodes, err := h.NewCluster(3, launcher.ClusterOptions{Binary: sentineld})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func TestTopInARealTerminal(t *testing.T) {
 		servers[0].Addr(), "A", servers[1].Addr(), "B", servers[2].Addr(), "C", "leader "+leader, "leader LEADER",
 		"-h "+strings.Replace(servers[0].Addr(), ":", " -p ", 1), "A",
 	)}
-	server, err := h.Program(harness.ProgramOptions{
+	server, err := h.Program(launcher.ProgramOptions{
 		Name: "terminal", Path: path, Args: []string{"-S", m.socket, "-f", "/dev/null", "-D"},
 	})
 	if err != nil {

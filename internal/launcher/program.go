@@ -1,10 +1,10 @@
-package harness
+package launcher
 
 import "path/filepath"
 
 // ProgramOptions configure an arbitrary program.
 type ProgramOptions struct {
-	// Name must be unique in the harness.
+	// Name must be unique in the launcher.
 	Name string
 	// Path is the executable. It is not looked up in PATH.
 	Path string
@@ -15,14 +15,14 @@ type ProgramOptions struct {
 
 // Program creates a process for an arbitrary program without starting it. The process counts as
 // ready as soon as it is running.
-func (s *Harness) Program(o ProgramOptions) (*Process, error) {
-	dir, err := s.createDir(o.Name)
+func (l *Launcher) Program(o ProgramOptions) (*Process, error) {
+	dir, err := l.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
 	p := &Process{name: o.Name, path: o.Path, args: o.Args, env: o.Env, dir: dir, logPath: filepath.Join(dir, "log")}
-	return p, s.add(p)
+	return p, l.add(p)
 }
 
-// Port allocates a free port on 127.0.0.1. The harness never returns the same port twice.
-func (s *Harness) Port() (int, error) { return s.block.allocPort() }
+// Port allocates a free port on 127.0.0.1. The launcher never returns the same port twice.
+func (l *Launcher) Port() (int, error) { return l.block.allocPort() }

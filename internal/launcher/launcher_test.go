@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"bufio"
@@ -61,26 +61,26 @@ func pong(l net.Listener) {
 	}
 }
 
-func newHarness(t *testing.T) *Harness {
+func newLauncher(t *testing.T) *Launcher {
 	t.Helper()
-	s, err := New(t.TempDir())
+	l, err := New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
+		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return s
+	return l
 }
 
-func newRedis(t *testing.T, s *Harness, o RedisOptions) *Redis {
+func newRedis(t *testing.T, l *Launcher, o RedisOptions) *Redis {
 	t.Helper()
 	if _, err := FindRedis(t.TempDir()); err != nil {
 		t.Skipf("%v; make test installs a Redis server", err)
 	}
-	r, err := s.Redis(o)
+	r, err := l.Redis(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,8 +108,8 @@ func ask(addr, command string) (string, error) {
 }
 
 func TestRedisRestartFreezeThawAndStop(t *testing.T) {
-	s := newHarness(t)
-	master := newRedis(t, s, RedisOptions{Config: []string{"requirepass sesame"}})
+	l := newLauncher(t)
+	master := newRedis(t, l, RedisOptions{Config: []string{"requirepass sesame"}})
 	if got, err := ask(master.Addr(), "PING"); err != nil || !strings.HasPrefix(got, "-NOAUTH") {
 		t.Fatalf("PING: %q, %v; want NOAUTH, because of requirepass", got, err)
 	}
@@ -146,9 +146,9 @@ func TestRedisRestartFreezeThawAndStop(t *testing.T) {
 }
 
 func TestReplicaReplicatesFromItsMaster(t *testing.T) {
-	s := newHarness(t)
-	master := newRedis(t, s, RedisOptions{})
-	newRedis(t, s, RedisOptions{ReplicaOf: master.Addr()})
+	l := newLauncher(t)
+	master := newRedis(t, l, RedisOptions{})
+	newRedis(t, l, RedisOptions{ReplicaOf: master.Addr()})
 	deadline := time.Now().Add(10 * time.Second)
 	for {
 		got, err := ask(master.Addr(), "WAIT 1 200")
@@ -163,15 +163,15 @@ func TestReplicaReplicatesFromItsMaster(t *testing.T) {
 
 func TestCloseKillsFrozenProcessesAndRemovesFiles(t *testing.T) {
 	parent := t.TempDir()
-	s, err := New(parent)
+	l, err := New(parent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRedis(t, s, RedisOptions{})
+	r := newRedis(t, l, RedisOptions{})
 	if err := r.Freeze(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Close(); err != nil {
+	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if r.Running() {
@@ -186,8 +186,8 @@ func TestCloseKillsFrozenProcessesAndRemovesFiles(t *testing.T) {
 }
 
 func TestProgramRunsWithItsEnvironmentUntilClose(t *testing.T) {
-	s := newHarness(t)
-	p, err := s.Program(ProgramOptions{
+	l := newLauncher(t)
+	p, err := l.Program(ProgramOptions{
 		Name: "sleeper", Path: "/bin/sh", Args: []string{"-c", "echo $WORD; exec sleep 60"},
 		Env: []string{"WORD=hello"},
 	})
@@ -200,15 +200,15 @@ func TestProgramRunsWithItsEnvironmentUntilClose(t *testing.T) {
 	wait.Poller{Limit: 10 * time.Second}.True(t, "the program has written hello", func() bool {
 		return p.Log(100) == "hello\n"
 	})
-	if err := s.Close(); err != nil || p.Running() {
+	if err := l.Close(); err != nil || p.Running() {
 		t.Errorf("close: got %v, running %v; want no error", err, p.Running())
 	}
 }
 
-func TestHarnessesDoNotSharePorts(t *testing.T) {
-	a, b := newHarness(t), newHarness(t)
+func TestLaunchersDoNotSharePorts(t *testing.T) {
+	a, b := newLauncher(t), newLauncher(t)
 	if a.block.base == b.block.base {
-		t.Fatalf("both harnesses start at port %d; want two blocks of ports", a.block.base)
+		t.Fatalf("both launchers start at port %d; want two blocks of ports", a.block.base)
 	}
 	seen := map[int]bool{}
 	for range 10 {
@@ -226,7 +226,7 @@ func TestHarnessesDoNotSharePorts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if seen[p] || p < a.block.base || p >= a.block.base+blockSize {
-			t.Fatalf("port %d was allocated twice or belongs to another harness", p)
+			t.Fatalf("port %d was allocated twice or belongs to another launcher", p)
 		}
 		seen[p] = true
 	}
@@ -237,8 +237,8 @@ func TestClusterConfiguresStartsAndStopsItsNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newHarness(t)
-	c, err := s.Cluster(3,
+	l := newLauncher(t)
+	c, err := l.Cluster(3,
 		ClusterOptions{Binary: self, Config: []string{"loglevel debug"}, Env: []string{"STAGE_PLAY_NODE=1"}})
 	if err != nil {
 		t.Fatal(err)
@@ -268,13 +268,13 @@ func TestStartErrorIncludesTheProgramOutput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newHarness(t)
+	l := newLauncher(t)
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = busy.Close() }()
-	n, err := s.Node(NodeOptions{
+	n, err := l.Node(NodeOptions{
 		Binary: self, Port: busy.Addr().(*net.TCPAddr).Port, Env: []string{"STAGE_PLAY_NODE=1"},
 	})
 	if err != nil {

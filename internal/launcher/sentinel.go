@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"cmp"
@@ -8,7 +8,7 @@ import (
 
 // SentinelOptions configure a Redis Sentinel. The zero value monitors nothing and uses a free port.
 type SentinelOptions struct {
-	// Name must be unique in the harness. The default is sentinel-PORT.
+	// Name must be unique in the launcher. The default is sentinel-PORT.
 	Name string
 	// Port is the port on 127.0.0.1. The default is a free port.
 	Port int
@@ -26,18 +26,18 @@ type Sentinel struct {
 // Sentinel creates an original Redis Sentinel, not a sentineld node, with its directory and
 // sentinel.conf. It does not start the process. The Sentinel monitors only the masters that
 // o.Config names.
-func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
-	path, err := s.redisServer()
+func (l *Launcher) Sentinel(o SentinelOptions) (*Sentinel, error) {
+	path, err := l.redisServer()
 	if err != nil {
 		return nil, err
 	}
 	if o.Port == 0 {
-		if o.Port, err = s.block.allocPort(); err != nil {
+		if o.Port, err = l.block.allocPort(); err != nil {
 			return nil, err
 		}
 	}
 	o.Name = cmp.Or(o.Name, fmt.Sprintf("sentinel-%d", o.Port))
-	dir, err := s.createDir(o.Name)
+	dir, err := l.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (s *Harness) Sentinel(o SentinelOptions) (*Sentinel, error) {
 		name: o.Name, path: path, args: []string{conf, "--sentinel"}, dir: dir,
 		logPath: filepath.Join(dir, "log"), ready: []string{v.Addr()},
 	}
-	return v, s.add(v.Process)
+	return v, l.add(v.Process)
 }
 
 // Addr returns the Sentinel's HOST:PORT.

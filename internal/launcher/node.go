@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 
 // NodeOptions configure a node. The zero value is a single-node cluster on free ports.
 type NodeOptions struct {
-	// Name is the node-id, which must be unique in the harness. The default is node-PORT.
+	// Name is the node-id, which must be unique in the launcher. The default is node-PORT.
 	Name string
 	// Binary is the path of sentineld. The default comes from [FindNode].
 	Binary string
@@ -32,7 +32,7 @@ type NodeOptions struct {
 	Peers []string
 	// BootstrapExpect applies only with Peers. The default is the number of peers.
 	BootstrapExpect int
-	// Config holds extra configuration lines, which override those of the harness.
+	// Config holds extra configuration lines, which override those of the launcher.
 	Config []string
 	// Env is added to the environment, as NAME=VALUE.
 	Env []string
@@ -47,7 +47,7 @@ type Node struct {
 
 // Node creates a sentineld node with its directory and configuration file, without starting it. If
 // o.Port is 0, it allocates free ports.
-func (s *Harness) Node(o NodeOptions) (*Node, error) {
+func (l *Launcher) Node(o NodeOptions) (*Node, error) {
 	var err error
 	if o.Binary == "" {
 		if o.Binary, err = FindNode(); err != nil {
@@ -59,7 +59,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	}
 	o.Host = cmp.Or(o.Host, loopback)
 	if o.Port == 0 {
-		if o.Port, err = s.block.allocNodePorts(); err != nil {
+		if o.Port, err = l.block.allocNodePorts(); err != nil {
 			return nil, err
 		}
 	}
@@ -67,7 +67,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 	o.GRPCPort = cmp.Or(o.GRPCPort, o.Port+100)
 	o.RaftPort = cmp.Or(o.RaftPort, o.Port+200)
 	o.HTTPPort = cmp.Or(o.HTTPPort, o.Port+300)
-	dir, err := s.createDir(o.Name)
+	dir, err := l.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (s *Harness) Node(o NodeOptions) (*Node, error) {
 		name: o.Name, path: o.Binary, args: []string{conf}, env: o.Env, dir: dir,
 		logPath: filepath.Join(dir, "log"), ready: []string{n.Addr()},
 	}
-	return n, s.add(n.Process)
+	return n, l.add(n.Process)
 }
 
 // configLines returns the lines of sentineld.conf. data is the path of the data directory.
@@ -150,7 +150,7 @@ type Cluster struct {
 }
 
 // Cluster creates n nodes with the same cluster-peers line, without starting them.
-func (s *Harness) Cluster(n int, o ClusterOptions) (*Cluster, error) {
+func (l *Launcher) Cluster(n int, o ClusterOptions) (*Cluster, error) {
 	hosts := o.Hosts
 	if len(hosts) == 0 {
 		hosts = slices.Repeat([]string{loopback}, n)
@@ -158,7 +158,7 @@ func (s *Harness) Cluster(n int, o ClusterOptions) (*Cluster, error) {
 	ports := make([]int, n)
 	peers := make([]string, n)
 	for i := range ports {
-		p, err := s.block.allocNodePorts()
+		p, err := l.block.allocNodePorts()
 		if err != nil {
 			return nil, err
 		}
@@ -166,7 +166,7 @@ func (s *Harness) Cluster(n int, o ClusterOptions) (*Cluster, error) {
 	}
 	c := &Cluster{}
 	for i, p := range ports {
-		node, err := s.Node(NodeOptions{
+		node, err := l.Node(NodeOptions{
 			Name: fmt.Sprintf("%s%d", cmp.Or(o.Prefix, "n"), i+1), Binary: o.Binary, Host: hosts[i], Port: p,
 			Peers: peers, Config: o.Config, Env: o.Env,
 		})

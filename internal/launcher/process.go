@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"bufio"
@@ -34,7 +34,7 @@ type Process struct {
 
 	mu      sync.Mutex
 	run     *run
-	retired bool // The harness is closed.
+	retired bool // The launcher is closed.
 }
 
 // run is one execution of a [Process].
@@ -46,7 +46,7 @@ type run struct {
 	endErr error
 }
 
-// Name returns the name of the process, which is unique in its harness.
+// Name returns the name of the process, which is unique in its launcher.
 func (p *Process) Name() string { return p.name }
 
 // LogPath returns the path of the file with the process's stdout and stderr.
@@ -68,7 +68,7 @@ func (p *Process) Start(ctx context.Context) error {
 }
 
 // Launch starts the process and does not wait for it to be ready. It fails if the process is
-// already running or the harness is closed.
+// already running or the launcher is closed.
 func (p *Process) Launch() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -128,7 +128,7 @@ func (r *run) hasExited() bool {
 }
 
 // Ready waits until the process sends any reply to PING. It fails after 15 s, when ctx is canceled,
-// or if the process exits or was never started. For a process from [Harness.Program], it does not
+// or if the process exits or was never started. For a process from [Launcher.Program], it does not
 // wait.
 func (p *Process) Ready(ctx context.Context) error {
 	r := p.currentRun()

@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"errors"
@@ -14,16 +14,16 @@ var (
 	errNoRedis     = errors.New("no Redis server on this machine")
 	errNoNode      = errors.New("no sentineld on this machine")
 	errNoPorts     = errors.New("no free ports")
-	errClosed      = errors.New("harness is closed")
+	errClosed      = errors.New("launcher is closed")
 	errRunning     = errors.New("already running")
 	errStopped     = errors.New("not running")
 	errNotReady    = errors.New("not ready in time")
 	errStopTimeout = errors.New("did not stop in time")
 )
 
-// Harness owns a set of processes, a block of ports and a temporary directory. [Harness.Close]
+// Launcher owns a set of processes, a block of ports and a temporary directory. [Launcher.Close]
 // releases all of them.
-type Harness struct {
+type Launcher struct {
 	dir   string
 	block *portBlock
 
@@ -33,10 +33,10 @@ type Harness struct {
 	closed bool
 }
 
-// New returns a harness with its own directory under parent, or under the system's temporary
-// directory if parent is empty. It starts no process. The caller must close the harness.
-func New(parent string) (*Harness, error) {
-	dir, err := os.MkdirTemp(parent, "sentineld-harness-")
+// New returns a launcher with its own directory under parent, or under the system's temporary
+// directory if parent is empty. It starts no process. The caller must close the launcher.
+func New(parent string) (*Launcher, error) {
+	dir, err := os.MkdirTemp(parent, "sentineld-run-")
 	if err != nil {
 		return nil, fmt.Errorf("create the temporary directory: %w", err)
 	}
@@ -44,19 +44,19 @@ func New(parent string) (*Harness, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	return &Harness{dir: dir, block: b}, nil
+	return &Launcher{dir: dir, block: b}, nil
 }
 
-// Dir returns the harness's directory, which [Harness.Close] removes.
-func (s *Harness) Dir() string { return s.dir }
+// Dir returns the launcher's directory, which [Launcher.Close] removes.
+func (l *Launcher) Dir() string { return l.dir }
 
 // Close kills all remaining processes, including frozen ones, and waits for them to exit. It then
 // releases the ports and removes the directory. It may be called more than once.
-func (s *Harness) Close() error {
-	s.mu.Lock()
-	procs, closed := s.procs, s.closed
-	s.closed = true
-	s.mu.Unlock()
+func (l *Launcher) Close() error {
+	l.mu.Lock()
+	procs, closed := l.procs, l.closed
+	l.closed = true
+	l.mu.Unlock()
 	if closed {
 		return nil
 	}
@@ -64,15 +64,15 @@ func (s *Harness) Close() error {
 		p.retire()
 	}
 	err := KillAll(procs...)
-	s.block.release()
-	return errors.Join(err, os.RemoveAll(s.dir))
+	l.block.release()
+	return errors.Join(err, os.RemoveAll(l.dir))
 }
 
 // WriteLogs writes the last limit bytes of each process's output, in order of creation.
-func (s *Harness) WriteLogs(w io.Writer, limit int64) error {
-	s.mu.Lock()
-	procs := s.procs
-	s.mu.Unlock()
+func (l *Launcher) WriteLogs(w io.Writer, limit int64) error {
+	l.mu.Lock()
+	procs := l.procs
+	l.mu.Unlock()
 	for _, p := range procs {
 		if _, err := fmt.Fprintf(w, "--- %s (%s)\n%s\n", p.name, p.logPath, tail(p.logPath, limit)); err != nil {
 			return err
@@ -81,34 +81,34 @@ func (s *Harness) WriteLogs(w io.Writer, limit int64) error {
 	return nil
 }
 
-// add registers a process before it can be started, so that [Harness.Close] will stop it. It fails
-// if the harness is closed.
-func (s *Harness) add(p *Process) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
+// add registers a process before it can be started, so that [Launcher.Close] will stop it. It fails
+// if the launcher is closed.
+func (l *Launcher) add(p *Process) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
 		return fmt.Errorf("%s: %w", p.name, errClosed)
 	}
-	s.procs = append(slices.Clip(s.procs), p)
+	l.procs = append(slices.Clip(l.procs), p)
 	return nil
 }
 
 // redisServer returns the path of the Redis or Valkey server program, and caches it after the first
 // successful [FindRedis].
-func (s *Harness) redisServer() (string, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.redis != "" {
-		return s.redis, nil
+func (l *Launcher) redisServer() (string, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.redis != "" {
+		return l.redis, nil
 	}
-	path, err := FindRedis(s.dir)
-	s.redis = path
+	path, err := FindRedis(l.dir)
+	l.redis = path
 	return path, err
 }
 
 // createDir creates the directory for a process. It fails if the name is already in use.
-func (s *Harness) createDir(name string) (string, error) {
-	dir := filepath.Join(s.dir, name)
+func (l *Launcher) createDir(name string) (string, error) {
+	dir := filepath.Join(l.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return "", fmt.Errorf("create the directory for %s: %w", name, err)
 	}

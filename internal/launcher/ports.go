@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-// Ports come from blocks of 400 below the kernel's ephemeral range. A harness reserves one block
+// Ports come from blocks of 400 below the kernel's ephemeral range. A launcher reserves one block
 // with a file lock, which the kernel releases if the process dies. Node i listens on offsets i,
 // i+100, i+200 and i+300 of its block, like the daemon's defaults. Redis instances use the upper
 // half of each hundred.
@@ -23,7 +23,7 @@ const (
 	nodePorts  = 50
 )
 
-// portBlock is a range of ports that no other harness of this user allocates from.
+// portBlock is a range of ports that no other launcher of this user allocates from.
 type portBlock struct {
 	lock *os.File
 	base int
@@ -33,7 +33,7 @@ type portBlock struct {
 	redis int
 }
 
-// reserveBlock reserves a block of ports with a file lock, so that no other harness of this user
+// reserveBlock reserves a block of ports with a file lock, so that no other launcher of this user
 // allocates from it. It fails without waiting if all blocks are reserved. The caller must release
 // the block.
 func reserveBlock() (*portBlock, error) {

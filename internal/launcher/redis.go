@@ -1,4 +1,4 @@
-package harness
+package launcher
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 
 // RedisOptions configure a Redis server. The zero value is an empty master on a free port.
 type RedisOptions struct {
-	// Name must be unique in the harness. The default is redis-PORT.
+	// Name must be unique in the launcher. The default is redis-PORT.
 	Name string
 	// Binary is the path of the server. The default comes from [FindRedis].
 	Binary string
@@ -20,7 +20,7 @@ type RedisOptions struct {
 	Port int
 	// ReplicaOf is the master's HOST:PORT. If it is empty, the server is a master.
 	ReplicaOf string
-	// Config holds extra lines for redis.conf, which override those of the harness.
+	// Config holds extra lines for redis.conf, which override those of the launcher.
 	Config []string
 }
 
@@ -35,15 +35,15 @@ type Redis struct {
 
 // Redis creates a server with its directory and redis.conf, without starting it. Persistence is off
 // unless o.Config enables it.
-func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
+func (l *Launcher) Redis(o RedisOptions) (*Redis, error) {
 	var err error
 	if o.Binary == "" {
-		if o.Binary, err = s.redisServer(); err != nil {
+		if o.Binary, err = l.redisServer(); err != nil {
 			return nil, err
 		}
 	}
 	if o.Port == 0 {
-		if o.Port, err = s.block.allocPort(); err != nil {
+		if o.Port, err = l.block.allocPort(); err != nil {
 			return nil, err
 		}
 	}
@@ -53,7 +53,7 @@ func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 	if o.Name == "" {
 		o.Name = fmt.Sprintf("redis-%d", o.Port)
 	}
-	dir, err := s.createDir(o.Name)
+	dir, err := l.createDir(o.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 		name: o.Name, path: o.Binary, args: []string{conf}, dir: dir,
 		logPath: filepath.Join(dir, "log"), ready: []string{r.Addr()},
 	}
-	return r, s.add(r.Process)
+	return r, l.add(r.Process)
 }
 
 // Port returns the server's port.
