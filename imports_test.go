@@ -45,7 +45,7 @@ var allowed = map[string][]string{
 		"cmd/sentinelctl/console", "cmd/sentinelctl/data", "cmd/sentinelctl/demo", "cmd/sentinelctl/drain",
 		"cmd/sentinelctl/drill", "cmd/sentinelctl/exit", "cmd/sentinelctl/hook", "cmd/sentinelctl/lost",
 		"cmd/sentinelctl/operation", "cmd/sentinelctl/pod", "cmd/sentinelctl/poll", "cmd/sentinelctl/quarantine",
-		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/rolling", "cmd/sentinelctl/rotate",
+		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/roll", "cmd/sentinelctl/rotate",
 		"cmd/sentinelctl/session", "cmd/sentinelctl/top", "config", "config/files", "config/options", "doctor",
 		"internal/acl", "internal/certs", "internal/podsecret", "internal/terminal", "internal/version",
 		"api/inventory", "cmd/sentinelctl/provision", "proto/sentinel/v1", "raftfsm",
@@ -66,7 +66,7 @@ var allowed = map[string][]string{
 	"cmd/sentinelctl/drill": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/failback",
 		"cmd/sentinelctl/hook", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll", "cmd/sentinelctl/promotion",
-		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/replay", "cmd/sentinelctl/roll",
+		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "cmd/sentinelctl/replay", "cmd/sentinelctl/rollplan",
 		"cmd/sentinelctl/session", "doctor", "proto/sentinel/v1",
 	},
 	"cmd/sentinelctl/exit": {"api/client"},
@@ -107,13 +107,13 @@ var allowed = map[string][]string{
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/replay", "internal/certs",
 		"internal/terminal", "proto/sentinel/v1",
 	},
-	"cmd/sentinelctl/render": {"api/client", "api/inventory", "doctor/incident", "proto/sentinel/v1", "raftfsm"},
-	"cmd/sentinelctl/replay": {"internal/lostwrites"},
-	"cmd/sentinelctl/roll":   {"cmd/sentinelctl/promotion", "internal/release", "proto/sentinel/v1"},
-	"cmd/sentinelctl/rolling": {
+	"cmd/sentinelctl/render":   {"api/client", "api/inventory", "doctor/incident", "proto/sentinel/v1", "raftfsm"},
+	"cmd/sentinelctl/replay":   {"internal/lostwrites"},
+	"cmd/sentinelctl/rollplan": {"cmd/sentinelctl/promotion", "internal/release", "proto/sentinel/v1"},
+	"cmd/sentinelctl/roll": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/failback",
 		"cmd/sentinelctl/hook", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll", "cmd/sentinelctl/render",
-		"cmd/sentinelctl/roll", "cmd/sentinelctl/session", "proto/sentinel/v1", "raftfsm",
+		"cmd/sentinelctl/rollplan", "cmd/sentinelctl/session", "proto/sentinel/v1", "raftfsm",
 	},
 	"cmd/sentinelctl/rotate": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
@@ -326,7 +326,7 @@ var (
 	pure = []string{
 		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage",
 		"failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl",
-		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/plan", "cmd/sentinelctl/roll",
+		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/plan", "cmd/sentinelctl/rollplan",
 		"internal/text", "internal/frozen", "internal/release", "internal/redisacl", "failover/users",
 		"raftfsm/node/agreement", "cmd/sentinelctl/promotion", "doctor/incident",
 	}

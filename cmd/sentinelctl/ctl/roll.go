@@ -12,13 +12,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/hook"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rolling"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/roll"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 // rollFlags are the flags of the roll command.
 type rollFlags struct {
-	rolling.Options
+	roll.Options
 	since string
 	all   bool
 }
@@ -59,10 +59,10 @@ Exit codes:
 				return err
 			}
 			r.ResumeCommand = r.resumeCommand(cmd)
-			runner := &rolling.Runner{
+			runner := &roll.Runner{
 				Options:   r.Options,
 				API:       a.session.API,
-				NewReader: func() rolling.Reader { return a.session.Reader() },
+				NewReader: func() roll.Reader { return a.session.Reader() },
 				Switcher:  a.tracker(true),
 				Console:   a.console,
 				Timeout:   a.session.Settings.Timeout,

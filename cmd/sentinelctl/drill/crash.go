@@ -18,7 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/promotion"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/replay"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/roll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rollplan"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -138,10 +138,10 @@ func (d *Runner) checkHost(ctx context.Context) error {
 // and how to avoid that: another master runs on the host, or no replica on another host could take
 // over. It returns "" if neither applies.
 func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
-	host := roll.Host(render.InstanceAt(m, m.GetAddress()))
+	host := rollplan.Host(render.InstanceAt(m, m.GetAddress()))
 	var others []string
 	for _, other := range all {
-		if other.GetName() != m.GetName() && roll.IsOn(render.InstanceAt(other, other.GetAddress()), host) {
+		if other.GetName() != m.GetName() && rollplan.IsOn(render.InstanceAt(other, other.GetAddress()), host) {
 			others = append(others, other.GetName())
 		}
 	}
@@ -150,7 +150,7 @@ func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
 			"Switch that master over first", text.JoinFirstFew(others, ", "))
 	}
 	survives := func(in *sentinelv1.Instance) bool {
-		return isCandidate(m, in) && in.GetQuarantine() == nil && !roll.IsOn(in, host)
+		return isCandidate(m, in) && in.GetQuarantine() == nil && !rollplan.IsOn(in, host)
 	}
 	if !slices.ContainsFunc(m.GetInstances(), survives) {
 		return fmt.Sprintf("Every replica of %s that could take over is also on %s, so all data could be lost. "+

@@ -1,4 +1,4 @@
-package rolling
+package roll
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/roll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rollplan"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -54,7 +54,7 @@ func TestRollDoesNotEndOtherMaintenance(t *testing.T) {
 }
 
 func TestRollDoesNotStallAStrictMaster(t *testing.T) {
-	plan := roll.Plan{Steps: []roll.Step{{Number: 1, Unprotected: []string{"cache"}}}}
+	plan := rollplan.Plan{Steps: []rollplan.Step{{Number: 1, Unprotected: []string{"cache"}}}}
 	for mode, refused := range map[string]bool{"on": false, "strict": true} {
 		m := &sentinelv1.Master{Name: "cache", Options: &sentinelv1.MasterOptions{SyncReplication: &mode}}
 		if err := checkStrictMasters(plan, []*sentinelv1.Master{m}); (err != nil) != refused {

@@ -1,6 +1,6 @@
-// Package roll plans the order of restarts and switchovers for "sentinelctl roll". It is pure;
-// package rolling performs the plan.
-package roll
+// Package rollplan plans the order of restarts and switchovers for "sentinelctl roll". It is pure;
+// package roll performs the plan.
+package rollplan
 
 import (
 	"cmp"

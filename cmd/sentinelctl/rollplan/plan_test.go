@@ -1,4 +1,4 @@
-package roll
+package rollplan
 
 import (
 	"encoding/json"

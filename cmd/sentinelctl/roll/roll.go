@@ -1,5 +1,5 @@
-// Package rolling performs the rolling restart of "sentinelctl roll". Package roll plans the steps.
-package rolling
+// Package roll performs the rolling restart of "sentinelctl roll". Package rollplan plans the steps.
+package roll
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/failback"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/roll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rollplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -56,7 +56,7 @@ type Switcher interface {
 // Options describe a rolling restart.
 type Options struct {
 	// Plan holds the planner's options. The runner sets Host, First and Harms.
-	Plan roll.Options
+	Plan rollplan.Options
 	// Command is the shell command that restarts Redis.
 	Command string
 	// Host, if set, limits the restart to the instances on that host.
@@ -144,23 +144,23 @@ func (r *Runner) Run(ctx context.Context) error {
 
 // makePlan plans the restart twice. The first plan shows which masters move, and so whose replicas must
 // be checked for harms.
-func (r *Runner) makePlan(ctx context.Context, masters []*sentinelv1.Master) (roll.Plan, error) {
-	plan, refusal := roll.New(masters, r.Plan, time.Now())
+func (r *Runner) makePlan(ctx context.Context, masters []*sentinelv1.Master) (rollplan.Plan, error) {
+	plan, refusal := rollplan.New(masters, r.Plan, time.Now())
 	r.Plan.Harms = map[string]string{}
 	for _, s := range plan.Steps {
 		for _, w := range s.Switchovers {
 			harms, err := r.readHarms(ctx, w.Master)
 			if err != nil {
-				return roll.Plan{}, err
+				return rollplan.Plan{}, err
 			}
 			maps.Copy(r.Plan.Harms, harms)
 		}
 	}
 	if len(r.Plan.Harms) > 0 {
-		plan, refusal = roll.New(masters, r.Plan, time.Now())
+		plan, refusal = rollplan.New(masters, r.Plan, time.Now())
 	}
 	if refusal != nil {
-		return roll.Plan{}, exit.With(exit.Refused, fmt.Errorf("nothing was changed: %w", refusal))
+		return rollplan.Plan{}, exit.With(exit.Refused, fmt.Errorf("nothing was changed: %w", refusal))
 	}
 	return plan, nil
 }
@@ -173,7 +173,7 @@ func (r *Runner) readHarms(ctx context.Context, name string) (map[string]string,
 
 // warnAboutHarms warns of each planned switchover whose target would harm clients unless its restart
 // fixes that.
-func (r *Runner) warnAboutHarms(plan roll.Plan) {
+func (r *Runner) warnAboutHarms(plan rollplan.Plan) {
 	for _, s := range plan.Steps {
 		for _, w := range s.Switchovers {
 			if harms := r.Plan.Harms[w.To]; harms != "" {
@@ -185,7 +185,7 @@ func (r *Runner) warnAboutHarms(plan roll.Plan) {
 }
 
 // affectedMasters returns the masters that have a switchover or an instance in a step of the plan.
-func affectedMasters(plan roll.Plan, masters []*sentinelv1.Master) []*sentinelv1.Master {
+func affectedMasters(plan rollplan.Plan, masters []*sentinelv1.Master) []*sentinelv1.Master {
 	affected := map[string]bool{}
 	for _, s := range plan.Steps {
 		for _, w := range s.Switchovers {
@@ -201,7 +201,7 @@ func affectedMasters(plan roll.Plan, masters []*sentinelv1.Master) []*sentinelv1
 // checkStrictMasters refuses a plan that leaves a master with sync-replication strict without a
 // member of its in-sync set. Force does not override this, because the cluster would refuse the
 // maintenance of the last member.
-func checkStrictMasters(plan roll.Plan, masters []*sentinelv1.Master) error {
+func checkStrictMasters(plan rollplan.Plan, masters []*sentinelv1.Master) error {
 	strict := map[string]bool{}
 	for _, m := range masters {
 		strict[m.GetName()] = m.GetOptions().GetSyncReplication() == raftfsm.SyncStrict
@@ -263,7 +263,7 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 
 // printPlan prints the plan as a table or as JSON. If the options select no instance, it prints
 // nothing and returns a refusal.
-func (r *Runner) printPlan(plan roll.Plan) error {
+func (r *Runner) printPlan(plan rollplan.Plan) error {
 	if len(plan.Steps)+len(plan.Done) == 0 {
 		return exit.With(exit.Refused,
 			fmt.Errorf("nothing was changed: none of these masters has an instance on %s; see sentinelctl masters",

@@ -1,4 +1,4 @@
-package rolling
+package roll
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/operation"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/roll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rollplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -24,7 +24,7 @@ import (
 //
 // For a resumed restart, it first ends any maintenance that the earlier run left behind, and
 // finally waits until the instances in plan.Done are in sync.
-func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentinelv1.Master) error {
+func (r *Runner) runPlan(ctx context.Context, plan rollplan.Plan, masters []*sentinelv1.Master) error {
 	// End the maintenance that an earlier, killed run of this restart left behind.
 	for _, m := range masters {
 		for _, in := range m.GetInstances() {
@@ -54,7 +54,7 @@ func (r *Runner) runPlan(ctx context.Context, plan roll.Plan, masters []*sentine
 // runStep performs the switchovers of a step, restarts its instances and waits until they are in
 // sync, all within MaxWait. A step without a host only switches over, to return a master to its
 // original instance.
-func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
+func (r *Runner) runStep(ctx context.Context, s rollplan.Step) error {
 	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
 	for _, w := range s.Switchovers {
@@ -74,14 +74,14 @@ func (r *Runner) runStep(ctx context.Context, s roll.Step) error {
 // awaitOtherReplicas waits until the replicas of the named master are in sync, except for the
 // members of the step and replicas in maintenance mode or quarantine. It returns the master, or an
 // error if the master is paused, held or unresponsive.
-func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name string) (*sentinelv1.Master, error) {
+func (r *Runner) awaitOtherReplicas(ctx context.Context, s rollplan.Step, name string) (*sentinelv1.Master, error) {
 	m, err := r.Switcher.AwaitInSync(ctx, name, func(at string) bool {
-		return !slices.ContainsFunc(s.Members, func(in roll.Member) bool { return in.Address == at })
+		return !slices.ContainsFunc(s.Members, func(in rollplan.Member) bool { return in.Address == at })
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := roll.CheckMaster(m); err != nil {
+	if err := rollplan.CheckMaster(m); err != nil {
 		return nil, exit.Checkf("%w", err)
 	}
 	return m, nil
@@ -91,7 +91,7 @@ func (r *Runner) awaitOtherReplicas(ctx context.Context, s roll.Step, name strin
 // sync. It fails without switching if the master is no longer w.From, or if an instance that the
 // step does not restart is too old to resync from the new master. If promoting w.To would harm clients,
 // it promotes an alternative or fails.
-func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover) error {
+func (r *Runner) switchOver(ctx context.Context, s rollplan.Step, w rollplan.Switchover) error {
 	m, err := r.awaitOtherReplicas(ctx, s, w.Master)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover)
 	if w.To, err = r.chooseTarget(ctx, s, w); err != nil {
 		return err
 	}
-	if err := roll.CheckVersions(m, w.To, s.Members); err != nil {
+	if err := rollplan.CheckVersions(m, w.To, s.Members); err != nil {
 		return exit.Checkf("%w", err)
 	}
 	r.Console.Progressf("step %d: switching %s over to %s", s.Number, w.Master, w.To)
@@ -116,7 +116,7 @@ func (r *Runner) switchOver(ctx context.Context, s roll.Step, w roll.Switchover)
 
 // chooseTarget returns the replica to promote in the switchover w. A restart since the planning may have
 // changed the settings of w.To.
-func (r *Runner) chooseTarget(ctx context.Context, s roll.Step, w roll.Switchover) (string, error) {
+func (r *Runner) chooseTarget(ctx context.Context, s rollplan.Step, w rollplan.Switchover) (string, error) {
 	var harms map[string]string
 	err := poll.Until(ctx, func() (err error) {
 		harms, err = r.readHarms(ctx, w.Master)
@@ -139,8 +139,8 @@ func (r *Runner) chooseTarget(ctx context.Context, s roll.Step, w roll.Switchove
 // restart puts the members of a step into maintenance mode, runs the --exec command, and waits for
 // the new processes, but not for them to catch up. It first waits until the other replicas are in
 // sync. It ends the maintenance before it returns, even after an error.
-func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
-	before := map[roll.Member]*sentinelv1.Instance{}
+func (r *Runner) restart(ctx context.Context, s rollplan.Step) (err error) {
+	before := map[rollplan.Member]*sentinelv1.Instance{}
 	defer func() {
 		// The cluster must manage the instances again, because a restarted replica may not know its
 		// master.
@@ -158,7 +158,7 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 			return err
 		}
 		now := render.InstanceAt(m, at)
-		if err := roll.CheckQuarantine(in.Master, now); err != nil {
+		if err := rollplan.CheckQuarantine(in.Master, now); err != nil {
 			return exit.Checkf("%w", err)
 		}
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
@@ -173,7 +173,7 @@ func (r *Runner) restart(ctx context.Context, s roll.Step) (err error) {
 			return err
 		}
 	}
-	if err := r.awaitSafeToRestart(ctx, s, roll.Host(before[s.Members[0]])); err != nil {
+	if err := r.awaitSafeToRestart(ctx, s, rollplan.Host(before[s.Members[0]])); err != nil {
 		return err
 	}
 	r.Console.Progressf("step %d: running the command with HOST=%s PORT=%d", s.Number, s.Host, s.Port)
@@ -247,7 +247,7 @@ func (r *Runner) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) 
 // step. A fenced master may depend on a particular replica. If the command affects the whole host,
 // awaitSafeToRestart also fails if an instance on that host is not in maintenance mode, such as one
 // added after planning.
-func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host string) error {
+func (r *Runner) awaitSafeToRestart(ctx context.Context, s rollplan.Step, host string) error {
 	for _, in := range s.Members {
 		err := poll.Until(ctx, func() error {
 			e, err := r.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: in.Master})
@@ -268,7 +268,7 @@ func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host strin
 	all, err := r.NewReader().Masters(ctx)
 	for _, m := range all.GetMasters() {
 		for _, in := range m.GetInstances() {
-			if roll.IsOn(in, host) && in.GetMaintenance() == nil {
+			if rollplan.IsOn(in, host) && in.GetMaintenance() == nil {
 				return exit.Checkf("instance %s of %s is on the same host, but is not in the plan",
 					client.HostPort(in.GetAddress()), m.GetName())
 			}
@@ -279,7 +279,7 @@ func (r *Runner) awaitSafeToRestart(ctx context.Context, s roll.Step, host strin
 
 // awaitNewProcess waits until an instance responds with a new run ID and has loaded its data. It
 // fails if the new process runs an older release than its master.
-func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, before *sentinelv1.Instance) error {
+func (r *Runner) awaitNewProcess(ctx context.Context, s rollplan.Step, name string, before *sentinelv1.Instance) error {
 	at := client.HostPort(before.GetAddress())
 	return poll.Until(ctx, func() error {
 		resp, err := r.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
@@ -296,17 +296,17 @@ func (r *Runner) awaitNewProcess(ctx context.Context, s roll.Step, name string, 
 		case o.GetLoading():
 			return poll.NotYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
 		}
-		if err := roll.CheckResync(in, master, "its master"); err != nil {
+		if err := rollplan.CheckResync(in, master, "its master"); err != nil {
 			return exit.Checkf("instance %s of %s came back with %w", at, name, err)
 		}
-		r.Console.Progressf("step %d: %s is back, running %s", s.Number, at, roll.Version(in))
+		r.Console.Progressf("step %d: %s is back, running %s", s.Number, at, rollplan.Version(in))
 		return nil
 	})
 }
 
 // awaitMembersInSync waits until each member replicates from its master and has caught up. It fails
 // if a member was quarantined.
-func (r *Runner) awaitMembersInSync(ctx context.Context, members []roll.Member) error {
+func (r *Runner) awaitMembersInSync(ctx context.Context, members []rollplan.Member) error {
 	for _, in := range members {
 		m, err := r.Switcher.AwaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address })
 		if err != nil {
