@@ -99,7 +99,7 @@ linters:
       # The clock is forbidden only in the pure packages, and in the procedures that scenarios run in virtual time.
       - linters: [forbidigo]
         text: takes now as an argument
-        path-except: ^(raftfsm(/node/agreement)?|detector|failover(/(observed|steps|lineage|candidates|topology|fence|procedure|users))?|doctor(/incident)?|config(/options)?|internal/redisargs|cmd/sentinelctl/(plan|rollplan))/[^/]+\.go$
+        path-except: ^(raftfsm(/node/agreement)?|detector|failover(/(observed|steps|lineage|candidates|topology|fence|procedure|users))?|doctor(/incident)?|config(/options)?|internal/redisargs|cmd/sentinelctl/(applyplan|rollplan))/[^/]+\.go$
       - linters: [forbidigo]
         text: only main ends the process
         path: (main\.go|_test\.go)$

@@ -75,7 +75,7 @@ SLOWEST := ./failover/executor ./test/sim
 UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
 PURE    := . ./raftfsm ./raftfsm/node/agreement ./detector ./failover ./doctor ./config ./config/options ./test/docs \
-           $(addprefix ./cmd/sentinelctl/,plan rollplan) $(addprefix ./internal/,acl redisargs text)
+           $(addprefix ./cmd/sentinelctl/,applyplan rollplan) $(addprefix ./internal/,acl redisargs text)
 # The simulation takes minutes with the race detector, so only the long suite runs it that way.
 SLOW_RACE := $(if $(TEST_LONG),,./test/sim)
 

@@ -24,7 +24,7 @@ var folders = []string{
 var allowed = map[string][]string{
 	"cmd/sentinelctl": {"cmd/sentinelctl/ctl"},
 	"cmd/sentinelctl/apply": {
-		"cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/plan", "cmd/sentinelctl/quarantine",
+		"cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/applyplan", "cmd/sentinelctl/quarantine",
 		"cmd/sentinelctl/redislogin", "cmd/sentinelctl/render", "config", "config/files", "internal/certs",
 		"proto/sentinel/v1", "raftfsm",
 	},
@@ -85,7 +85,7 @@ var allowed = map[string][]string{
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/exit", "cmd/sentinelctl/poll",
 		"cmd/sentinelctl/render", "cmd/sentinelctl/session", "proto/sentinel/v1", "raftfsm",
 	},
-	"cmd/sentinelctl/plan": {"config", "config/options", "proto/sentinel/v1", "raftfsm"},
+	"cmd/sentinelctl/applyplan": {"config", "config/options", "proto/sentinel/v1", "raftfsm"},
 	"cmd/sentinelctl/pod": {
 		"api/client", "cmd/sentinelctl/console", "cmd/sentinelctl/drain", "cmd/sentinelctl/exit",
 		"cmd/sentinelctl/failback", "cmd/sentinelctl/operation", "cmd/sentinelctl/poll", "cmd/sentinelctl/rdbfile",
@@ -326,7 +326,7 @@ var (
 	pure = []string{
 		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage",
 		"failover/candidates", "failover/topology", "failover/fence", "doctor", "api/policy", "internal/acl",
-		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/plan", "cmd/sentinelctl/rollplan",
+		"config", "internal/redisargs", "config/options", "cmd/sentinelctl/applyplan", "cmd/sentinelctl/rollplan",
 		"internal/text", "internal/frozen", "internal/release", "internal/redisacl", "failover/users",
 		"raftfsm/node/agreement", "cmd/sentinelctl/promotion", "doctor/incident",
 	}

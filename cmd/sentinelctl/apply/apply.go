@@ -1,5 +1,5 @@
 // Package apply implements "sentinelctl apply" and "sentinelctl import". It sends the changes that
-// package plan computes, and reports the outcome of each.
+// package applyplan computes, and reports the outcome of each.
 package apply
 
 import (
@@ -14,9 +14,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/config"
@@ -62,11 +62,11 @@ type Applier struct {
 
 // applyJSON is the JSON output of apply.
 type applyJSON struct {
-	DryRun   bool           `json:"dry_run"`
-	Changed  bool           `json:"changed"`
-	Settings *plan.Change   `json:"settings"`
-	Zones    []*plan.Change `json:"zones,omitempty"`
-	Masters  []*plan.Change `json:"masters"`
+	DryRun   bool                `json:"dry_run"`
+	Changed  bool                `json:"changed"`
+	Settings *applyplan.Change   `json:"settings"`
+	Zones    []*applyplan.Change `json:"zones,omitempty"`
+	Masters  []*applyplan.Change `json:"masters"`
 }
 
 // Apply updates the zones, masters and settings of the cluster to match a file in sentinel.conf syntax,
@@ -90,14 +90,14 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 		if err != nil {
 			return err
 		}
-		out.Settings = plan.Settings(w.Settings, now.GetSettings())
+		out.Settings = applyplan.Settings(w.Settings, now.GetSettings())
 	}
 	passwords, err := a.changedPasswords(ctx, w.Seeds, present)
 	if err != nil {
 		return err
 	}
-	out.Masters = plan.Apply(w.Seeds, present, passwords)
-	if err := plan.CheckOptions(out.Masters); err != nil {
+	out.Masters = applyplan.Apply(w.Seeds, present, passwords)
+	if err := applyplan.CheckOptions(out.Masters); err != nil {
 		return refuseFile(err)
 	}
 	unlisted := maps.Clone(present)
@@ -112,7 +112,7 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 		return err
 	}
 	extra := slices.Sorted(maps.Keys(unlisted))
-	var removals []*plan.Change
+	var removals []*applyplan.Change
 	switch {
 	case prune && len(extra) > 0 && !dryRun:
 		err = a.Console.Confirm(yes, "stop monitoring %s on every node, so they will no longer be failed over",
@@ -126,7 +126,7 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	}
 	if prune {
 		for _, name := range extra {
-			removals = append(removals, plan.Remove(present[name]))
+			removals = append(removals, applyplan.Remove(present[name]))
 		}
 	}
 	if out.Zones, err = a.applyZones(ctx, w.Zones, out.Masters, present, dryRun); err != nil {
@@ -134,7 +134,7 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	}
 	first := slices.Concat(out.Zones, out.Masters)
 	if out.Settings != nil {
-		first = append([]*plan.Change{out.Settings}, first...)
+		first = append([]*applyplan.Change{out.Settings}, first...)
 	}
 	a.applyChanges(ctx, first, removals, dryRun)
 	out.Masters = append(out.Masters, removals...)
@@ -150,9 +150,9 @@ func refuseFile(faults error) error { return exit.Usagef("%w\nnothing was change
 //
 // A new master that needs the address of a removed master is created after the removal. If that
 // creation fails, the removed master is added back.
-func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Change, dryRun bool) {
+func (a *Applier) applyChanges(ctx context.Context, first, removals []*applyplan.Change, dryRun bool) {
 	a.attemptAll(ctx, a.sendWithScriptFallback, first, dryRun)
-	var renamed, failed []*plan.Change
+	var renamed, failed []*applyplan.Change
 	for _, c := range first {
 		why, _ := exit.Reason(c.Err)
 		old := c.FindReplaced(removals)
@@ -199,7 +199,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*plan.Chan
 // validateReplacement checks whether the new master c could replace old, by validating an
 // equivalent update of old. If old has a password, which a rollback could not retrieve, even a
 // warning is an error.
-func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) error {
+func (a *Applier) validateReplacement(ctx context.Context, c, old *applyplan.Change) error {
 	q, err := c.ValidationRequest(old.Master)
 	if err != nil {
 		return err
@@ -218,7 +218,7 @@ func (a *Applier) validateReplacement(ctx context.Context, c, old *plan.Change) 
 // undoRemoval adds the removed master old back after its replacement c failed, so that the
 // instances do not stay unmonitored. It records the outcome in both changes. If c turns out to
 // exist after all, it marks c as done instead.
-func (a *Applier) undoRemoval(ctx context.Context, c, old *plan.Change) {
+func (a *Applier) undoRemoval(ctx context.Context, c, old *applyplan.Change) {
 	q, err := c.Recreate(old.Master, time.Now())
 	if err == nil {
 		_, err = a.send(ctx, old, q, false)
@@ -264,7 +264,7 @@ func (a *Applier) changedPasswords(
 	seeds []config.Seed,
 	masters map[string]*sentinelv1.Master,
 ) (map[string]bool, error) {
-	checks, err := plan.PasswordChecks(seeds, masters)
+	checks, err := applyplan.PasswordChecks(seeds, masters)
 	if err != nil {
 		return nil, err
 	}

@@ -14,16 +14,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // send sends a request, or only validates it if validate is set, and reports whether it changes
 // anything. It adds the warnings of the response to the notes of c.
-func (a *Applier) send(ctx context.Context, c *plan.Change, request proto.Message, validate bool) (bool, error) {
+func (a *Applier) send(ctx context.Context, c *applyplan.Change, request proto.Message, validate bool) (bool, error) {
 	resp, err := a.call(ctx, request, validate)
 	if err != nil {
 		return false, err
@@ -65,7 +65,7 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 
 // sendWithScriptFallback sends a change, and reports whether it changes anything. If the cluster
 // rejects the script options of an import, it removes them from c and sends the remaining options.
-func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
+func (a *Applier) sendWithScriptFallback(ctx context.Context, c *applyplan.Change, validate bool) (bool, error) {
 	changed, err := a.send(ctx, c, c.Request, validate)
 	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") &&
 		c.LeaveOutScripts(a.Console.Describe(err)) {
@@ -78,14 +78,14 @@ func (a *Applier) sendWithScriptFallback(ctx context.Context, c *plan.Change, va
 }
 
 // sender sends one change. Tests replace [Applier.sendWithScriptFallback] with their own.
-type sender func(ctx context.Context, c *plan.Change, validate bool) (changed bool, err error)
+type sender func(ctx context.Context, c *applyplan.Change, validate bool) (changed bool, err error)
 
 // attempt sends a change and records the outcome in c. It skips a change that has no request or
 // has already failed.
 //
 // The result is not the failure of c. It is an error only if further changes are pointless, because
 // the cluster is unreachable or the user interrupted the command.
-func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) error {
+func (a *Applier) attempt(ctx context.Context, try sender, c *applyplan.Change, dryRun bool) error {
 	if c.Request == nil || c.Err != nil {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 	case err != nil:
 		c.Err, c.Error = err, a.Console.Describe(err)
 	case !changed && !c.Done: // An earlier step may have made the whole change.
-		c.Action = plan.None
+		c.Action = applyplan.None
 	default:
 		c.Done = !dryRun
 	}
@@ -111,8 +111,8 @@ func (a *Applier) attempt(ctx context.Context, try sender, c *plan.Change, dryRu
 // attemptAll sends the first change alone, to learn whether the cluster is reachable, and then the
 // others concurrently. It waits for all of them, and records the outcome in each change. Once the
 // cluster is unreachable or the user interrupts, it marks the remaining changes as skipped.
-func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
-	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool {
+func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*applyplan.Change, dryRun bool) {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c *applyplan.Change) bool {
 		return c.Request == nil || c.Err != nil
 	})
 	if paced := time.Duration(len(changes)-unpacedChanges) * changeInterval; paced >= time.Second && !dryRun {
@@ -120,7 +120,7 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 			paced.Round(time.Second))
 	}
 	var fatal atomic.Pointer[error]
-	one := func(c *plan.Change) {
+	one := func(c *applyplan.Change) {
 		if err := a.attempt(ctx, try, c, dryRun); err != nil {
 			fatal.CompareAndSwap(nil, &err)
 		}
@@ -158,13 +158,13 @@ func (a *Applier) attemptAll(ctx context.Context, try sender, changes []*plan.Ch
 }
 
 // skip records that c is not sent, because another change failed with cause.
-func skip(c *plan.Change, cause error, reason string) {
+func skip(c *applyplan.Change, cause error, reason string) {
 	c.Skipped, c.Err, c.Error = true, cause, "skipped: "+reason
 }
 
 // outcomeUnknown reports whether c may have been applied although it has an error. That is the case
 // if its request timed out or was interrupted.
-func outcomeUnknown(c *plan.Change) bool {
+func outcomeUnknown(c *applyplan.Change) bool {
 	return !c.Skipped && mayHaveBeenApplied(c.Err)
 }
 
@@ -176,7 +176,7 @@ func mayHaveBeenApplied(err error) bool {
 
 // overallError combines the outcomes of all changes into the command's error. It returns nil only
 // if nothing failed, no difference remains and, in a dry run, nothing would change.
-func overallError(changes []*plan.Change, dryRun bool) error {
+func overallError(changes []*applyplan.Change, dryRun bool) error {
 	var failed, differ, todo, unknown []string
 	var states []int
 	done := false
@@ -190,7 +190,7 @@ func overallError(changes []*plan.Change, dryRun bool) error {
 			}
 		case c.Unresolved:
 			differ = append(differ, c.Name)
-		case dryRun && c.Action != plan.None:
+		case dryRun && c.Action != applyplan.None:
 			todo = append(todo, c.Name)
 		}
 	}
@@ -257,7 +257,7 @@ func without(names, some []string) []string {
 }
 
 // planTable returns a table with one row for each change.
-func planTable(changes []*plan.Change, dryRun bool) *render.Table {
+func planTable(changes []*applyplan.Change, dryRun bool) *render.Table {
 	t := render.NewTable("MASTER", "ADDRESS", "ACTION", "DETAIL")
 	for _, c := range changes {
 		t.Add(c.Name, c.Address, c.Result(dryRun), c.Detail())
@@ -268,8 +268,8 @@ func planTable(changes []*plan.Change, dryRun bool) *render.Table {
 // printOutcome prints document as JSON, or else the changes as a table with their notes on stderr,
 // and returns [overallError]. changed must point to a field of document, and is first set to
 // whether any change was made.
-func (a *Applier) printOutcome(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
-	*changed = slices.ContainsFunc(changes, func(c *plan.Change) bool { return c.Done })
+func (a *Applier) printOutcome(document any, changed *bool, changes []*applyplan.Change, dryRun bool) error {
+	*changed = slices.ContainsFunc(changes, func(c *applyplan.Change) bool { return c.Done })
 	if a.Console.JSON {
 		b, err := json.Marshal(document)
 		if err == nil {

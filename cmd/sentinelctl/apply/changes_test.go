@@ -15,26 +15,26 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // TestOverallErrorMessageAndExitCode checks that the message and the exit code claim no more than
 // is known.
 func TestOverallErrorMessageAndExitCode(t *testing.T) {
-	made := func(name string, code codes.Code) *plan.Change {
-		d := &plan.Change{Name: name, Action: "set"}
+	made := func(name string, code codes.Code) *applyplan.Change {
+		d := &applyplan.Change{Name: name, Action: "set"}
 		d.Err = status.Error(code, "why")
 		d.Done = d.Err == nil
 		return d
 	}
-	left := &plan.Change{Name: "left", Action: "differs"}
+	left := &applyplan.Change{Name: "left", Action: "differs"}
 	left.Unresolved = true
 	for _, c := range []struct {
 		name    string
-		changes []*plan.Change
+		changes []*applyplan.Change
 		dry     bool
 		status  int
 		says    string
@@ -42,41 +42,41 @@ func TestOverallErrorMessageAndExitCode(t *testing.T) {
 	}{
 		{
 			"unknown",
-			[]*plan.Change{made("m", codes.DeadlineExceeded)},
+			[]*applyplan.Change{made("m", codes.DeadlineExceeded)},
 			false, exit.Unknown,
 			"the changes to m may or may not have been applied", "nothing was changed",
 		},
 		{
 			"unknown and refused",
-			[]*plan.Change{made("m", codes.DeadlineExceeded), made("n", codes.NotFound), made("o", codes.OK)},
+			[]*applyplan.Change{made("m", codes.DeadlineExceeded), made("n", codes.NotFound), made("o", codes.OK)},
 			false, exit.Unknown, "definitely failed: n", "everything else",
 		},
 		{
 			"one refused",
-			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK)},
+			[]*applyplan.Change{made("m", codes.NotFound), made("o", codes.OK)},
 			false, exit.Failed,
 			"everything else is up to date", "",
 		},
 		{
 			"one refused, one unresolved",
-			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK), left},
+			[]*applyplan.Change{made("m", codes.NotFound), made("o", codes.OK), left},
 			false, exit.Failed, "differences remain in: left", "everything else",
 		},
 		{
 			"dry, refused",
-			[]*plan.Change{made("m", codes.NotFound)},
+			[]*applyplan.Change{made("m", codes.NotFound)},
 			true, exit.CheckFailed,
 			"would fail: m; nothing was changed", "the dry run found no errors",
 		},
 		{
 			"dry, differs",
-			[]*plan.Change{made("m", codes.OK)},
+			[]*applyplan.Change{made("m", codes.OK)},
 			true, exit.CheckFailed,
 			"the dry run found no errors, and nothing was changed; pending changes: m", "",
 		},
 		{
 			"dry, one of each",
-			[]*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left},
+			[]*applyplan.Change{made("m", codes.OK), made("n", codes.NotFound), left},
 			true,
 			exit.CheckFailed,
 			"pending changes: m; differences would remain in: left; would fail: n; nothing was changed",
@@ -84,25 +84,25 @@ func TestOverallErrorMessageAndExitCode(t *testing.T) {
 		},
 		{
 			"dry, no leader",
-			[]*plan.Change{made("m", codes.Unavailable)},
+			[]*applyplan.Change{made("m", codes.Unavailable)},
 			true, exit.Unreachable,
 			"could not check: m", "",
 		},
 		{
 			"dry, forbidden",
-			[]*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)},
+			[]*applyplan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)},
 			true,
 			exit.Forbidden, "could not check", "",
 		},
 		{
 			"dry, timeout",
-			[]*plan.Change{made("m", codes.DeadlineExceeded)},
+			[]*applyplan.Change{made("m", codes.DeadlineExceeded)},
 			true, exit.Unknown,
 			"could not check: m", "",
 		},
 		{
 			"dry, interrupted",
-			[]*plan.Change{made("m", codes.Canceled)},
+			[]*applyplan.Change{made("m", codes.Canceled)},
 			true, exit.Interrupted,
 			"could not check: m", "",
 		},
@@ -124,13 +124,13 @@ func TestChangesRunConcurrentlyUntilClusterIsUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var met sync.WaitGroup
 		met.Add(maxConcurrentChanges)
-		var changes []*plan.Change
+		var changes []*applyplan.Change
 		for i := range 3 * maxConcurrentChanges {
 			changes = append(changes,
-				&plan.Change{Name: strconv.Itoa(i), Action: "set", Request: &sentinelv1.UpdateMasterRequest{}})
+				&applyplan.Change{Name: strconv.Itoa(i), Action: "set", Request: &sentinelv1.UpdateMasterRequest{}})
 		}
 		began := time.Now()
-		try := func(_ context.Context, c *plan.Change, _ bool) (bool, error) {
+		try := func(_ context.Context, c *applyplan.Change, _ bool) (bool, error) {
 			i := slices.Index(changes, c)
 			if i == maxConcurrentChanges && time.Since(began) > 0 {
 				return false, status.Error(codes.Unavailable, "no leader") // a retry
@@ -149,7 +149,7 @@ func TestChangesRunConcurrentlyUntilClusterIsUnreachable(t *testing.T) {
 			return true, nil
 		}
 		(&Applier{Console: &console.Console{Err: io.Discard}}).attemptAll(t.Context(), try, changes, false)
-		tried := slices.IndexFunc(changes, func(d *plan.Change) bool {
+		tried := slices.IndexFunc(changes, func(d *applyplan.Change) bool {
 			return strings.HasPrefix(d.Error, "skipped: no leader")
 		})
 		if tried != 2*maxConcurrentChanges {
@@ -177,11 +177,11 @@ func TestManyChangesArePaced(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				changes := make([]*plan.Change, c.changes)
+				changes := make([]*applyplan.Change, c.changes)
 				for i := range changes {
-					changes[i] = &plan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
+					changes[i] = &applyplan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
 				}
-				succeed := func(context.Context, *plan.Change, bool) (bool, error) { return true, nil }
+				succeed := func(context.Context, *applyplan.Change, bool) (bool, error) { return true, nil }
 				began := time.Now()
 				a := &Applier{Console: &console.Console{Err: io.Discard}}
 				a.attemptAll(t.Context(), succeed, changes, c.dryRun)
@@ -196,13 +196,13 @@ func TestManyChangesArePaced(t *testing.T) {
 // An interrupt between two paced changes leaves no doubt about the changes that were not sent.
 func TestInterruptSkipsTheRemainingPacedChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		changes := make([]*plan.Change, unpacedChanges+10)
+		changes := make([]*applyplan.Change, unpacedChanges+10)
 		for i := range changes {
-			changes[i] = &plan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
+			changes[i] = &applyplan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(changeInterval*5/2, cancel)
-		try := func(ctx context.Context, _ *plan.Change, _ bool) (bool, error) { return true, ctx.Err() }
+		try := func(ctx context.Context, _ *applyplan.Change, _ bool) (bool, error) { return true, ctx.Err() }
 		(&Applier{Console: &console.Console{Err: io.Discard}}).attemptAll(ctx, try, changes, false)
 		for i, c := range changes {
 			if sent := i < unpacedChanges+2; c.Done != sent || c.Skipped == sent {
@@ -231,8 +231,8 @@ func TestChangeWithUnknownOutcomeIsRetriedOnce(t *testing.T) {
 		{"refused", []error{status.Error(codes.NotFound, "why")}, false, false, 1},
 		{"dry", []error{status.Error(codes.DeadlineExceeded, "why")}, true, false, 1},
 	} {
-		d, tries := &plan.Change{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}, 0
-		try := func(context.Context, *plan.Change, bool) (bool, error) {
+		d, tries := &applyplan.Change{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}, 0
+		try := func(context.Context, *applyplan.Change, bool) (bool, error) {
 			tries++
 			return false, c.answers[tries-1] // The first attempt has already made the change.
 		}
@@ -255,12 +255,12 @@ func TestFailedRetryLeavesOutcomeUnknown(t *testing.T) {
 		codes.Aborted:     {exit.Unknown, "to m may or may not have been applied (definitely failed: n)"},
 		codes.Canceled:    {exit.Interrupted, "to m may or may not have been applied (definitely failed: n)"},
 	} {
-		changes := []*plan.Change{
+		changes := []*applyplan.Change{
 			{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},
 			{Name: "n", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},
 		}
 		next := codes.DeadlineExceeded
-		try := func(context.Context, *plan.Change, bool) (bool, error) {
+		try := func(context.Context, *applyplan.Change, bool) (bool, error) {
 			err := status.Error(next, "why")
 			next = second
 			return false, err

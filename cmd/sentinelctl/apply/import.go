@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/config"
 )
@@ -23,11 +23,11 @@ var errAnnouncesProxy = errors.New("the sentineld node returns the address of a 
 
 // importJSON is the JSON output of import.
 type importJSON struct {
-	DryRun        bool                `json:"dry_run"`
-	Changed       bool                `json:"changed"`
-	Sentinels     []string            `json:"sentinels"`
-	Disagreements []plan.Disagreement `json:"disagreements"`
-	Masters       []*plan.Change      `json:"masters"`
+	DryRun        bool                     `json:"dry_run"`
+	Changed       bool                     `json:"changed"`
+	Sentinels     []string                 `json:"sentinels"`
+	Disagreements []applyplan.Disagreement `json:"disagreements"`
+	Masters       []*applyplan.Change      `json:"masters"`
 }
 
 // Import creates paused masters from the Redis Sentinels at the addresses in from, updates existing
@@ -51,7 +51,7 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 		return err
 	}
 	out := importJSON{DryRun: dryRun, Sentinels: from}
-	if out.Masters, out.Disagreements, err = plan.Import(sentinels, file, present, passwords); err != nil {
+	if out.Masters, out.Disagreements, err = applyplan.Import(sentinels, file, present, passwords); err != nil {
 		return err
 	}
 	a.attemptAll(ctx, a.sendWithScriptFallback, out.Masters, dryRun)
@@ -65,7 +65,7 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 
 // readOverrides reads the per-master options from the file named by with, or returns nil if with is
 // empty. Masters that no Sentinel monitors are reported on stderr and dropped.
-func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]config.Seed, error) {
+func (a *Applier) readOverrides(sentinels []applyplan.Sentinel, with string) ([]config.Seed, error) {
 	if with == "" {
 		return nil, nil
 	}
@@ -91,9 +91,9 @@ func (a *Applier) readOverrides(sentinels []plan.Sentinel, with string) ([]confi
 
 // querySentinels queries all Sentinels concurrently. It fails unless all of them respond, because
 // an unresponsive Sentinel may know a different master.
-func (a *Applier) querySentinels(ctx context.Context, at []string, access sentinelAccess) ([]plan.Sentinel, error) {
+func (a *Applier) querySentinels(ctx context.Context, at []string, access sentinelAccess) ([]applyplan.Sentinel, error) {
 	redislogin.SilenceClientLog()
-	out, errs := make([]plan.Sentinel, len(at)), make([]error, len(at))
+	out, errs := make([]applyplan.Sentinel, len(at)), make([]error, len(at))
 	var wg sync.WaitGroup
 	for i, addr := range at {
 		wg.Go(func() {
@@ -127,10 +127,10 @@ func (a *Applier) querySentinels(ctx context.Context, at []string, access sentin
 
 // querySentinel reads the masters and their replicas from one Sentinel. Each dial, read and write is
 // limited to one second, in addition to ctx.
-func querySentinel(ctx context.Context, at string, access sentinelAccess) (plan.Sentinel, error) {
+func querySentinel(ctx context.Context, at string, access sentinelAccess) (applyplan.Sentinel, error) {
 	tlsConfig, err := access.tlsConfig(at)
 	if err != nil {
-		return plan.Sentinel{}, err
+		return applyplan.Sentinel{}, err
 	}
 	c := redis.NewSentinelClient(&redis.Options{
 		Addr: at, Username: access.User, Password: access.Password, TLSConfig: tlsConfig,
@@ -140,7 +140,7 @@ func querySentinel(ctx context.Context, at string, access sentinelAccess) (plan.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 	defer func() { _ = c.Close() }()
-	s := plan.Sentinel{Addr: at, Masters: map[string]plan.SentinelMaster{}}
+	s := applyplan.Sentinel{Addr: at, Masters: map[string]applyplan.SentinelMaster{}}
 	list := redis.NewMapStringStringSliceCmd(ctx, "SENTINEL", "MASTERS")
 	if err := c.Process(ctx, list); err != nil {
 		return s, err
@@ -154,7 +154,7 @@ func querySentinel(ctx context.Context, at string, access sentinelAccess) (plan.
 		if err != nil {
 			return s, fmt.Errorf("replicas of %s: %w", name, err)
 		}
-		s.Masters[name] = plan.SentinelMaster{Fields: fields, Replicas: replicas}
+		s.Masters[name] = applyplan.SentinelMaster{Fields: fields, Replicas: replicas}
 	}
 	return s, nil
 }

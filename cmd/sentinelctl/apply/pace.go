@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -25,7 +25,7 @@ const (
 )
 
 // concurrencyFor returns how many of the changes may be in progress at the same time.
-func concurrencyFor(changes []*plan.Change) int {
+func concurrencyFor(changes []*applyplan.Change) int {
 	if slices.ContainsFunc(changes, setsShortDownAfter) {
 		return cautiousConcurrency
 	}
@@ -34,7 +34,7 @@ func concurrencyFor(changes []*plan.Change) int {
 
 // setsShortDownAfter reports whether a change adds or updates a master with a down-after below
 // [shortDownAfter].
-func setsShortDownAfter(c *plan.Change) bool {
+func setsShortDownAfter(c *applyplan.Change) bool {
 	request, ok := c.Request.(interface {
 		GetOptions() *sentinelv1.MasterOptions
 	})

@@ -7,21 +7,21 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 func TestMastersWithAShortDownAfterAreAddedInSmallerBursts(t *testing.T) {
 	for downAfterMs, concurrency := range map[int64]int{1000: cautiousConcurrency, 30000: maxConcurrentChanges} {
 		synctest.Test(t, func(t *testing.T) {
-			changes := make([]*plan.Change, 1+maxConcurrentChanges)
+			changes := make([]*applyplan.Change, 1+maxConcurrentChanges)
 			for i := range changes {
-				changes[i] = &plan.Change{Action: "add", Request: &sentinelv1.MonitorMasterRequest{
+				changes[i] = &applyplan.Change{Action: "add", Request: &sentinelv1.MonitorMasterRequest{
 					Options: &sentinelv1.MasterOptions{DownAfterMs: &downAfterMs},
 				}}
 			}
-			takesASecond := func(context.Context, *plan.Change, bool) (bool, error) {
+			takesASecond := func(context.Context, *applyplan.Change, bool) (bool, error) {
 				time.Sleep(time.Second)
 				return true, nil
 			}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 // that an election does not leave a long list of changes half applied. They require a recent
 // success: a cluster that is unavailable from the start is reported immediately.
 func (a *Applier) sendWithRetries(
-	ctx context.Context, try sender, c *plan.Change, dryRun bool,
+	ctx context.Context, try sender, c *applyplan.Change, dryRun bool,
 ) (changed, uncertain bool, err error) {
 	for {
 		changed, err = try(ctx, c, dryRun)

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -36,12 +36,12 @@ func TestChangesWaitForALeaderAfterTheFirstSuccess(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				changes := make([]*plan.Change, 3)
+				changes := make([]*applyplan.Change, 3)
 				for i := range changes {
-					changes[i] = &plan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
+					changes[i] = &applyplan.Change{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}
 				}
 				began := time.Now()
-				try := func(_ context.Context, change *plan.Change, _ bool) (bool, error) {
+				try := func(_ context.Context, change *applyplan.Change, _ bool) (bool, error) {
 					if c.firstSucceeds && change == changes[0] || time.Since(began) >= c.outage {
 						return true, nil
 					}
@@ -59,12 +59,12 @@ func TestChangesWaitForALeaderAfterTheFirstSuccess(t *testing.T) {
 
 func TestInterruptDuringTheWaitKeepsAnUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		changes := []*plan.Change{
+		changes := []*applyplan.Change{
 			{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},
 			{Action: "set", Request: &sentinelv1.UpdateMasterRequest{}},
 		}
 		responses := []codes.Code{codes.OK, codes.DeadlineExceeded, codes.Unavailable}
-		try := func(context.Context, *plan.Change, bool) (bool, error) {
+		try := func(context.Context, *applyplan.Change, bool) (bool, error) {
 			err := status.Error(responses[0], "why")
 			responses = responses[1:]
 			return true, err

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/plan"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/config"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -15,25 +15,25 @@ import (
 func (a *Applier) applyZones(
 	ctx context.Context,
 	wanted config.ZoneMap,
-	masters []*plan.Change,
+	masters []*applyplan.Change,
 	stored map[string]*sentinelv1.Master,
 	dryRun bool,
-) ([]*plan.Change, error) {
-	if len(wanted) == 0 && !slices.ContainsFunc(masters, (*plan.Change).SetsHomeZone) {
+) ([]*applyplan.Change, error) {
+	if len(wanted) == 0 && !slices.ContainsFunc(masters, (*applyplan.Change).SetsHomeZone) {
 		return nil, nil
 	}
 	present, err := a.Cluster.CurrentZones(ctx)
 	if err != nil {
 		return nil, err
 	}
-	zones := plan.NewZones(wanted, present.GetZones())
+	zones := applyplan.NewZones(wanted, present.GetZones())
 	if err := zones.Check(masters); err != nil {
 		return nil, refuseFile(err)
 	}
 	if err := zones.CheckStoredHomeZones(masters, stored); err != nil {
 		return nil, refuseFile(err)
 	}
-	pending := slices.DeleteFunc(slices.Clone(zones.Changes), func(c *plan.Change) bool { return c.Request == nil })
+	pending := slices.DeleteFunc(slices.Clone(zones.Changes), func(c *applyplan.Change) bool { return c.Request == nil })
 	switch {
 	case len(pending) == 0:
 	case !a.validateZones(ctx, zones, pending, dryRun):
@@ -53,7 +53,7 @@ func (a *Applier) applyZones(
 
 // validateZones reports whether the cluster accepts all pending changes. If it refuses one, the others
 // are skipped, because a partial map could put instances into the wrong zone.
-func (a *Applier) validateZones(ctx context.Context, zones *plan.Zones, pending []*plan.Change, dryRun bool) bool {
+func (a *Applier) validateZones(ctx context.Context, zones *applyplan.Zones, pending []*applyplan.Change, dryRun bool) bool {
 	for _, c := range pending {
 		if _, err := a.send(ctx, c, zones.ValidationRequest(c), true); err != nil {
 			for _, other := range pending {
@@ -72,7 +72,7 @@ func (a *Applier) validateZones(ctx context.Context, zones *plan.Zones, pending 
 
 // releasePatterns removes patterns from their current zones before other zones get theirs, because the
 // cluster refuses a pattern that is taken or exceeds the limit.
-func (a *Applier) releasePatterns(ctx context.Context, zones *plan.Zones, pending []*plan.Change) {
+func (a *Applier) releasePatterns(ctx context.Context, zones *applyplan.Zones, pending []*applyplan.Change) {
 	for _, c := range pending {
 		release := zones.ReleaseRequest(c)
 		if release == nil {

@@ -1,6 +1,6 @@
-// Package plan computes the changes for "sentinelctl apply" and "sentinelctl import". It compares a
+// Package applyplan computes the changes for "sentinelctl apply" and "sentinelctl import". It compares a
 // file or Redis Sentinels with the cluster and builds the requests, but does not send them.
-package plan
+package applyplan
 
 import (
 	"errors"
