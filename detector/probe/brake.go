@@ -71,7 +71,7 @@ func (r *voteReporter) releaseBrake() {
 func (f *Fleet) countMasters(s *raftfsm.State, now time.Time) (c detector.Census) {
 	for m := range s.Masters() {
 		c.Masters++
-		if w, ok := f.watches.lookup(m.Address); ok && !w.isResponsive(now) {
+		if pr, ok := f.probers.lookup(m.Address); ok && !pr.isResponsive(now) {
 			c.Silent++
 		}
 	}
@@ -88,13 +88,13 @@ func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reach
 	here, away := false, false
 	for m := range s.Masters() {
 		for _, in := range m.Instances {
-			w, ok := f.watches.lookup(in.Addr)
+			pr, ok := f.probers.lookup(in.Addr)
 			if !ok {
 				continue
 			}
 			local := isLocal(in, self)
 			switch {
-			case !w.isResponsive(now):
+			case !pr.isResponsive(now):
 				away = away || in.Addr == m.Address && !local
 			case local:
 				here = true
@@ -110,10 +110,10 @@ func (f *Fleet) networkWorks(s *raftfsm.State, now time.Time, brief bool) (reach
 
 // isResponsive reports whether the instance is not down and has sent any reply, even an error,
 // within two probe periods.
-func (w *watch) isResponsive(now time.Time) bool {
-	return w.published.check(func(s *snapshot) bool {
+func (pr *prober) isResponsive(now time.Time) bool {
+	return pr.published.check(func(s *snapshot) bool {
 		return !s.obs.Down && !s.obs.LastAnyReply.IsZero() &&
-			now.Sub(s.obs.LastAnyReply) <= 2*w.f.budgetedPeriod(s.plan)
+			now.Sub(s.obs.LastAnyReply) <= 2*pr.f.budgetedPeriod(s.plan)
 	})
 }
 

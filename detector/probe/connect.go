@@ -25,47 +25,47 @@ const (
 
 // openConn returns the spare connection if there is one, and otherwise dials until it succeeds. It
 // returns nil if ctx is canceled first.
-func (w *watch) openConn(ctx context.Context) *redisconn.Conn {
-	w.mu.Lock()
-	conn := w.spare
-	w.spare = nil
-	w.mu.Unlock()
+func (pr *prober) openConn(ctx context.Context) *redisconn.Conn {
+	pr.mu.Lock()
+	conn := pr.spare
+	pr.spare = nil
+	pr.mu.Unlock()
 	if conn == nil {
 		// Dialing needs twice the stack that probing does, and a goroutine rarely gives stack back.
 		var dialing sync.WaitGroup
-		dialing.Go(func() { conn = w.connect(ctx) })
+		dialing.Go(func() { conn = pr.connect(ctx) })
 		dialing.Wait()
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	if conn == nil {
-		w.track.RecordClosed()
-		w.publish()
+		pr.track.RecordClosed()
+		pr.publish()
 		return nil
 	}
-	w.conn = conn
-	w.track.RecordConnected()
-	w.tlsError = ""
-	w.infoDue = time.Time{} // The instance may have restarted, so read INFO first.
+	pr.conn = conn
+	pr.track.RecordConnected()
+	pr.tlsError = ""
+	pr.infoDue = time.Time{} // The instance may have restarted, so read INFO first.
 	return conn
 }
 
 // connect dials the instance, with a back-off between attempts, until it has a connection. If the
 // instance is a crashed master, a failed attempt may also request INFO from its replicas. It
 // returns nil if ctx is canceled first.
-func (w *watch) connect(ctx context.Context) *redisconn.Conn {
+func (pr *prober) connect(ctx context.Context) *redisconn.Conn {
 	var lastDial time.Duration
 	for ctx.Err() == nil {
-		w.backOff(ctx, lastDial)
-		if !w.acquireDialSlot(ctx) {
+		pr.backOff(ctx, lastDial)
+		if !pr.acquireDialSlot(ctx) {
 			break
 		}
 		began := time.Now()
-		if conn := w.dialOnce(ctx); conn != nil {
+		if conn := pr.dialOnce(ctx); conn != nil {
 			return conn
 		}
 		lastDial = time.Since(began)
-		w.refreshReplicasAfterCrash()
+		pr.refreshReplicasAfterCrash()
 	}
 	return nil
 }
@@ -73,18 +73,18 @@ func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 // backOff waits until the next connection attempt is due, and updates the down state if a deadline
 // passes meanwhile. A refresh shortens the wait as far as the redial rate limit allows, because a
 // restarted instance may be back and a command is waiting for its INFO.
-func (w *watch) backOff(ctx context.Context, lastDial time.Duration) {
-	began, delay := time.Now(), w.retryDelay(lastDial)
+func (pr *prober) backOff(ctx context.Context, lastDial time.Duration) {
+	began, delay := time.Now(), pr.retryDelay(lastDial)
 	for ctx.Err() == nil {
-		if w.redialRequested.Load() {
-			delay = min(delay, redialPeriod(crashRedialPeriod, w.f.unreachable.Load()))
+		if pr.redialRequested.Load() {
+			delay = min(delay, redialPeriod(crashRedialPeriod, pr.f.unreachable.Load()))
 		}
 		if time.Since(began) >= delay {
 			break
 		}
-		w.sleep(ctx, began.Add(delay), nil)
+		pr.sleep(ctx, began.Add(delay), nil)
 	}
-	w.redialRequested.Store(false)
+	pr.redialRequested.Store(false)
 }
 
 // retryDelay returns how long to wait before the next connection attempt. The first attempt after a
@@ -100,31 +100,31 @@ func (w *watch) backOff(ctx context.Context, lastDial time.Duration) {
 // data. With crash-after, every node does so, and also dials at the moment when crash-after
 // expires, regardless of the rate limit, because a crash counts only if the port still refuses
 // connections.
-func (w *watch) retryDelay(lastDial time.Duration) time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.dialAttempts == 0 {
+func (pr *prober) retryDelay(lastDial time.Duration) time.Duration {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if pr.dialAttempts == 0 {
 		return 0
 	}
-	period, crashAfter := w.plan.period(), w.plan.limits.Crash
-	if w.replacedDuringCrash() {
-		crashAfter = w.plan.group.Options.CrashAfter
+	period, crashAfter := pr.plan.period(), pr.plan.limits.Crash
+	if pr.replacedDuringCrash() {
+		crashAfter = pr.plan.group.Options.CrashAfter
 	}
 	pause := period
-	if _, silent := w.track.SilenceSince(); silent {
+	if _, silent := pr.track.SilenceSince(); silent {
 		pause = min(period, max(silentRedialPeriod-lastDial, gridStep))
 	}
-	if w.processGone && (crashAfter > 0 || w.plan.restartGuarded && w.f.opts.Cluster.Leading()) {
+	if pr.processGone && (crashAfter > 0 || pr.plan.restartGuarded && pr.f.opts.Cluster.Leading()) {
 		pause = crashRedialPeriod
 	}
-	pause = redialPeriod(pause, w.f.unreachable.Load())
+	pause = redialPeriod(pause, pr.f.unreachable.Load())
 	delay := pause*3/4 + rand.N(pause/2)
-	if since, gone := w.track.RefusingSince(); gone && crashAfter > 0 {
+	if since, gone := pr.track.RefusingSince(); gone && crashAfter > 0 {
 		if left := time.Until(since.Add(crashAfter)); left > 0 {
 			delay = min(delay, left)
 		}
 	}
-	at, pending := w.track.Deadline(w.limits())
+	at, pending := pr.track.Deadline(pr.limits())
 	if left := time.Until(at); pending && left > period*3/8 {
 		return min(delay, left-period/8-rand.N(period/4))
 	}
@@ -133,109 +133,109 @@ func (w *watch) retryDelay(lastDial time.Duration) time.Duration {
 
 // dialOnce dials once and records the result. It returns nil on failure. The caller must hold a
 // dial slot, which this method releases.
-func (w *watch) dialOnce(ctx context.Context) *redisconn.Conn {
-	w.mu.Lock()
-	p := w.plan
+func (pr *prober) dialOnce(ctx context.Context) *redisconn.Conn {
+	pr.mu.Lock()
+	p := pr.plan
 	now := time.Now()
-	w.track.RecordSent(now)
-	w.dialAttempts++
-	w.publish()
+	pr.track.RecordSent(now)
+	pr.dialAttempts++
+	pr.publish()
 	until, cutAtDownDeadline := now.Add(p.dialTimeout()), false
-	if d, ok := w.track.Deadline(w.limits()); ok && d.Before(until) {
+	if d, ok := pr.track.Deadline(pr.limits()); ok && d.Before(until) {
 		until, cutAtDownDeadline = d, true
 	}
-	w.mu.Unlock()
+	pr.mu.Unlock()
 	within, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	w.loop.Rest()
-	conn, err := w.dial(within, p)
-	w.loop.Step()
-	w.tried.Store(true)
+	pr.loop.Rest()
+	conn, err := pr.dial(within, p)
+	pr.loop.Step()
+	pr.tried.Store(true)
 	if err == nil {
 		return conn
 	}
 	done := time.Now()
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	cause := redisconn.CauseOf(err)
 	// A dying process may still accept connections and then reset them.
-	w.processGone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset
+	pr.processGone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset
 	class, refused := redisconn.Refusal(err)
 	switch {
 	case ctx.Err() != nil:
-		w.track.RecordClosed()
+		pr.track.RecordClosed()
 	case refused:
-		w.track.RecordClosed()
-		w.tlsError = redisconn.DescribeTLSError(err)
-		w.recordReply(done, detector.ProbeLogin, class)
-		w.fault = redisconn.DescribeError(err)
+		pr.track.RecordClosed()
+		pr.tlsError = redisconn.DescribeTLSError(err)
+		pr.recordReply(done, detector.ProbeLogin, class)
+		pr.fault = redisconn.DescribeError(err)
 	case redisconn.IsLocalError(err):
-		w.track.RecordLocalError(done, err.Error())
+		pr.track.RecordLocalError(done, err.Error())
 	case isTimeout(err) && cutAtDownDeadline:
-		w.track.RecordClosed() // The SDOWN deadline cut the dial short, so keep the earlier cause.
+		pr.track.RecordClosed() // The SDOWN deadline cut the dial short, so keep the earlier cause.
 	default:
-		w.recordBreak(done, err)
+		pr.recordBreak(done, err)
 	}
-	w.publish()
+	pr.publish()
 	switch {
 	case isTimeout(err):
-		w.updateDownState(done, until)
-	case w.processGone:
-		w.updateDownState(done, done)
+		pr.updateDownState(done, until)
+	case pr.processGone:
+		pr.updateDownState(done, done)
 	}
 	return nil
 }
 
 // dial connects to the instance. The caller must hold a dial slot, which is released when the dial
 // finishes or after [maxDialSlotTime], whichever is earlier.
-func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
-	free := sync.OnceFunc(func() { <-w.f.dials })
+func (pr *prober) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
+	free := sync.OnceFunc(func() { <-pr.f.dials })
 	defer free()
 	defer time.AfterFunc(maxDialSlotTime, free).Stop()
-	return w.f.opts.Dialer.Dial(ctx, p.target, clientName)
+	return pr.f.opts.Dialer.Dial(ctx, p.target, clientName)
 }
 
 // secondConnDue reports whether to try a second connection now, for an overdue probe that was sent at the given
 // time. The attempt at half of down-after is exempt from the rate limit, because it can prevent a false SDOWN.
 // The caller holds mu.
-func (w *watch) secondConnDue(now, sent time.Time) bool {
-	if w.secondConnPending || w.spare != nil {
+func (pr *prober) secondConnDue(now, sent time.Time) bool {
+	if pr.secondConnPending || pr.spare != nil {
 		return false
 	}
-	if half := w.halfwayToDown(); w.secondConnAt.Before(half) && !now.Before(half) {
+	if half := pr.halfwayToDown(); pr.secondConnAt.Before(half) && !now.Before(half) {
 		return true
 	}
-	period := w.f.secondConnPeriod(min(w.plan.dialTimeout(), silentRedialPeriod))
-	return min(now.Sub(sent), now.Sub(w.secondConnAt)) >= period
+	period := pr.f.secondConnPeriod(min(pr.plan.dialTimeout(), silentRedialPeriod))
+	return min(now.Sub(sent), now.Sub(pr.secondConnAt)) >= period
 }
 
 // startSecondConn tries a PING over a second connection in the background while the first is
 // unresponsive, because a firewall may have dropped the established flow, or the host may have been
 // reset. A reply on either connection counts. The second connection replaces the first only after an
 // acceptable reply, because at maxclients no other can be opened. The caller holds mu.
-func (w *watch) startSecondConn(ctx context.Context) {
+func (pr *prober) startSecondConn(ctx context.Context) {
 	now := time.Now()
-	w.secondConnPending, w.secondConnAt = true, now
-	w.track.RecordSent(now)
-	p, until := w.plan, now.Add(w.plan.dialTimeout())
-	w.f.watchGoroutines.Go(func() {
+	pr.secondConnPending, pr.secondConnAt = true, now
+	pr.track.RecordSent(now)
+	p, until := pr.plan, now.Add(pr.plan.dialTimeout())
+	pr.f.proberGoroutines.Go(func() {
 		within, cancel := context.WithDeadline(ctx, until)
 		defer cancel()
-		conn, class, err := w.dialAndPing(within, p)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.secondConnPending = false
+		conn, class, err := pr.dialAndPing(within, p)
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		pr.secondConnPending = false
 		refusal, refused := redisconn.Refusal(err)
 		switch {
 		case err == nil:
-			w.recordReply(time.Now(), detector.ProbePing, class)
+			pr.recordReply(time.Now(), detector.ProbePing, class)
 		case refused:
-			w.tlsError = redisconn.DescribeTLSError(err)
-			w.recordReply(time.Now(), detector.ProbeLogin, refusal)
+			pr.tlsError = redisconn.DescribeTLSError(err)
+			pr.recordReply(time.Now(), detector.ProbeLogin, refusal)
 		default:
 			return // The failure proves nothing while the first connection is open.
 		}
-		w.publish()
+		pr.publish()
 		if conn == nil {
 			return
 		}
@@ -243,20 +243,20 @@ func (w *watch) startSecondConn(ctx context.Context) {
 			_ = conn.Close()
 			return
 		}
-		w.spare = conn
-		w.abort()
+		pr.spare = conn
+		pr.abort()
 	})
 }
 
 // dialAndPing waits for a dial slot, opens a new connection and sends PING. On success, the caller
 // owns the connection.
-func (w *watch) dialAndPing(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
+func (pr *prober) dialAndPing(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
 	select {
 	case <-ctx.Done():
 		return nil, detector.ReplyNone, ctx.Err()
-	case w.f.dials <- struct{}{}:
+	case pr.f.dials <- struct{}{}:
 	}
-	conn, err := w.dial(ctx, p)
+	conn, err := pr.dial(ctx, p)
 	if err != nil {
 		return nil, detector.ReplyNone, err
 	}

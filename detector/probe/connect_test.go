@@ -16,9 +16,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// Unreachable instances are added and removed for years. Each watch must release its resources,
+// Unreachable instances are added and removed for years. Each prober must release its resources,
 // whenever it is stopped.
-func TestRemovedWatchesReleaseTheirResources(t *testing.T) {
+func TestRemovedProbersReleaseTheirResources(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		for i := range 3 * maxConcurrentDials {
 			name, addr := fmt.Sprint("gone", i), fmt.Sprintf("10.0.9.%d:6379", i+1)
@@ -54,20 +54,20 @@ func TestRemovedWatchesReleaseTheirResources(t *testing.T) {
 	})
 }
 
-// A second connection or a new plan can make a watch publish once more after it has stopped.
-func TestStoppedWatchIsNotCountedAsUnreachable(t *testing.T) {
+// A second connection or a new plan can make a prober publish once more after it has stopped.
+func TestStoppedProberIsNotCountedAsUnreachable(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(third).Crash()
 		time.Sleep(5 * time.Second)
-		w, _ := r.fleet.watches.lookup(addrOf(third))
+		pr, _ := r.fleet.probers.lookup(addrOf(third))
 		if lost := r.fleet.unreachable.Load(); lost != 1 {
 			t.Fatalf("%d instances count as unreachable; want 1", lost)
 		}
 		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 		time.Sleep(time.Second)
-		w.mu.Lock()
-		w.publish()
-		w.mu.Unlock()
+		pr.mu.Lock()
+		pr.publish()
+		pr.mu.Unlock()
 		if lost := r.fleet.unreachable.Load(); lost != 0 {
 			t.Errorf("%d instances count as unreachable; want none after the master's removal", lost)
 		}

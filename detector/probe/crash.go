@@ -22,20 +22,20 @@ const linkCheckInterval = 50 * time.Millisecond
 // limits returns the timeouts that currently apply to the instance. The crash timeouts apply only
 // if the replicas confirm the crash. Once the instance is down, it stays down until its port
 // accepts connections again, even if a replica has replaced it as master. The caller holds mu.
-func (w *watch) limits() detector.Limits {
-	l := w.plan.limits
-	switch since, gone := w.track.RefusingSince(); {
-	case w.track.Down(), w.replacedDuringCrash():
-		l.Crash = w.plan.group.Options.CrashAfter
-	case l.Crash > 0 && (!gone || !w.f.replicasConfirmCrash(w.plan.group, since)):
+func (pr *prober) limits() detector.Limits {
+	l := pr.plan.limits
+	switch since, gone := pr.track.RefusingSince(); {
+	case pr.track.Down(), pr.replacedDuringCrash():
+		l.Crash = pr.plan.group.Options.CrashAfter
+	case l.Crash > 0 && (!gone || !pr.f.replicasConfirmCrash(pr.plan.group, since)):
 		l.Crash = 0
 	}
-	if w.plan.limits.Crash == 0 { // This includes every replica, so that dead replicas do not all check each other.
+	if pr.plan.limits.Crash == 0 { // This includes every replica, so that dead replicas do not all check each other.
 		return l
 	}
-	if since, crashed := w.track.CrashedAt(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) &&
-		w.f.replicasConfirmCrash(w.plan.group, since) {
-		l.Restart = w.plan.limits.Crash
+	if since, crashed := pr.track.CrashedAt(); crashed && pr.f.hasSuccessor(pr.plan.group, pr.track.Outage().Since) &&
+		pr.f.replicasConfirmCrash(pr.plan.group, since) {
+		l.Restart = pr.plan.limits.Crash
 	}
 	return l
 }
@@ -43,9 +43,9 @@ func (w *watch) limits() detector.Limits {
 // replacedDuringCrash reports whether the instance crashed as the master, and was replaced before
 // this node considered it down. Its crash timer then keeps running, and needs no confirmation
 // because no failover depends on it. The caller holds mu.
-func (w *watch) replacedDuringCrash() bool {
-	since, gone := w.track.RefusingSince()
-	return gone && !w.track.Down() && !w.plan.isMaster && since.Before(w.replacedAt)
+func (pr *prober) replacedDuringCrash() bool {
+	since, gone := pr.track.RefusingSince()
+	return gone && !pr.track.Down() && !pr.plan.isMaster && since.Before(pr.replacedAt)
 }
 
 // hasSuccessor reports whether an in-sync replica can take over from a master that exited at the
@@ -95,21 +95,21 @@ func replicatesFromOtherMember(m *raftfsm.Master, i *detector.Info) bool {
 
 // refreshReplicasAfterCrash requests a fresh INFO from the replicas of a crashed master, because
 // they must confirm the crash. It does nothing if crash-after is disabled.
-func (w *watch) refreshReplicasAfterCrash() {
-	w.mu.Lock()
-	since, crashed := w.track.CrashedAt()
-	if gone, ok := w.track.RefusingSince(); ok {
+func (pr *prober) refreshReplicasAfterCrash() {
+	pr.mu.Lock()
+	since, crashed := pr.track.CrashedAt()
+	if gone, ok := pr.track.RefusingSince(); ok {
 		since = gone
 	}
-	m, needed := w.plan.group, crashed && w.plan.limits.Crash > 0
-	w.mu.Unlock()
+	m, needed := pr.plan.group, crashed && pr.plan.limits.Crash > 0
+	pr.mu.Unlock()
 	if !needed {
 		return
 	}
 	for _, in := range m.Replicas() {
-		o, _ := w.f.Observe(in.Addr)
+		o, _ := pr.f.Observe(in.Addr)
 		if o.Info == nil || o.InfoAt.Before(since) || o.Info.MasterLinkUp && time.Since(o.InfoAt) >= linkCheckInterval {
-			w.f.Refresh(in.Addr)
+			pr.f.Refresh(in.Addr)
 		}
 	}
 }

@@ -71,13 +71,13 @@ func TestCrashedReplicaDoesNotCheckTheOtherReplicas(t *testing.T) {
 		r.at(after).Crash()
 		time.Sleep(time.Second)
 
-		w, _ := r.fleet.watches.lookup(addrOf(after))
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if _, crashed := w.track.CrashedAt(); !crashed {
+		pr, _ := r.fleet.probers.lookup(addrOf(after))
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		if _, crashed := pr.track.CrashedAt(); !crashed {
 			t.Fatal("the crash of the replica was not noticed")
 		}
-		if n := testing.AllocsPerRun(100, func() { w.limits() }); n > 0 {
+		if n := testing.AllocsPerRun(100, func() { pr.limits() }); n > 0 {
 			t.Errorf("got %v allocations, want none", n)
 		}
 	})

@@ -17,19 +17,19 @@ const (
 
 // isRoutine reports whether the next probe may wait for more urgent work, because the instance is
 // responsive and no decision depends on it. The caller holds mu.
-func (w *watch) isRoutine(now time.Time) bool {
-	_, silent := w.track.SilenceSince()
-	if silent || w.plan.failoverLikely || w.failoverMayBeNear(now) || w.isLoadingMaster() || w.symptoms.Unconfirmed() {
+func (pr *prober) isRoutine(now time.Time) bool {
+	_, silent := pr.track.SilenceSince()
+	if silent || pr.plan.failoverLikely || pr.failoverMayBeNear(now) || pr.isLoadingMaster() || pr.symptoms.Unconfirmed() {
 		return false
 	}
-	return w.info != nil && w.nextInfoAfter(now) >= InfoEvery // Decisions rely on the frequent readings.
+	return pr.info != nil && pr.nextInfoAfter(now) >= InfoEvery // Decisions rely on the frequent readings.
 }
 
 // deferral returns how long a mass failure postpones the routine probe that is due at the given time. The
 // caller holds mu.
-func (w *watch) deferral(due time.Time) time.Duration {
-	untilInfoExpires := w.infoAt.Add(detector.MaxInfoAge).Sub(due).Truncate(gridStep)
-	return min(probeDeferral(w.f.budgetedPeriod(w.plan), w.plan.limits.DownAfter), untilInfoExpires)
+func (pr *prober) deferral(due time.Time) time.Duration {
+	untilInfoExpires := pr.infoAt.Add(detector.MaxInfoAge).Sub(due).Truncate(gridStep)
+	return min(probeDeferral(pr.f.budgetedPeriod(pr.plan), pr.plan.limits.DownAfter), untilInfoExpires)
 }
 
 // probeDeferral returns the longest delay of one probe that leaves a healthy instance looking

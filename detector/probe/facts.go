@@ -351,11 +351,11 @@ func (f *Fleet) reportedFacts(m *raftfsm.Master, in raftfsm.Instance) (raftfsm.I
 // revision of m, because that plan may miss removals; the group is compared again when the plan is
 // replaced.
 func (f *Fleet) currentSnapshot(m *raftfsm.Master, a raftfsm.Addr) (snapshot, bool) {
-	w, ok := f.watches.lookup(a)
+	pr, ok := f.probers.lookup(a)
 	if !ok {
 		return snapshot{}, false
 	}
-	seen := w.published.load()
+	seen := pr.published.load()
 	if seen.infoPlan == nil || !seen.infoPlan.sameRecordedFacts(seen.plan) || seen.plan.group.Name != m.Name ||
 		seen.plan.group.Revision != m.Revision {
 		return snapshot{}, false

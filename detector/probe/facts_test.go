@@ -261,7 +261,7 @@ func TestForgottenReplicaComesBackOnlyIfListed(t *testing.T) {
 	})
 }
 
-// The reporter may see a state before the watches get their new plans. Their replica list still
+// The reporter may see a state before the probers get their new plans. Their replica list still
 // predates the change.
 func TestOutdatedReplicaListIsNotComparedWithANewerState(t *testing.T) {
 	withGroup(t, func(r *harness) {
@@ -485,8 +485,8 @@ func TestInSyncIsRecordedEvenAfterTheMasterDies(t *testing.T) {
 		r.fakeCluster.monitor("m", master)
 		r.start()
 		seen := func() bool {
-			w, ok := r.fleet.watches.lookup(addrOf(replica))
-			return ok && w.published.load().obs.Info != nil && w.published.load().obs.Info.InSync()
+			pr, ok := r.fleet.probers.lookup(addrOf(replica))
+			return ok && pr.published.load().obs.Info != nil && pr.published.load().obs.Info.InSync()
 		}
 		wait.Poller{Interval: time.Millisecond}.True(r.t, "the replica is seen in sync", seen)
 		if in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)); in.SyncedReplID != "" {

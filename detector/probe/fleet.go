@@ -67,14 +67,14 @@ type Fleet struct {
 	stretch atomic.Int64
 	// unreachable counts the instances that are unreachable or are loading as a master.
 	unreachable atomic.Int64
-	// overdue counts the watches that are waiting for an overdue reply.
+	// overdue counts the probers that are waiting for an overdue reply.
 	overdue     atomic.Int64
 	downMasters downMasters
 	routine     routineQueue
 
-	loop            watchdog.Loop // loop monitors the goroutine that runs [Fleet.followState].
-	watches         watchSet
-	watchGoroutines sync.WaitGroup
+	loop             watchdog.Loop // loop monitors the goroutine that runs [Fleet.followState].
+	probers          proberSet
+	proberGoroutines sync.WaitGroup
 	// dials is a semaphore with one slot per dial in flight. It is not an errgroup limit, because a
 	// slow dial gives its slot back after [maxDialSlotTime], before the dial has finished.
 	dials chan struct{}
@@ -135,10 +135,10 @@ func (f *Fleet) Run(ctx context.Context) error {
 		duties.Go(func() { f.announceMassFailures(ctx) })
 	}
 	f.followState(ctx)
-	for _, w := range f.watches.all() {
-		w.stop()
+	for _, pr := range f.probers.all() {
+		pr.stop()
 	}
-	f.watchGoroutines.Wait()
+	f.proberGoroutines.Wait()
 	duties.Wait()
 	return nil
 }
@@ -146,13 +146,13 @@ func (f *Fleet) Run(ctx context.Context) error {
 // Observe returns the latest observation of the instance at a. ok is false if the instance is not
 // probed.
 func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
-	w, ok := f.watches.lookup(a)
+	pr, ok := f.probers.lookup(a)
 	if !ok {
 		return detector.Observation{}, false
 	}
-	w.published.mu.Lock()
-	o, stalledAtProbe := w.published.obs, w.published.stalledAtProbe
-	w.published.mu.Unlock()
+	pr.published.mu.Lock()
+	o, stalledAtProbe := pr.published.obs, pr.published.stalledAtProbe
+	pr.published.mu.Unlock()
 	if o.Connected && !o.LastPingSent.IsZero() {
 		o.PendingStall = f.stallSince(stalledAtProbe)
 	}
@@ -161,7 +161,7 @@ func (f *Fleet) Observe(a raftfsm.Addr) (o detector.Observation, ok bool) {
 
 // Probed returns the number of Redis instances that this node currently probes, including those
 // that are down.
-func (f *Fleet) Probed() int { return len(f.watches.all()) }
+func (f *Fleet) Probed() int { return len(f.probers.all()) }
 
 // StandsBy reports whether this node would still cast its committed vote v: the instance is still
 // SDOWN or, for an authentication vote, still rejects sentineld. It returns false if the instance
@@ -178,8 +178,8 @@ func (f *Fleet) StandsBy(v raftfsm.Vote) bool {
 // [detector.Observation.InfoAt] shows when the reading has been updated. Refresh does nothing if
 // the instance is not probed.
 func (f *Fleet) Refresh(a raftfsm.Addr) {
-	if w, ok := f.watches.lookup(a); ok {
-		w.refresh()
+	if pr, ok := f.probers.lookup(a); ok {
+		pr.refresh()
 	}
 }
 
@@ -228,8 +228,8 @@ func (f *Fleet) detectPauses(ctx context.Context) {
 		late := f.pulse.Beat(time.Now())
 		f.pulse.Unlock()
 		if detector.IsSignificantPause(late, time.Duration(f.shortestDownAfter.Load())) {
-			for _, w := range f.watches.all() {
-				w.handleProcessPause(late)
+			for _, pr := range f.probers.all() {
+				pr.handleProcessPause(late)
 			}
 		}
 	})
@@ -266,8 +266,8 @@ func (f *Fleet) stallSince(before time.Duration) time.Duration {
 func (f *Fleet) Stuck() time.Duration {
 	stuck := max(f.Overdue(time.Now()), f.loop.Stuck(), f.voteReporter.loop.Stuck(), f.factReporter.loop.Stuck(),
 		f.countLocalErrors().allAffectedFor(time.Now()))
-	for _, w := range f.watches.all() {
-		stuck = max(stuck, w.loop.Stuck())
+	for _, pr := range f.probers.all() {
+		stuck = max(stuck, pr.loop.Stuck())
 	}
 	return stuck
 }

@@ -14,7 +14,7 @@ type group struct {
 	removals uint64
 }
 
-// followState starts, updates and stops watches as the replicated state changes, until ctx is
+// followState starts, updates and stops probers as the replicated state changes, until ctx is
 // canceled. It visits only the masters that changed. If this node is removed from its cluster, all
 // probing stops.
 func (f *Fleet) followState(ctx context.Context) {
@@ -47,7 +47,7 @@ func (f *Fleet) followState(ctx context.Context) {
 	}
 }
 
-// syncGroups updates the watches of all groups that changed after the given revision, and records
+// syncGroups updates the probers of all groups that changed after the given revision, and records
 // the groups in known. It then recomputes the probe pacing and wakes both reporters.
 func (f *Fleet) syncGroups(known groups, s *raftfsm.State, revision uint64) {
 	for name := range s.ChangedSince(revision) {
@@ -66,7 +66,7 @@ func (f *Fleet) syncGroups(known groups, s *raftfsm.State, revision uint64) {
 	f.factReporter.wake()
 }
 
-// syncGroup updates the watches of one group and its entry in known, and marks the group for both
+// syncGroup updates the probers of one group and its entry in known, and marks the group for both
 // reporters. An instance that left the group is no longer probed, unless it now belongs to another
 // group.
 func (f *Fleet) syncGroup(known groups, s *raftfsm.State, name string) {
@@ -89,10 +89,10 @@ func (f *Fleet) syncGroup(known groups, s *raftfsm.State, name string) {
 		members++
 		if other, owned := s.Owner(a); owned {
 			f.syncInstance(other, a, 0)
-		} else if w, watched := f.watches.lookup(a); watched {
-			f.demand -= w.published.load().plan.rate()
-			w.stop()
-			f.watches.remove(a)
+		} else if pr, probed := f.probers.lookup(a); probed {
+			f.demand -= pr.published.load().plan.rate()
+			pr.stop()
+			f.probers.remove(a)
 		}
 	}
 	if !ok {
@@ -108,18 +108,18 @@ func (f *Fleet) syncGroup(known groups, s *raftfsm.State, name string) {
 	f.factReporter.mark(name)
 }
 
-// syncInstance starts a watch for the instance a of group m, or updates the plan of its watch.
+// syncInstance starts a prober for the instance a of group m, or updates the plan of its prober.
 // members is the number of removals from the group, not its size; see [plan.removals].
 func (f *Fleet) syncInstance(m *raftfsm.Master, a raftfsm.Addr, members uint64) {
 	p := f.planFor(m, a, members)
 	f.demand += p.rate()
 	f.shortestDownAfter.Store(min(f.shortestDownAfter.Load(), int64(p.limits.DownAfter)))
-	if w, ok := f.watches.lookup(a); ok {
-		f.demand -= w.published.load().plan.rate()
-		w.replan(p)
+	if pr, ok := f.probers.lookup(a); ok {
+		f.demand -= pr.published.load().plan.rate()
+		pr.replan(p)
 		return
 	}
-	w := newWatch(f, p)
-	f.watches.add(w)
-	f.watchGoroutines.Go(w.run)
+	pr := newProber(f, p)
+	f.probers.add(pr)
+	f.proberGoroutines.Go(pr.run)
 }

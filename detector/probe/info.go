@@ -23,122 +23,122 @@ const (
 )
 
 // chooseProbe chooses whether the next probe is PING or INFO. It chooses INFO if one is due or was
-// requested, or if [watch.readsAhead], and then clears the request. While PING is failing,
+// requested, or if [prober.readsAhead], and then clears the request. While PING is failing,
 // or the last save has failed, every other probe is a PING regardless, because INFO does not show whether
 // the instance rejects writes. The caller holds mu.
-func (w *watch) chooseProbe(now time.Time) detector.ProbeKind {
-	deciding := w.readsAhead(now)
-	mayRejectWrites := w.info != nil && w.info.SaveFailed
-	if w.forcedPing = (w.track.PingFailing() || mayRejectWrites) && !w.forcedPing; w.forcedPing {
+func (pr *prober) chooseProbe(now time.Time) detector.ProbeKind {
+	deciding := pr.readsAhead(now)
+	mayRejectWrites := pr.info != nil && pr.info.SaveFailed
+	if pr.forcedPing = (pr.track.PingFailing() || mayRejectWrites) && !pr.forcedPing; pr.forcedPing {
 		return detector.ProbePing
 	}
-	if !w.infoRequested && !deciding && now.Add(w.period()/2).Before(w.infoDue) {
+	if !pr.infoRequested && !deciding && now.Add(pr.period()/2).Before(pr.infoDue) {
 		return detector.ProbePing
 	}
-	w.infoAwaited, w.infoRequested = w.infoRequested || deciding, false
+	pr.infoAwaited, pr.infoRequested = pr.infoRequested || deciding, false
 	return detector.ProbeInfo
 }
 
 // readsAhead reports whether every probe is an INFO, so that a decision does not have to wait for fresh readings.
 // In a mass failure, the cost of that would grow with the backlog, and most readings would expire unused. The
 // executor then requests a group's readings when it needs them. The caller holds mu.
-func (w *watch) readsAhead(now time.Time) bool {
-	return w.failoverMayBeNear(now) && !w.f.hasFailoverBacklog()
+func (pr *prober) readsAhead(now time.Time) bool {
+	return pr.failoverMayBeNear(now) && !pr.f.hasFailoverBacklog()
 }
 
 // failoverMayBeNear reports whether this node is the leader and may soon have to decide on a
 // failover of the group: a failover is in progress, the master has a down vote, or (for a replica's
-// watch) the master has not replied for half of down-after. The caller holds mu.
-func (w *watch) failoverMayBeNear(now time.Time) bool {
-	if !w.f.opts.Cluster.Leading() {
+// prober) the master has not replied for half of down-after. The caller holds mu.
+func (pr *prober) failoverMayBeNear(now time.Time) bool {
+	if !pr.f.opts.Cluster.Leading() {
 		return false
 	}
-	if w.plan.failoverLikely || w.plan.isMaster {
-		return w.plan.failoverLikely
+	if pr.plan.failoverLikely || pr.plan.isMaster {
+		return pr.plan.failoverLikely
 	}
-	master, ok := w.f.watches.lookup(w.plan.masterRecord.Addr)
+	master, ok := pr.f.probers.lookup(pr.plan.masterRecord.Addr)
 	return ok && master.published.check(func(s *snapshot) bool {
-		return !s.obs.LastReply.IsZero() && now.Sub(s.obs.LastReply) > w.plan.limits.DownAfter/2
+		return !s.obs.LastReply.IsZero() && now.Sub(s.obs.LastReply) > pr.plan.limits.DownAfter/2
 	})
 }
 
 // isLoadingMaster reports whether the instance is loading its data and will accept writes
 // afterwards. The caller holds mu.
-func (w *watch) isLoadingMaster() bool {
-	return w.info != nil && w.info.Loading && w.info.Role == raftfsm.RoleMaster
+func (pr *prober) isLoadingMaster() bool {
+	return pr.info != nil && pr.info.Loading && pr.info.Role == raftfsm.RoleMaster
 }
 
 // refresh requests an immediate INFO. If the instance is disconnected but not yet considered down,
 // it also requests an early connection attempt.
-func (w *watch) refresh() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if o := &w.published.obs; !o.Connected && !o.Down {
-		w.redialRequested.Store(true)
+func (pr *prober) refresh() {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if o := &pr.published.obs; !o.Connected && !o.Down {
+		pr.redialRequested.Store(true)
 	}
-	w.infoRequested = true
-	w.wakeUp()
+	pr.infoRequested = true
+	pr.wakeUp()
 }
 
 // recordInfo stores the INFO in a reply, if there is one, updates the values derived from it, and
 // schedules the next INFO. The reading is dated to when it was requested, because it may describe
 // any moment since then. The caller holds mu.
-func (w *watch) recordInfo(now time.Time, asked *plan, sent time.Time, r probeResult) {
+func (pr *prober) recordInfo(now time.Time, asked *plan, sent time.Time, r probeResult) {
 	i := r.info
 	if i == nil {
 		if r.kind == detector.ProbeInfo {
-			w.infoDue = now.Add(fastInfoInterval)
+			pr.infoDue = now.Add(fastInfoInterval)
 		}
 		return
 	}
-	w.recordProcess(now, asked, i)
-	previous := &w.published.obs // The snapshot still describes the previous reading.
-	w.start, w.lastMasterInfo = previous.NextStart(i, sent), previous.NextMasterInfo(i)
-	w.symptoms = w.symptoms.Next(w.info, i, now)
-	w.recordReplication(sent, i)
-	w.info, w.infoAt, w.infoPlan = i, sent, asked
-	w.portless = w.portless.Next(w.info, w.infoAt)
-	w.infoDue = now.Add(w.nextInfoAfter(now))
+	pr.recordProcess(now, asked, i)
+	previous := &pr.published.obs // The snapshot still describes the previous reading.
+	pr.start, pr.lastMasterInfo = previous.NextStart(i, sent), previous.NextMasterInfo(i)
+	pr.symptoms = pr.symptoms.Next(pr.info, i, now)
+	pr.recordReplication(sent, i)
+	pr.info, pr.infoAt, pr.infoPlan = i, sent, asked
+	pr.portless = pr.portless.Next(pr.info, pr.infoAt)
+	pr.infoDue = now.Add(pr.nextInfoAfter(now))
 }
 
 // recordProcess notes restarts and changes of role that the new reading i shows. The caller holds mu.
-func (w *watch) recordProcess(now time.Time, asked *plan, i *detector.Info) {
-	w.track.RecordRunID(now, i.RunID)
-	if w.info == nil || w.info.Role != i.Role {
-		w.roleSince = now
+func (pr *prober) recordProcess(now time.Time, asked *plan, i *detector.Info) {
+	pr.track.RecordRunID(now, i.RunID)
+	if pr.info == nil || pr.info.Role != i.Role {
+		pr.roleSince = now
 	}
-	if w.info != nil && w.info.Role != i.Role {
-		w.roleChangedAt = now
+	if pr.info != nil && pr.info.Role != i.Role {
+		pr.roleChangedAt = now
 	}
-	if w.info == nil || w.info.RunID != i.RunID {
-		w.inspection = nil
-		w.startedSafely = showsSafeStart(i, asked.record)
+	if pr.info == nil || pr.info.RunID != i.RunID {
+		pr.inspection = nil
+		pr.startedSafely = showsSafeStart(i, asked.record)
 	}
-	if i.RunID != w.began.RunID && !i.Loading {
-		w.began = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
+	if i.RunID != pr.began.RunID && !i.Loading {
+		pr.began = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
 	}
 }
 
 // recordReplication notes the writes and resyncs that the new reading i shows. The caller holds mu.
-func (w *watch) recordReplication(sent time.Time, i *detector.Info) {
+func (pr *prober) recordReplication(sent time.Time, i *detector.Info) {
 	if i.InSync() {
-		w.syncedReplID = i.ReplID
-	} else if i.SyncInProgress || i.ReplID != w.syncedReplID || w.info != nil && w.info.RunID != i.RunID {
-		w.syncedReplID = ""
+		pr.syncedReplID = i.ReplID
+	} else if i.SyncInProgress || i.ReplID != pr.syncedReplID || pr.info != nil && pr.info.RunID != i.RunID {
+		pr.syncedReplID = ""
 	}
-	w.fullResync = w.fullResync.Next(w.info, i, sent)
-	w.writes = w.writes.Add(sent, i, &w.plan.group.Options)
+	pr.fullResync = pr.fullResync.Next(pr.info, i, sent)
+	pr.writes = pr.writes.Add(sent, i, &pr.plan.group.Options)
 }
 
 // nextInfoAfter returns the delay between the latest reading and the next. The caller holds mu.
-func (w *watch) nextInfoAfter(now time.Time) time.Duration {
-	switch i := w.info; {
-	case !w.infoPlan.sameRecordedFacts(w.plan), w.isLoadingMaster():
+func (pr *prober) nextInfoAfter(now time.Time) time.Duration {
+	switch i := pr.info; {
+	case !pr.infoPlan.sameRecordedFacts(pr.plan), pr.isLoadingMaster():
 		return 0
-	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.HasLaggingReplica(), w.symptoms.Unsettled(),
-		w.plan.isMaster && now.Sub(w.roleChangedAt) < newMasterPeriod,
+	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.HasLaggingReplica(), pr.symptoms.Unsettled(),
+		pr.plan.isMaster && now.Sub(pr.roleChangedAt) < newMasterPeriod,
 		// Writes since the last reading would not count toward the failover loss limit.
-		w.plan.isMaster && w.plan.group.Options.MaxFailoverLoss > 0:
+		pr.plan.isMaster && pr.plan.group.Options.MaxFailoverLoss > 0:
 		return fastInfoInterval
 	}
 	return InfoEvery
@@ -154,12 +154,12 @@ func showsSafeStart(i *detector.Info, record *raftfsm.Instance) bool {
 // refreshMasterIfStale refreshes the master if a replica's INFO suggests that the master's reading
 // is stale. Either the replica is in sync under an unknown replication ID, so the master has
 // started a new history, or the replica's link is down, so the master's new writes are at risk. The
-// caller must not hold mu, because the master's watch may be refreshing this one.
-func (w *watch) refreshMasterIfStale(i *detector.Info, p *plan) {
+// caller must not hold mu, because the master's prober may be refreshing this one.
+func (pr *prober) refreshMasterIfStale(i *detector.Info, p *plan) {
 	if i == nil || p.isMaster || i.Role != raftfsm.RoleReplica {
 		return
 	}
-	master, ok := w.f.watches.lookup(p.masterRecord.Addr)
+	master, ok := pr.f.probers.lookup(p.masterRecord.Addr)
 	if !ok {
 		return
 	}

@@ -64,11 +64,11 @@ func (f *Fleet) runInspections(ctx context.Context) {
 
 // inspectDue inspects up to [inspectionsPerTick] instances that are due, and waits for the results.
 func (f *Fleet) inspectDue(ctx context.Context) {
-	var due []*watch
+	var due []*prober
 	now := time.Now()
-	for _, w := range f.watches.all() {
-		if w.needsInspection(now) {
-			due = append(due, w)
+	for _, pr := range f.probers.all() {
+		if pr.needsInspection(now) {
+			due = append(due, pr)
 		}
 		if len(due) == inspectionsPerTick {
 			break
@@ -76,20 +76,20 @@ func (f *Fleet) inspectDue(ctx context.Context) {
 	}
 	var each errgroup.Group
 	each.SetLimit(maxConcurrentInspections)
-	for _, w := range due {
+	for _, pr := range due {
 		each.Go(func() error {
-			w.inspect(ctx)
+			pr.inspect(ctx)
 			return nil
 		})
 	}
 	_ = each.Wait() // The goroutines return no errors.
 }
 
-// needsInspection reports whether the instance is due for [watch.inspect]. A restart or a change of
+// needsInspection reports whether the instance is due for [prober.inspect]. A restart or a change of
 // connection settings makes it due immediately. It is false while the instance is down, is loading,
 // rejects sentineld or has not returned an INFO yet.
-func (w *watch) needsInspection(now time.Time) bool {
-	return w.published.check(func(s *snapshot) bool {
+func (pr *prober) needsInspection(now time.Time) bool {
+	return pr.published.check(func(s *snapshot) bool {
 		serving := !s.obs.Down && !s.obs.AuthRejected && s.obs.Info != nil && !s.obs.Info.Loading
 		return serving && (s.inspection == nil || !now.Before(s.inspection.nextDue) || s.awaitsModules(now))
 	})
@@ -106,13 +106,13 @@ func (s *snapshot) awaitsModules(now time.Time) bool {
 // unless the instance restarted or its connection settings changed meanwhile. After a failure, the
 // result is partial, but keeps the previously known modules and memory limit. It opens a separate
 // connection, because the permission check leaves a connection unusable.
-func (w *watch) inspect(ctx context.Context) {
+func (pr *prober) inspect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	seen := w.published.load()
+	seen := pr.published.load()
 	known := &inspection{at: time.Now(), nextDue: time.Now().Add(inspectRetryDelay)}
 	// The connection has no name, because CLIENT SETNAME is one of the permissions to check.
-	conn, err := w.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
+	conn, err := pr.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
 	if err == nil {
 		known.formerLogin, known.savesNothing = conn.FormerLogin(), conn.SavesNothing(ctx)
 		known.modules, known.memoryLimit = conn.Modules(ctx), conn.MemoryLimit(ctx)
@@ -128,20 +128,20 @@ func (w *watch) inspect(ctx context.Context) {
 		known.nextDue = time.Now().Add(inspectInterval)
 	}
 	// If the instance has changed meanwhile, the next tick inspects it again.
-	if now := w.published.load(); now.plan.sameConnSettings(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID {
-		w.setInspection(known)
+	if now := pr.published.load(); now.plan.sameConnSettings(seen.plan) && now.obs.Info.RunID == seen.obs.Info.RunID {
+		pr.setInspection(known)
 	}
 }
 
 // setInspection publishes an inspection result, and logs a warning if permissions are newly
 // missing.
-func (w *watch) setInspection(r *inspection) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(r.denied) > 0 && (w.inspection == nil || len(w.inspection.denied) == 0) {
-		w.f.opts.Log.Warn("sentineld's user is missing ACL permissions that a failover needs", "master",
-			w.plan.group.Name, "instance", w.addr.String(), "denied", r.denied)
+func (pr *prober) setInspection(r *inspection) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if len(r.denied) > 0 && (pr.inspection == nil || len(pr.inspection.denied) == 0) {
+		pr.f.opts.Log.Warn("sentineld's user is missing ACL permissions that a failover needs", "master",
+			pr.plan.group.Name, "instance", pr.addr.String(), "denied", r.denied)
 	}
-	w.inspection = r
-	w.publish()
+	pr.inspection = r
+	pr.publish()
 }

@@ -12,7 +12,7 @@ import (
 
 var errNoConnection = errors.New("its probe has no connection")
 
-// loan is a request to borrow the connection of a watch.
+// loan is a request to borrow the connection of a prober.
 type loan struct {
 	conn      chan *redisconn.Conn
 	returned  chan struct{}   // Closed when the borrower returns the connection.
@@ -22,14 +22,14 @@ type loan struct {
 // Lend hands out the probe connection of the instance at a, for use when no new connection can be
 // opened. It blocks until no reply is outstanding or ctx is done, and fails if the probe is not
 // connected. The caller must call giveBack, and the instance is not probed until then. If the
-// caller leaves the connection unusable, the watch reconnects.
+// caller leaves the connection unusable, the prober reconnects.
 func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
-	w, ok := f.watches.lookup(a)
-	if !ok || !w.published.load().obs.Connected {
+	pr, ok := f.probers.lookup(a)
+	if !ok || !pr.published.load().obs.Connected {
 		return nil, nil, fmt.Errorf("instance %s: %w", a, errNoConnection)
 	}
 	l := &loan{conn: make(chan *redisconn.Conn), returned: make(chan struct{}), abandoned: ctx.Done()}
-	if err := w.queueLoan(ctx, l); err != nil {
+	if err := pr.queueLoan(ctx, l); err != nil {
 		return nil, nil, err
 	}
 	select {
@@ -40,17 +40,17 @@ func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, gi
 	}
 }
 
-// queueLoan queues a loan and wakes the watch, which serves the loan as soon as no reply is
+// queueLoan queues a loan and wakes the prober, which serves the loan as soon as no reply is
 // outstanding. It blocks while another loan is queued, and returns an error only if ctx is done.
-func (w *watch) queueLoan(ctx context.Context, l *loan) error {
+func (pr *prober) queueLoan(ctx context.Context, l *loan) error {
 	select {
-	case w.loans <- l:
+	case pr.loans <- l:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.wakeUp()
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.wakeUp()
 	return nil
 }
 
@@ -59,39 +59,39 @@ func (w *watch) queueLoan(ctx context.Context, l *loan) error {
 //
 // The down state is not updated during a loan. That is harmless, because borrowers wait only about
 // a second for a reply and no silence is in progress. The next probe is evaluated as usual.
-func (w *watch) serveLoan(ctx context.Context, conn *redisconn.Conn) bool {
+func (pr *prober) serveLoan(ctx context.Context, conn *redisconn.Conn) bool {
 	var l *loan
 	select {
-	case l = <-w.loans:
+	case l = <-pr.loans:
 	default:
 		return true
 	}
-	w.loop.Rest()
-	defer w.loop.Step()
-	w.setConn(nil)
-	defer w.setConn(conn)
+	pr.loop.Rest()
+	defer pr.loop.Step()
+	pr.setConn(nil)
+	defer pr.setConn(conn)
 	select {
 	case l.conn <- conn:
 	case <-l.abandoned:
 		return true
 	}
 	<-l.returned
-	if w.restoreClientName(ctx, conn) {
+	if pr.restoreClientName(ctx, conn) {
 		return true
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.track.RecordClosed()
-	w.publish()
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.track.RecordClosed()
+	pr.publish()
 	return false
 }
 
 // restoreClientName restores the client name of a returned connection, and reports whether the
 // connection still works. An error reply to CLIENT SETNAME does not make it unusable.
-func (w *watch) restoreClientName(ctx context.Context, conn *redisconn.Conn) bool {
-	w.mu.Lock()
-	limit := w.plan.dialTimeout()
-	w.mu.Unlock()
+func (pr *prober) restoreClientName(ctx context.Context, conn *redisconn.Conn) bool {
+	pr.mu.Lock()
+	limit := pr.plan.dialTimeout()
+	pr.mu.Unlock()
 	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := conn.SetName(within, clientName)

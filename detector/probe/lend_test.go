@@ -100,7 +100,7 @@ func TestLendFailsQuicklyWithoutAConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.fakeCluster.setOption("m", "auth-pass", "another") // This makes the watch reconnect.
+		r.fakeCluster.setOption("m", "auth-pass", "another") // This makes the prober reconnect.
 		time.Sleep(100 * time.Millisecond)
 		giveBack()
 		time.Sleep(time.Second)

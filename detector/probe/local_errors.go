@@ -15,13 +15,13 @@ type localErrors struct {
 
 // countLocalErrors counts the local errors in the latest observations of all instances.
 func (f *Fleet) countLocalErrors() (s localErrors) {
-	for _, w := range f.watches.all() {
+	for _, pr := range f.probers.all() {
 		s.total++
-		if !w.published.check(func(s *snapshot) bool { return s.obs.LocalError != "" }) {
+		if !pr.published.check(func(s *snapshot) bool { return s.obs.LocalError != "" }) {
 			continue
 		}
 		s.affected++
-		if o := w.published.load().obs; o.LocalErrorSince.After(s.since) {
+		if o := pr.published.load().obs; o.LocalErrorSince.After(s.since) {
 			s.latestError, s.since = o.LocalError, o.LocalErrorSince
 		}
 	}

@@ -92,13 +92,13 @@ func (f *Fleet) announceMassFailures(ctx context.Context) {
 	})
 }
 
-// setDownMaster sets whether this watch is counted in [Fleet.downMasters]. The caller holds mu.
-func (w *watch) setDownMaster(down bool) {
+// setDownMaster sets whether this prober is counted in [Fleet.downMasters]. The caller holds mu.
+func (pr *prober) setDownMaster(down bool) {
 	switch {
-	case down && !w.countedDownMaster:
-		w.f.downMasters.add(time.Now())
-	case !down && w.countedDownMaster:
-		w.f.downMasters.remove(time.Now(), !w.plan.isMaster)
+	case down && !pr.countedDownMaster:
+		pr.f.downMasters.add(time.Now())
+	case !down && pr.countedDownMaster:
+		pr.f.downMasters.remove(time.Now(), !pr.plan.isMaster)
 	}
-	w.countedDownMaster = down
+	pr.countedDownMaster = down
 }

@@ -185,8 +185,8 @@ func TestLeaderDoesNotReadAheadForABacklog(t *testing.T) {
 			for range failures {
 				r.fleet.downMasters.add(time.Now())
 			}
-			w := newWatch(r.fleet, &plan{failoverLikely: true})
-			if got := w.readsAhead(time.Now()); got != wantReadAhead {
+			pr := newProber(r.fleet, &plan{failoverLikely: true})
+			if got := pr.readsAhead(time.Now()); got != wantReadAhead {
 				t.Errorf("with %d masters down: readsAhead is %t; want %t", failures, got, wantReadAhead)
 			}
 		})

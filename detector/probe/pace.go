@@ -46,20 +46,20 @@ func (f *Fleet) budgetedPeriod(p *plan) time.Duration {
 }
 
 // period returns the current probe period. It is the plan's own period if
-// [watch.readsAhead], and the stretched period otherwise. A master that is loading is probed more
+// [prober.readsAhead], and the stretched period otherwise. A master that is loading is probed more
 // often, because it may have to be replaced or demoted as soon as it accepts writes. So is an
 // instance with an unconfirmed symptom. The caller holds mu.
-func (w *watch) period() time.Duration {
-	if w.isLoadingMaster() {
-		return min(redialPeriod(gridStep, w.f.unreachable.Load()), w.f.budgetedPeriod(w.plan))
+func (pr *prober) period() time.Duration {
+	if pr.isLoadingMaster() {
+		return min(redialPeriod(gridStep, pr.f.unreachable.Load()), pr.f.budgetedPeriod(pr.plan))
 	}
-	if w.readsAhead(time.Now()) {
-		return w.plan.period()
+	if pr.readsAhead(time.Now()) {
+		return pr.plan.period()
 	}
-	if w.symptoms.Unconfirmed() { // The second reading decides how soon status reports the symptom.
-		return stretchPeriod(min(fastInfoInterval, w.plan.period()), w.plan.limits.DownAfter, w.f.stretch.Load())
+	if pr.symptoms.Unconfirmed() { // The second reading decides how soon status reports the symptom.
+		return stretchPeriod(min(fastInfoInterval, pr.plan.period()), pr.plan.limits.DownAfter, pr.f.stretch.Load())
 	}
-	return w.f.budgetedPeriod(w.plan)
+	return pr.f.budgetedPeriod(pr.plan)
 }
 
 // redialPeriod returns the interval between connection attempts, given the number of unreachable

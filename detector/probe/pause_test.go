@@ -101,9 +101,9 @@ func TestProcessPauseDoesNotCountTowardDownAfter(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		time.Sleep(900 * time.Millisecond)
-		w, _ := r.fleet.watches.lookup(addrOf(master))
-		w.handleProcessPause(99 * time.Millisecond)
-		w.handleProcessPause(300 * time.Millisecond)
+		pr, _ := r.fleet.probers.lookup(addrOf(master))
+		pr.handleProcessPause(99 * time.Millisecond)
+		pr.handleProcessPause(300 * time.Millisecond)
 		if took := r.downAfter(master, 2*time.Second); took != time.Second {
 			t.Errorf("SDOWN came %v after the pause, want down-after", took)
 		}
@@ -111,8 +111,8 @@ func TestProcessPauseDoesNotCountTowardDownAfter(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()
 		r.downAfter(master, 2*time.Second)
-		w, _ := r.fleet.watches.lookup(addrOf(master))
-		w.handleProcessPause(time.Minute)
+		pr, _ := r.fleet.probers.lookup(addrOf(master))
+		pr.handleProcessPause(time.Minute)
 		synctest.Wait()
 		if !r.observe(master).Down {
 			t.Error("a process pause cleared an SDOWN")
@@ -135,12 +135,12 @@ func TestLateDeadlineRestartsTheTimers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withGroup(t, func(r *harness) {
 				time.Sleep(time.Millisecond) // The heartbeat comes at full tenths of a second.
-				w, _ := r.fleet.watches.lookup(addrOf(master))
-				w.mu.Lock()
-				w.track.RecordBreak(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
-				w.updateDownState(time.Now(), stall(r.fleet))
-				deadline, ok := w.track.Deadline(w.plan.limits)
-				w.mu.Unlock()
+				pr, _ := r.fleet.probers.lookup(addrOf(master))
+				pr.mu.Lock()
+				pr.track.RecordBreak(time.Now().Add(-2*time.Second), raftfsm.CauseRefused)
+				pr.updateDownState(time.Now(), stall(r.fleet))
+				deadline, ok := pr.track.Deadline(pr.plan.limits)
+				pr.mu.Unlock()
 				if !ok || time.Until(deadline) != time.Second || r.sdowns.n.Load() != 0 {
 					t.Errorf("deadline in %v %v, %d SDOWNs; want a deadline in 1s, and no SDOWN", time.Until(deadline),
 						ok, r.sdowns.n.Load())

@@ -16,7 +16,7 @@ const (
 	profileLoanTimeout = time.Second
 )
 
-// profiler is a watch's state for reading the [detector.Profile] of its instance.
+// profiler is a prober's state for reading the [detector.Profile] of its instance.
 type profiler struct {
 	last               *detector.Profile
 	requested, running bool
@@ -28,54 +28,54 @@ type profiler struct {
 // RefreshProfile requests a new INFO and a new [detector.Profile] of the instance at a, and does not
 // wait for them. [Fleet.Changed] fires when the reading has finished or failed.
 func (f *Fleet) RefreshProfile(a raftfsm.Addr) {
-	w, ok := f.watches.lookup(a)
+	pr, ok := f.probers.lookup(a)
 	if !ok {
 		return
 	}
-	w.mu.Lock()
-	isNew := !w.profiler.requested && !w.profiler.running
-	w.profiler.requested = w.profiler.requested || isNew
-	w.mu.Unlock()
+	pr.mu.Lock()
+	isNew := !pr.profiler.requested && !pr.profiler.running
+	pr.profiler.requested = pr.profiler.requested || isNew
+	pr.mu.Unlock()
 	if isNew {
-		w.refresh()
+		pr.refresh()
 	}
 }
 
 // startProfileReading starts to read the profile in the background, if that has been requested. The
 // caller holds mu.
-func (w *watch) startProfileReading() {
-	if !w.profiler.requested {
+func (pr *prober) startProfileReading() {
+	if !pr.profiler.requested {
 		return
 	}
-	w.profiler.requested, w.profiler.running = false, true
-	asked, full := w.plan, w.profiler.full
-	tryAll := full == nil || w.info == nil || full.RunID != w.info.RunID || time.Since(full.At) >= inspectInterval
+	pr.profiler.requested, pr.profiler.running = false, true
+	asked, full := pr.plan, pr.profiler.full
+	tryAll := full == nil || pr.info == nil || full.RunID != pr.info.RunID || time.Since(full.At) >= inspectInterval
 	withSettings, withUsers := tryAll || full.PasswordKnown, tryAll || full.Users != nil
-	w.f.watchGoroutines.Go(func() {
-		p, err := w.readProfile(asked, withSettings, withUsers)
+	pr.f.proberGoroutines.Go(func() {
+		p, err := pr.readProfile(asked, withSettings, withUsers)
 		if err != nil {
 			p = &detector.Profile{Err: redisconn.DescribeError(err)}
 		}
 		p.At = time.Now()
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.profiler.last, w.profiler.running = p, false
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		pr.profiler.last, pr.profiler.running = p, false
 		if err == nil && withSettings && withUsers {
-			w.profiler.full = p
+			pr.profiler.full = p
 		}
-		w.publish()
-		if w.ctx.Err() == nil {
-			w.f.notifyChange(w.plan.group.Name)
+		pr.publish()
+		if pr.ctx.Err() == nil {
+			pr.f.notifyChange(pr.plan.group.Name)
 		}
 	})
 }
 
 // readProfile reads the profile on a new connection. If the instance accepts none, for example at
 // maxclients, it borrows the probe's connection.
-func (w *watch) readProfile(asked *plan, withSettings, withUsers bool) (p *detector.Profile, err error) {
-	ctx, cancel := context.WithTimeout(w.ctx, profileTimeout)
+func (pr *prober) readProfile(asked *plan, withSettings, withUsers bool) (p *detector.Profile, err error) {
+	ctx, cancel := context.WithTimeout(pr.ctx, profileTimeout)
 	defer cancel()
-	conn, err := w.f.opts.Dialer.Dial(ctx, asked.target, "")
+	conn, err := pr.f.opts.Dialer.Dial(ctx, asked.target, "")
 	if err == nil {
 		p, err = conn.Profile(ctx, withSettings, withUsers)
 		_ = conn.Close()
@@ -83,9 +83,9 @@ func (w *watch) readProfile(asked *plan, withSettings, withUsers bool) (p *detec
 	if err == nil || ctx.Err() != nil {
 		return p, err
 	}
-	loan, cancelLoan := context.WithTimeout(w.ctx, profileLoanTimeout)
+	loan, cancelLoan := context.WithTimeout(pr.ctx, profileLoanTimeout)
 	defer cancelLoan()
-	conn, giveBack, loanErr := w.f.Lend(loan, w.addr)
+	conn, giveBack, loanErr := pr.f.Lend(loan, pr.addr)
 	if loanErr != nil {
 		return nil, err
 	}

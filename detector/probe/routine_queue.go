@@ -11,44 +11,44 @@ import (
 // routineBatch is how many routine probes are started before all other goroutines get a turn.
 const routineBatch = 32
 
-// routineQueue holds the watches that are waiting to send a routine probe. It gives those probes a low
-// priority, which Go's scheduler cannot do. If each watch were woken by its own timer, thousands would
+// routineQueue holds the probers that are waiting to send a routine probe. It gives those probes a low
+// priority, which Go's scheduler cannot do. If each prober were woken by its own timer, thousands would
 // queue ahead of Raft's heartbeats whenever the CPU is short, and the leader would lose its lease.
 //
-// No probe depends on the queue: a watch that is not woken probes when its read deadline expires.
+// No probe depends on the queue: a prober that is not woken probes when its read deadline expires.
 type routineQueue struct {
 	mu sync.Mutex
 	// slots are ordered by time. There are few, because probe times lie on a grid.
 	slots []routineSlot
 	// spare holds the empty lists of finished slots, so that the queue causes no garbage.
-	spare [][]*watch
+	spare [][]*prober
 }
 
-// routineSlot lists the watches whose probes are due at one time.
+// routineSlot lists the probers whose probes are due at one time.
 type routineSlot struct {
 	due     time.Time
-	watches []*watch
+	probers []*prober
 }
 
-// queuedProbe is a watch's place in the routine queue. Its entries in other slots are outdated.
+// queuedProbe is a prober's place in the routine queue. Its entries in other slots are outdated.
 type queuedProbe struct {
 	due time.Time
 	// postponed is true if a mass failure has moved the probe to a later slot.
 	postponed bool
 }
 
-// add queues a watch whose probe is due at the given time.
-func (q *routineQueue) add(w *watch, due time.Time) {
+// add queues a prober whose probe is due at the given time.
+func (q *routineQueue) add(pr *prober, due time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	i, found := slices.BinarySearchFunc(q.slots, due, func(s routineSlot, t time.Time) int { return s.due.Compare(t) })
 	if !found {
 		q.slots = slices.Insert(q.slots, i, routineSlot{due: due})
 		if last := len(q.spare) - 1; last >= 0 {
-			q.slots[i].watches, q.spare = q.spare[last], q.spare[:last]
+			q.slots[i].probers, q.spare = q.spare[last], q.spare[:last]
 		}
 	}
-	q.slots[i].watches = append(q.slots[i].watches, w)
+	q.slots[i].probers = append(q.slots[i].probers, pr)
 }
 
 // takeDue removes and returns the earliest slot, if it is due.
@@ -67,8 +67,8 @@ func (q *routineQueue) takeDue(now time.Time) (routineSlot, bool) {
 func (q *routineQueue) recycle(slot routineSlot) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	clear(slot.watches)
-	q.spare = append(q.spare, slot.watches[:0])
+	clear(slot.probers)
+	q.spare = append(q.spare, slot.probers[:0])
 }
 
 // runRoutineProbes starts the due routine probes at every step of the grid, until ctx is canceled.
@@ -80,8 +80,8 @@ func (f *Fleet) runRoutineProbes(ctx context.Context) {
 				return
 			}
 			postpone := f.hasFailoverBacklog()
-			for i, w := range slot.watches {
-				w.serveRoutineProbe(slot.due, postpone)
+			for i, pr := range slot.probers {
+				pr.serveRoutineProbe(slot.due, postpone)
 				if (i+1)%routineBatch == 0 {
 					runtime.Gosched()
 				}
@@ -91,34 +91,34 @@ func (f *Fleet) runRoutineProbes(ctx context.Context) {
 	})
 }
 
-// queueProbe adds the watch to the routine queue if its next probe is routine. It returns the latest
+// queueProbe adds the prober to the routine queue if its next probe is routine. It returns the latest
 // time for that probe. The caller holds mu.
-func (w *watch) queueProbe(now, due time.Time) (latest time.Time) {
-	w.queued = queuedProbe{}
-	limit := queueDelayLimit(w.f.budgetedPeriod(w.plan), w.plan.limits.DownAfter)
-	limit = min(limit, w.infoAt.Add(maxQueuedInfoAge).Sub(due))
-	if limit <= 0 || !w.isRoutine(now) {
+func (pr *prober) queueProbe(now, due time.Time) (latest time.Time) {
+	pr.queued = queuedProbe{}
+	limit := queueDelayLimit(pr.f.budgetedPeriod(pr.plan), pr.plan.limits.DownAfter)
+	limit = min(limit, pr.infoAt.Add(maxQueuedInfoAge).Sub(due))
+	if limit <= 0 || !pr.isRoutine(now) {
 		return due
 	}
-	w.queued.due = due
-	w.f.routine.add(w, due)
+	pr.queued.due = due
+	pr.f.routine.add(pr, due)
 	return due.Add(limit)
 }
 
-// serveRoutineProbe wakes the watch if it is still waiting to send the probe that is due at the given
+// serveRoutineProbe wakes the prober if it is still waiting to send the probe that is due at the given
 // time. If postpone is true, it queues the probe for a later time instead, but only once.
-func (w *watch) serveRoutineProbe(due time.Time, postpone bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.idling || !w.queued.due.Equal(due) {
+func (pr *prober) serveRoutineProbe(due time.Time, postpone bool) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if !pr.idling || !pr.queued.due.Equal(due) {
 		return
 	}
-	if postpone && !w.queued.postponed && w.isRoutine(time.Now()) {
-		if delay := w.deferral(due); delay > 0 {
-			w.queued = queuedProbe{due: due.Add(delay), postponed: true}
-			w.f.routine.add(w, w.queued.due)
+	if postpone && !pr.queued.postponed && pr.isRoutine(time.Now()) {
+		if delay := pr.deferral(due); delay > 0 {
+			pr.queued = queuedProbe{due: due.Add(delay), postponed: true}
+			pr.f.routine.add(pr, pr.queued.due)
 			return
 		}
 	}
-	w.conn.Interrupt()
+	pr.conn.Interrupt()
 }

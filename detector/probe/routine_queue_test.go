@@ -14,7 +14,7 @@ func TestRoutineProbeIsSentAtItsDeadlineIfQueueIsNotServed(t *testing.T) {
 		var gap time.Duration
 		for end := time.Now().Add(downAfter); time.Now().Before(end); time.Sleep(poll) {
 			synctest.Wait()
-			r.fleet.routine.takeDue(end.Add(time.Hour)) // The watches of this slot are never woken.
+			r.fleet.routine.takeDue(end.Add(time.Hour)) // The probers of this slot are never woken.
 			gap = max(gap, time.Since(r.observe(masterOf(0)).LastReply))
 		}
 		if want := period + maxQueueDelay; gap > want || gap < want-poll {
@@ -31,13 +31,13 @@ func TestQueueDelayKeepsInfoFreshEnoughForLoadBalancerChecks(t *testing.T) {
 		r.fleet.stretch.Store(3300) // Every other probe is an INFO, 13.2 s after the last.
 		time.Sleep(time.Minute)
 		synctest.Wait() // While a probe is in flight, the next one is not queued.
-		w, _ := r.fleet.watches.lookup(addrOf(masterOf(0)))
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		due := w.infoAt.Add(2 * w.period())
-		if latest := w.queueProbe(time.Now(), due); !latest.After(due) || latest.Sub(w.infoAt) >= 20*time.Second {
+		pr, _ := r.fleet.probers.lookup(addrOf(masterOf(0)))
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		due := pr.infoAt.Add(2 * pr.period())
+		if latest := pr.queueProbe(time.Now(), due); !latest.After(due) || latest.Sub(pr.infoAt) >= 20*time.Second {
 			r.t.Errorf("the probe may wait for %v, until the INFO is %v old; want a wait that ends before 20 s",
-				latest.Sub(due), latest.Sub(w.infoAt))
+				latest.Sub(due), latest.Sub(pr.infoAt))
 		}
 	}, "down-after-milliseconds", "30000")
 }
@@ -60,13 +60,13 @@ func TestRoutineQueueReturnsDueSlotsInOrder(t *testing.T) {
 	var q routineQueue
 	start := time.Unix(1000, 0)
 	for _, seconds := range []time.Duration{2, 3, 1, 2} {
-		q.add(&watch{}, start.Add(seconds*time.Second))
+		q.add(&prober{}, start.Add(seconds*time.Second))
 	}
 	now := start.Add(2 * time.Second)
 	for _, n := range []int{1, 2} {
 		slot, _ := q.takeDue(now)
-		if after := slot.due.Sub(start); after != time.Duration(n)*time.Second || len(slot.watches) != n {
-			t.Errorf("got %d watches that are due after %v; want %d after %d s", len(slot.watches), after, n, n)
+		if after := slot.due.Sub(start); after != time.Duration(n)*time.Second || len(slot.probers) != n {
+			t.Errorf("got %d probers that are due after %v; want %d after %d s", len(slot.probers), after, n, n)
 		}
 	}
 	if slot, ok := q.takeDue(now); ok {

@@ -26,7 +26,7 @@ func (f *Fleet) CountUnprobed(s *raftfsm.State) int {
 	n := 0
 	for m := range s.Masters() {
 		for i := range m.Instances {
-			if w, ok := f.watches.lookup(m.Instances[i].Addr); !ok || !w.tried.Load() {
+			if pr, ok := f.probers.lookup(m.Instances[i].Addr); !ok || !pr.tried.Load() {
 				n++
 			}
 		}

@@ -43,10 +43,10 @@ func TestIdleOrWaitingFleetIsNotStuck(t *testing.T) {
 	}
 }
 
-// One watch that hangs during a step makes the fleet stuck.
-func TestHungWatchMakesTheFleetStuck(t *testing.T) {
+// One prober that hangs during a step makes the fleet stuck.
+func TestHungProberMakesTheFleetStuck(t *testing.T) {
 	withGroup(t, func(r *harness) {
-		// Otherwise the other loops would block on the watch too, and virtual time would stop.
+		// Otherwise the other loops would block on the prober too, and virtual time would stop.
 		r.fakeCluster.set(true, errNoLeader)
 		release := make(chan struct{})
 		r.sdowns.hold.Store(&release)

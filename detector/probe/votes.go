@@ -158,11 +158,11 @@ func (r *voteReporter) pendingReport(s *raftfsm.State) (report *raftlogv1.Report
 // which marks the group again.
 func (r *voteReporter) addVoteChanges(m *raftfsm.Master, self string, report *raftlogv1.Report) {
 	for _, in := range m.Instances {
-		w, ok := r.f.watches.lookup(in.Addr)
+		pr, ok := r.f.probers.lookup(in.Addr)
 		if !ok {
 			continue
 		}
-		seen := w.published.load()
+		seen := pr.published.load()
 		if seen.plan.group.Name != m.Name || seen.plan.group.Generation != m.Generation {
 			continue
 		}

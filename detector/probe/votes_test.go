@@ -96,7 +96,7 @@ func TestVoteIsReportedAgainForTheNextGeneration(t *testing.T) {
 	})
 }
 
-// The reporter may see a state before the watches have their plans for it.
+// The reporter may see a state before the probers have their plans for it.
 func TestVoteOfAnotherGenerationIsNotReported(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Crash()

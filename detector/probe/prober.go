@@ -15,27 +15,27 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// watch probes one instance. [watch.run] connects and then loops over three steps:
-//   - [watch.probe] sends a probe and waits for the reply.
-//   - [watch.idle] waits until the next probe is due.
-//   - [watch.serveLoan] lends the connection to a caller that cannot open its own.
+// prober probes one instance. [prober.run] connects and then loops over three steps:
+//   - [prober.probe] sends a probe and waits for the reply.
+//   - [prober.idle] waits until the next probe is due.
+//   - [prober.serveLoan] lends the connection to a caller that cannot open its own.
 //
-// Along the way, [watch.updateDownState] marks the instance down once it has been unresponsive for
-// down-after, and [watch.publish] makes the result visible to other goroutines.
+// Along the way, [prober.updateDownState] marks the instance down once it has been unresponsive for
+// down-after, and [prober.publish] makes the result visible to other goroutines.
 //
 // One goroutine does all of this. A second goroutine exists only to dial, or to try another connection
 // during a silence. Every wait, including network I/O, ends by the SDOWN deadline, so the instance is
 // marked down on time rather than at the next probe.
-type watch struct {
+type prober struct {
 	f      *Fleet
 	addr   raftfsm.Addr
 	seed   uint64          // seed selects the grid steps on which probes are sent.
-	ctx    context.Context // ctx is canceled by [watch.stop].
+	ctx    context.Context // ctx is canceled by [prober.stop].
 	cancel context.CancelFunc
 	// published is the state that other goroutines read.
 	published       published
-	woken           chan struct{} // woken interrupts [watch.sleep].
-	loans           chan *loan    // loans holds at most one request that [watch.serveLoan] has not yet served.
+	woken           chan struct{} // woken interrupts [prober.sleep].
+	loans           chan *loan    // loans holds at most one request that [prober.serveLoan] has not yet served.
 	loop            watchdog.Loop // loop rests during waits for a timer or the network.
 	tried           atomic.Bool   // tried is set once a connection attempt has finished.
 	redialRequested atomic.Bool   // Set while a refresh is waiting for a connection.
@@ -73,7 +73,7 @@ type watch struct {
 	// cancelConn cancels the context of the current connection or connection attempt.
 	cancelConn context.CancelFunc
 	// conn is the current connection, or nil if there is none or it is lent. idling is true during
-	// [watch.idle].
+	// [prober.idle].
 	conn         *redisconn.Conn
 	idling       bool
 	queued       queuedProbe
@@ -96,168 +96,168 @@ type watch struct {
 
 var hashSeed = maphash.MakeSeed()
 
-// newWatch returns a watch with an empty observation. Probing starts with [watch.run].
-func newWatch(f *Fleet, p *plan) *watch {
-	w := &watch{
+// newProber returns a prober with an empty observation. Probing starts with [prober.run].
+func newProber(f *Fleet, p *plan) *prober {
+	pr := &prober{
 		f: f, addr: p.target.Addr, seed: maphash.Comparable(hashSeed, p.target.Addr),
 		woken: make(chan struct{}, 1), loans: make(chan *loan, 1), plan: p, cancelConn: func() {},
 	}
-	w.ctx, w.cancel = context.WithCancel(context.Background())
-	w.published.obs.Addr, w.published.plan = w.addr, p
-	return w
+	pr.ctx, pr.cancel = context.WithCancel(context.Background())
+	pr.published.obs.Addr, pr.published.plan = pr.addr, p
+	return pr
 }
 
-// run probes the instance, reconnecting as needed, until the watch is stopped.
-func (w *watch) run() {
-	w.loop.Step()
-	for w.ctx.Err() == nil {
-		ctx, cancel := w.newConnContext()
-		if conn := w.openConn(ctx); conn != nil {
-			for w.probe(ctx, conn) && w.idle(ctx, conn) && w.serveLoan(ctx, conn) {
+// run probes the instance, reconnecting as needed, until the prober is stopped.
+func (pr *prober) run() {
+	pr.loop.Step()
+	for pr.ctx.Err() == nil {
+		ctx, cancel := pr.newConnContext()
+		if conn := pr.openConn(ctx); conn != nil {
+			for pr.probe(ctx, conn) && pr.idle(ctx, conn) && pr.serveLoan(ctx, conn) {
 				continue
 			}
-			w.setConn(nil)
+			pr.setConn(nil)
 			_ = conn.Close()
 		}
 		cancel()
 	}
-	w.cleanUp()
+	pr.cleanUp()
 }
 
-// newConnContext returns the context of the next connection, which [watch.abort] cancels. It is not
-// derived from w.ctx, because a parent keeps a map of its children, and there is one per instance.
-func (w *watch) newConnContext() (context.Context, context.CancelFunc) {
+// newConnContext returns the context of the next connection, which [prober.abort] cancels. It is not
+// derived from pr.ctx, because a parent keeps a map of its children, and there is one per instance.
+func (pr *prober) newConnContext() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.cancelConn = cancel
-	if w.ctx.Err() != nil {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.cancelConn = cancel
+	if pr.ctx.Err() != nil {
 		cancel()
 	}
 	return ctx, cancel
 }
 
-// stop makes [watch.run] return. It does not wait for that.
-func (w *watch) stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.cancel()
-	w.abort()
+// stop makes [prober.run] return. It does not wait for that.
+func (pr *prober) stop() {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.cancel()
+	pr.abort()
 }
 
-// setConn sets the connection that [watch.abort] interrupts.
-func (w *watch) setConn(conn *redisconn.Conn) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.conn = conn
+// setConn sets the connection that [prober.abort] interrupts.
+func (pr *prober) setConn(conn *redisconn.Conn) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.conn = conn
 }
 
 // abort gives up the current connection or connection attempt. A borrower is not interrupted. The
 // caller holds mu.
-func (w *watch) abort() {
-	w.cancelConn()
-	if w.conn != nil {
-		w.conn.Interrupt()
+func (pr *prober) abort() {
+	pr.cancelConn()
+	if pr.conn != nil {
+		pr.conn.Interrupt()
 	}
 }
 
-// cleanUp closes the spare connection and removes the stopped watch from the fleet's counts.
-func (w *watch) cleanUp() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.setUnreachable(false)
-	w.setDownMaster(false)
-	if w.spare != nil {
-		_ = w.spare.Close()
-		w.spare = nil
+// cleanUp closes the spare connection and removes the stopped prober from the fleet's counts.
+func (pr *prober) cleanUp() {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.setUnreachable(false)
+	pr.setDownMaster(false)
+	if pr.spare != nil {
+		_ = pr.spare.Close()
+		pr.spare = nil
 	}
-	w.loop.Rest()
+	pr.loop.Rest()
 }
 
 // idle waits until the next probe is due, a refresh is requested, or a borrower wants the
 // connection. It reads from the connection meanwhile, so a break is noticed immediately. It returns
 // false if the connection is no longer usable.
-func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (pr *prober) idle(ctx context.Context, conn *redisconn.Conn) bool {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	now := time.Now()
-	next := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed)
+	next := nextProbeTime(pr.f.gridOrigin(), now, pr.period(), pr.seed)
 	for ctx.Err() == nil {
-		if w.infoRequested || len(w.loans) > 0 {
+		if pr.infoRequested || len(pr.loans) > 0 {
 			return true
 		}
-		until := w.capAtDownDeadline(w.queueProbe(now, next))
-		if err := w.waitIdle(conn, until); err != nil && ctx.Err() == nil {
-			w.recordBreak(time.Now(), err)
-			w.publish()
+		until := pr.capAtDownDeadline(pr.queueProbe(now, next))
+		if err := pr.waitIdle(conn, until); err != nil && ctx.Err() == nil {
+			pr.recordBreak(time.Now(), err)
+			pr.publish()
 			return false
 		}
 		now = time.Now()
-		w.updateDownState(now, until)
+		pr.updateDownState(now, until)
 		switch {
 		case now.Before(next): // The plan may have changed.
-			if earlier := nextProbeTime(w.f.gridOrigin(), now, w.period(), w.seed); earlier.Before(next) {
+			if earlier := nextProbeTime(pr.f.gridOrigin(), now, pr.period(), pr.seed); earlier.Before(next) {
 				next = earlier
 			}
 		case ctx.Err() == nil:
 			return true
 		}
 	}
-	w.track.RecordClosed()
-	w.publish()
+	pr.track.RecordClosed()
+	pr.publish()
 	return false
 }
 
 // waitIdle reads from the idle connection until the given time, a wake-up or an abort. It returns
 // an error if the connection broke. The caller holds mu, which is released during the wait.
-func (w *watch) waitIdle(conn *redisconn.Conn, until time.Time) error {
+func (pr *prober) waitIdle(conn *redisconn.Conn, until time.Time) error {
 	conn.SetIdleDeadline(until)
-	w.idling = true
-	w.mu.Unlock()
-	w.loop.Rest()
+	pr.idling = true
+	pr.mu.Unlock()
+	pr.loop.Rest()
 	err := conn.Idle()
-	w.loop.Step()
-	w.mu.Lock()
-	w.idling = false
+	pr.loop.Step()
+	pr.mu.Lock()
+	pr.idling = false
 	return err
 }
 
 // probe sends PING or INFO and waits for the reply for as long as the connection lasts. While the
 // reply is overdue, it updates the down state and tries a second connection. It returns false if
 // the connection is no longer usable.
-func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
-	w.mu.Lock()
+func (pr *prober) probe(ctx context.Context, conn *redisconn.Conn) bool {
+	pr.mu.Lock()
 	sent := time.Now()
-	asked, kind := w.plan, w.chooseProbe(sent)
-	w.startProfileReading()
-	w.stalledAtProbe = w.f.Stalled()
-	w.track.RecordSent(sent)
-	w.publish()
-	until := w.replyDeadline(sent)
-	w.mu.Unlock()
-	r := w.exchange(deadlineContext{ctx, until}, conn, kind, false)
+	asked, kind := pr.plan, pr.chooseProbe(sent)
+	pr.startProfileReading()
+	pr.stalledAtProbe = pr.f.Stalled()
+	pr.track.RecordSent(sent)
+	pr.publish()
+	until := pr.replyDeadline(sent)
+	pr.mu.Unlock()
+	r := pr.exchange(deadlineContext{ctx, until}, conn, kind, false)
 	if isTimeout(r.err) {
-		w.f.overdue.Add(1)
-		defer w.f.overdue.Add(-1)
+		pr.f.overdue.Add(1)
+		defer pr.f.overdue.Add(-1)
 	}
 	for isTimeout(r.err) && ctx.Err() == nil {
 		// The reply may have arrived while this process was paused, so check the socket once more
 		// before treating it as overdue.
-		if r = w.exchange(deadlineContext{ctx, time.Now().Add(lateReadTimeout)}, conn, kind, true); !isTimeout(r.err) {
+		if r = pr.exchange(deadlineContext{ctx, time.Now().Add(lateReadTimeout)}, conn, kind, true); !isTimeout(r.err) {
 			break
 		}
 		now := time.Now()
-		w.mu.Lock()
-		w.updateDownState(now, until.Add(lateReadTimeout))
-		w.publish()
-		if w.secondConnDue(now, sent) {
-			w.startSecondConn(ctx)
+		pr.mu.Lock()
+		pr.updateDownState(now, until.Add(lateReadTimeout))
+		pr.publish()
+		if pr.secondConnDue(now, sent) {
+			pr.startSecondConn(ctx)
 		}
-		until = w.replyDeadline(now)
-		w.mu.Unlock()
-		r = w.exchange(deadlineContext{ctx, until}, conn, kind, true)
+		until = pr.replyDeadline(now)
+		pr.mu.Unlock()
+		r = pr.exchange(deadlineContext{ctx, until}, conn, kind, true)
 	}
-	return w.recordResult(ctx, conn, asked, sent, r)
+	return pr.recordResult(ctx, conn, asked, sent, r)
 }
 
 // probeResult is the result of a probe.
@@ -270,9 +270,9 @@ type probeResult struct {
 
 // exchange sends a probe and reads the reply. If late is true, it sends nothing and continues to
 // wait for the reply to the previous probe.
-func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detector.ProbeKind, late bool) probeResult {
-	w.loop.Rest()
-	defer w.loop.Step()
+func (pr *prober) exchange(ctx context.Context, conn *redisconn.Conn, kind detector.ProbeKind, late bool) probeResult {
+	pr.loop.Rest()
+	defer pr.loop.Step()
 	ping, info := conn.Ping, conn.Info
 	if late {
 		ping, info = conn.PingLate, conn.InfoLate
@@ -283,7 +283,7 @@ func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detecto
 		return r
 	}
 	if !late {
-		conn.RequestMemoryInfo(w.takeMemoryReading())
+		conn.RequestMemoryInfo(pr.takeMemoryReading())
 	}
 	r.info, r.err = info(ctx)
 	switch refusal, refused := errors.AsType[redisconn.ReplyError](r.err); {
@@ -299,7 +299,7 @@ func (w *watch) exchange(ctx context.Context, conn *redisconn.Conn, kind detecto
 }
 
 // deadlineContext is the context of one probe. It starts no timer, because a connection applies the
-// deadline to its socket. It has no Done channel either, because [watch.abort] interrupts the socket.
+// deadline to its socket. It has no Done channel either, because [prober.abort] interrupts the socket.
 // It must therefore not be used for dialing.
 type deadlineContext struct {
 	context.Context
@@ -316,14 +316,14 @@ func (deadlineContext) Done() <-chan struct{} { return nil }
 const lateReadTimeout = time.Millisecond
 
 // replyDeadline returns when the wait for a reply should be interrupted, to update the down state and to
-// check [watch.secondConnDue]. That happens at regular intervals, at half of down-after, and at the SDOWN
+// check [prober.secondConnDue]. That happens at regular intervals, at half of down-after, and at the SDOWN
 // deadline. The caller holds mu.
-func (w *watch) replyDeadline(now time.Time) time.Time {
-	until := now.Add(min(w.plan.dialTimeout(), w.f.secondConnPeriod(silentRedialPeriod/2)))
-	if half := w.halfwayToDown(); now.Before(half) && half.Before(until) {
+func (pr *prober) replyDeadline(now time.Time) time.Time {
+	until := now.Add(min(pr.plan.dialTimeout(), pr.f.secondConnPeriod(silentRedialPeriod/2)))
+	if half := pr.halfwayToDown(); now.Before(half) && half.Before(until) {
 		until = half
 	}
-	if deadline := w.capAtDownDeadline(until); now.Before(deadline) {
+	if deadline := pr.capAtDownDeadline(until); now.Before(deadline) {
 		return deadline
 	}
 	return until
@@ -331,9 +331,9 @@ func (w *watch) replyDeadline(now time.Time) time.Time {
 
 // halfwayToDown returns when the current silence has lasted for half of down-after, or zero if there is no
 // silence. The caller holds mu.
-func (w *watch) halfwayToDown() time.Time {
-	if since, silent := w.track.SilenceSince(); silent {
-		return since.Add(w.plan.limits.DownAfter / 2)
+func (pr *prober) halfwayToDown() time.Time {
+	if since, silent := pr.track.SilenceSince(); silent {
+		return since.Add(pr.plan.limits.DownAfter / 2)
 	}
 	return time.Time{}
 }
@@ -341,7 +341,7 @@ func (w *watch) halfwayToDown() time.Time {
 // recordResult records and publishes the result of a probe. sent is when the probe was sent, and
 // asked is the plan at that time. It may also request an INFO from other instances of the group. It
 // returns false if the connection is no longer usable.
-func (w *watch) recordResult(
+func (pr *prober) recordResult(
 	ctx context.Context,
 	conn *redisconn.Conn,
 	asked *plan,
@@ -349,89 +349,89 @@ func (w *watch) recordResult(
 	r probeResult,
 ) bool {
 	now := time.Now()
-	w.mu.Lock()
+	pr.mu.Lock()
 	if r.kind == detector.ProbeInfo {
-		w.infoFailed = r.info == nil
+		pr.infoFailed = r.info == nil
 	}
 	switch {
 	case r.err == nil:
-		w.pingTime, w.pingStall = conn.RTT(), w.f.stallSince(w.stalledAtProbe)
-		w.roundTrips.Record(w.pingTime)
-		w.recordInfo(now, asked, sent, r)
-		w.recordReply(now, r.kind, r.class)
-	case w.spare != nil, ctx.Err() != nil:
-		w.track.RecordClosed()
+		pr.pingTime, pr.pingStall = conn.RTT(), pr.f.stallSince(pr.stalledAtProbe)
+		pr.roundTrips.Record(pr.pingTime)
+		pr.recordInfo(now, asked, sent, r)
+		pr.recordReply(now, r.kind, r.class)
+	case pr.spare != nil, ctx.Err() != nil:
+		pr.track.RecordClosed()
 	case redisconn.IsLocalError(r.err):
-		w.track.RecordLocalError(now, r.err.Error())
+		pr.track.RecordLocalError(now, r.err.Error())
 	default:
-		w.recordBreak(now, r.err)
+		pr.recordBreak(now, r.err)
 	}
-	w.updateDownState(now, now)
-	w.publish()
-	p := w.plan
-	w.mu.Unlock()
-	w.refreshMasterIfStale(r.info, p)
+	pr.updateDownState(now, now)
+	pr.publish()
+	p := pr.plan
+	pr.mu.Unlock()
+	pr.refreshMasterIfStale(r.info, p)
 	if r.class == detector.ReplyLoading {
-		w.refreshReplicasAfterCrash()
+		pr.refreshReplicasAfterCrash()
 	}
 	return r.err == nil && ctx.Err() == nil
 }
 
 // recordBreak records that the connection broke or could not be established. The caller holds mu.
-func (w *watch) recordBreak(now time.Time, err error) {
-	w.track.RecordBreak(now, redisconn.CauseOf(err))
-	w.fault = redisconn.DescribeError(err)
+func (pr *prober) recordBreak(now time.Time, err error) {
+	pr.track.RecordBreak(now, redisconn.CauseOf(err))
+	pr.fault = redisconn.DescribeError(err)
 }
 
 // recordReply records a reply on either connection and updates the down state, but does not publish
 // it. The caller holds mu.
-func (w *watch) recordReply(now time.Time, kind detector.ProbeKind, class detector.ReplyClass) {
-	w.track.RecordReply(now, kind, class)
+func (pr *prober) recordReply(now time.Time, kind detector.ProbeKind, class detector.ReplyClass) {
+	pr.track.RecordReply(now, kind, class)
 	// Keep the fault if INFO succeeds while PING gets MISCONF.
-	if !w.track.PingFailing() || !class.Acceptable() {
-		w.fault = class.Fault()
+	if !pr.track.PingFailing() || !class.Acceptable() {
+		pr.fault = class.Fault()
 	}
 	if class.Acceptable() {
-		w.dialAttempts = 0
+		pr.dialAttempts = 0
 	}
-	w.track.UpdateDownState(now, w.limits())
+	pr.track.UpdateDownState(now, pr.limits())
 }
 
 // updateDownState updates the down state after a wait that should have ended at planned, and
 // publishes any change. If this process was paused meanwhile, it restarts the timers first. The
 // caller holds mu.
-func (w *watch) updateDownState(now, planned time.Time) {
-	downAfter := w.plan.limits.DownAfter
+func (pr *prober) updateDownState(now, planned time.Time) {
+	downAfter := pr.plan.limits.DownAfter
 	if detector.IsSignificantPause(now.Sub(planned), downAfter) ||
-		detector.IsSignificantPause(w.f.Overdue(now), downAfter) {
-		w.track.RestartTimers(now)
+		detector.IsSignificantPause(pr.f.Overdue(now), downAfter) {
+		pr.track.RestartTimers(now)
 	}
-	if w.track.UpdateDownState(now, w.limits()) {
-		w.publish()
+	if pr.track.UpdateDownState(now, pr.limits()) {
+		pr.publish()
 	}
 }
 
 // handleProcessPause restarts the instance's down timers if this sentineld process was paused for
 // long enough to affect them, so that the pause does not count as the instance being unresponsive.
-func (w *watch) handleProcessPause(pause time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if detector.IsSignificantPause(pause, w.plan.limits.DownAfter) {
-		w.track.RestartTimers(time.Now())
+func (pr *prober) handleProcessPause(pause time.Duration) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if detector.IsSignificantPause(pause, pr.plan.limits.DownAfter) {
+		pr.track.RestartTimers(time.Now())
 	}
 }
 
-// acquireDialSlot waits for a free dial slot and takes it. Like [watch.backOff], it keeps the down
+// acquireDialSlot waits for a free dial slot and takes it. Like [prober.backOff], it keeps the down
 // state current while it waits. If ctx is canceled, it returns false without a slot.
-func (w *watch) acquireDialSlot(ctx context.Context) bool {
+func (pr *prober) acquireDialSlot(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		if !w.sleep(ctx, time.Now().Add(time.Hour), w.f.dials) {
+		if !pr.sleep(ctx, time.Now().Add(time.Hour), pr.f.dials) {
 			continue
 		}
 		if ctx.Err() == nil {
 			return true
 		}
-		<-w.f.dials // The slot became free just as ctx was canceled.
+		<-pr.f.dials // The slot became free just as ctx was canceled.
 	}
 	return false
 }
@@ -439,95 +439,95 @@ func (w *watch) acquireDialSlot(ctx context.Context) bool {
 // sleep waits until the given time, the SDOWN deadline, a wake-up or the cancellation of ctx. If
 // slots is not nil, it also returns as soon as it has taken a slot, and only then is the result
 // true. If the timer fired, it updates the down state.
-func (w *watch) sleep(ctx context.Context, until time.Time, slots chan<- struct{}) bool {
-	w.mu.Lock()
-	until = w.capAtDownDeadline(until)
-	w.mu.Unlock()
+func (pr *prober) sleep(ctx context.Context, until time.Time, slots chan<- struct{}) bool {
+	pr.mu.Lock()
+	until = pr.capAtDownDeadline(until)
+	pr.mu.Unlock()
 	timer := time.NewTimer(time.Until(until))
 	defer timer.Stop()
 	taken, passed := false, false
-	w.loop.Rest()
+	pr.loop.Rest()
 	select {
 	case <-ctx.Done():
-	case <-w.woken:
+	case <-pr.woken:
 	case slots <- struct{}{}:
 		taken = true
 	case <-timer.C:
 		passed = true
 	}
-	w.loop.Step()
+	pr.loop.Step()
 	if passed {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.updateDownState(time.Now(), until)
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		pr.updateDownState(time.Now(), until)
 	}
 	return taken
 }
 
 // capAtDownDeadline returns at or the SDOWN deadline, whichever is earlier. The caller holds mu.
-func (w *watch) capAtDownDeadline(at time.Time) time.Time {
-	if d, ok := w.track.Deadline(w.limits()); ok && d.Before(at) {
+func (pr *prober) capAtDownDeadline(at time.Time) time.Time {
+	if d, ok := pr.track.Deadline(pr.limits()); ok && d.Before(at) {
 		return d
 	}
 	return at
 }
 
-// wakeUp interrupts the current [watch.idle] or [watch.sleep]. The caller holds mu.
-func (w *watch) wakeUp() {
-	if w.idling {
-		w.conn.Interrupt()
+// wakeUp interrupts the current [prober.idle] or [prober.sleep]. The caller holds mu.
+func (pr *prober) wakeUp() {
+	if pr.idling {
+		pr.conn.Interrupt()
 	}
 	select {
-	case w.woken <- struct{}{}:
+	case pr.woken <- struct{}{}:
 	default:
 	}
 }
 
-// replan switches the watch to a new plan and publishes it. It aborts the connection only if the
+// replan switches the prober to a new plan and publishes it. It aborts the connection only if the
 // connection settings changed, or if the limits changed during a silence. A silence is never reset,
 // and new limits apply to it immediately.
-func (w *watch) replan(p *plan) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	was := w.plan
-	w.plan = p
+func (pr *prober) replan(p *plan) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	was := pr.plan
+	pr.plan = p
 	if was.isMaster && !p.isMaster {
-		w.replacedAt = time.Now()
+		pr.replacedAt = time.Now()
 	}
-	_, silent := w.track.SilenceSince()
+	_, silent := pr.track.SilenceSince()
 	if !p.sameConnSettings(was) || silent && p.limits != was.limits {
-		w.abort()
-		w.dialAttempts = 0
+		pr.abort()
+		pr.dialAttempts = 0
 	}
 	if !p.sameConnSettings(was) {
-		w.inspection = nil
+		pr.inspection = nil
 	}
 	if p.limits != was.limits {
-		w.track.UpdateDownState(time.Now(), w.limits())
+		pr.track.UpdateDownState(time.Now(), pr.limits())
 	}
 	factsChanged := !p.sameRecordedFacts(was)
 	if factsChanged {
-		w.infoDue = time.Time{}
+		pr.infoDue = time.Time{}
 	}
 	becameLikely := p.failoverLikely && !was.failoverLikely
-	if factsChanged && p.isMaster || becameLikely && w.f.opts.Cluster.Leading() {
-		w.infoRequested = true
+	if factsChanged && p.isMaster || becameLikely && pr.f.opts.Cluster.Leading() {
+		pr.infoRequested = true
 	}
-	w.publish()
-	if w.infoRequested || becameLikely || !p.sameConnSettings(was) || p.limits != was.limits {
-		w.wakeUp()
+	pr.publish()
+	if pr.infoRequested || becameLikely || !p.sameConnSettings(was) || p.limits != was.limits {
+		pr.wakeUp()
 	}
 }
 
-// setUnreachable sets whether this watch is counted in [Fleet.unreachable]. The caller holds mu.
-func (w *watch) setUnreachable(lost bool) {
+// setUnreachable sets whether this prober is counted in [Fleet.unreachable]. The caller holds mu.
+func (pr *prober) setUnreachable(lost bool) {
 	switch {
-	case lost && !w.countedUnreachable:
-		w.f.unreachable.Add(1)
-	case !lost && w.countedUnreachable:
-		w.f.unreachable.Add(-1)
+	case lost && !pr.countedUnreachable:
+		pr.f.unreachable.Add(1)
+	case !lost && pr.countedUnreachable:
+		pr.f.unreachable.Add(-1)
 	}
-	w.countedUnreachable = lost
+	pr.countedUnreachable = lost
 }
 
 func isTimeout(err error) bool {
