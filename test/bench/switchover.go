@@ -30,7 +30,7 @@ type switchoverResults struct {
 	// time from the same start until the new master is announced. answers is the time from the
 	// command until every node returns the new address. outages has one list per application.
 	paused, unannounced, answers []time.Duration
-	outages                      [2][]time.Duration
+	outages                      [applicationCount][]time.Duration
 }
 
 // benchSwitchovers runs one switchover per round while applications write, and returns a Markdown
@@ -85,13 +85,14 @@ func (r *switchoverResults) rounds(
 		}
 		fmt.Fprintf(
 			progress,
-			"switchover %2d/%d: paused %s ms, switched after %s ms, outages %s and %s ms, answers %s ms; of %d writes %d lost so far, %d refused; ended at%s\n",
+			"switchover %2d/%d: paused %s ms, switched after %s ms, outages %s, %s and %s ms, answers %s ms; of %d writes %d lost so far, %d refused; ended at%s\n",
 			i+1,
 			rounds,
 			formatTenths(r.paused[i]),
 			formatTenths(r.unannounced[i]),
 			formatTenths(r.outages[0][i]),
 			formatTenths(r.outages[1][i]),
+			formatTenths(r.outages[2][i]),
 			formatTenths(r.answers[i]),
 			len(r.all),
 			r.lost,
@@ -129,7 +130,7 @@ func (r *switchoverResults) round(
 ) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
-	w := startApplications(ctx, cluster, n)
+	w := startApplications(ctx, cluster, l.Addrs(), n)
 	time.Sleep(writeMargin)
 	began := time.Now()
 	answers, row, err := switchOver(ctx, l, cluster, fmt.Sprintf("bench-%d", n))
@@ -255,6 +256,7 @@ func (r *switchoverResults) table(progress *progressLog) string {
 			r.outages[0],
 		},
 		{"Write outage with go-redis's default `MinRetryBackoff` (8 ms) and `MaxRetries` (3)", row{}, r.outages[1]},
+		{"Write outage of a Sentinel client (go-redis `FailoverClient` with default options)", row{}, r.outages[2]},
 		{"From the command until every node returns the new address", row{median: ms(80)}, r.answers},
 	} {
 		res := result{row: row.row, ours: row.took}

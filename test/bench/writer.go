@@ -21,41 +21,50 @@ const (
 	valueSize = 1 << 10
 )
 
-// applications are two clients that follow the watch stream. The first has the defaults of
-// goredis.New, and the second has go-redis's own backoff before it retries a command.
+// applicationCount is the number of clients that write during a switchover.
+const applicationCount = 3
+
+// applications are the clients that write during a switchover. The first two use the watch stream: one has the defaults
+// of goredis.New, and the other has go-redis's own backoff before it retries a command. The third is go-redis's Sentinel
+// client with its default options.
 type applications struct {
-	clients [2]*goredis.Client
-	writers [2]*writer.Writer
+	clients [applicationCount]redis.UniversalClient
+	writers [applicationCount]*writer.Writer
 	// ended is when the writers were stopped.
 	ended time.Time
 }
 
 // startApplications starts to write keys that no other round uses.
-func startApplications(ctx context.Context, cluster *client.Client, round int) *applications {
-	a := &applications{}
-	for i, o := range []*redis.Options{
-		{DialTimeout: 10 * time.Second},
-		{DialTimeout: 10 * time.Second, MinRetryBackoff: 8 * time.Millisecond, MaxRetries: 3},
-	} {
-		a.clients[i] = goredis.New(cluster, lab.MasterName, o)
+func startApplications(ctx context.Context, cluster *client.Client, sentinels []string, round int) *applications {
+	a := &applications{clients: [...]redis.UniversalClient{
+		goredis.New(cluster, lab.MasterName, &redis.Options{DialTimeout: 10 * time.Second}),
+		goredis.New(cluster, lab.MasterName,
+			&redis.Options{DialTimeout: 10 * time.Second, MinRetryBackoff: 8 * time.Millisecond, MaxRetries: 3}),
+		redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: sentinels}),
+	}}
+	for i, c := range a.clients {
 		a.writers[i] = writer.Start(ctx, writer.Options{
 			Prefix: fmt.Sprintf("written:%d:%d", round, i), Workers: workers, Period: time.Millisecond,
 			ValueSize: valueSize,
-		}, writer.To(a.clients[i]))
+		}, writer.To(c))
 	}
 	return a
 }
 
-// end stops both applications.
+// end stops the applications.
 func (a *applications) end() error {
 	a.ended = time.Now()
 	for _, w := range a.writers {
 		w.Stop()
 	}
-	return errors.Join(a.clients[0].Close(), a.clients[1].Close())
+	var err error
+	for _, c := range a.clients {
+		err = errors.Join(err, c.Close())
+	}
+	return err
 }
 
-// writes returns the acknowledged writes of both applications, and the number of failed writes.
+// writes returns the acknowledged writes of all applications, and the number of failed writes.
 func (a *applications) writes() (acked []writer.Write, refused int) {
 	for _, w := range a.writers {
 		failures, _ := w.Failures()
