@@ -34,23 +34,24 @@ import (
 const unpipelined = "unpipelined"
 
 type options struct {
-	rounds     int
-	write      string
-	only       string
-	sentinel   bool
-	steady     time.Duration
-	protocol   bool
-	switchover bool
-	crash      bool
-	proxy      bool
-	scale      bool
-	baseline   string
-	previous   string
-	load       int
-	nodes      int
-	idle       time.Duration
-	rest       time.Duration
-	profiles   string
+	rounds       int
+	write        string
+	writeTargets string
+	only         string
+	sentinel     bool
+	steady       time.Duration
+	protocol     bool
+	switchover   bool
+	crash        bool
+	proxy        bool
+	scale        bool
+	baseline     string
+	previous     string
+	load         int
+	nodes        int
+	idle         time.Duration
+	rest         time.Duration
+	profiles     string
 }
 
 func main() { os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)) }
@@ -63,6 +64,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", 20, "rounds of each row")
 	f.StringVar(&o.write, "write", "", "document to put the table into")
+	f.StringVar(&o.writeTargets, "write-targets", "test/bench/README.md",
+		"with -scale and -write, the document that gets the table with the earlier builds and the targets")
 	f.StringVar(&o.only, "only", "",
 		"only rows whose name contains this; with -protocol or -proxy, "+unpipelined+" selects the rate at -P 1; "+
 			"with -protocol, "+overTLS+" selects the TLS rates; with -proxy, "+synchronous+" selects synchronous mode")

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/test/scale"
 )
@@ -38,10 +40,26 @@ func benchScale(ctx context.Context, o options, dir string, stdout io.Writer, pr
 	}
 	text += fmt.Sprintf("The steady state of 500 masters is measured for %v, and 9,000 masters for %v on %d nodes.\n",
 		o.idle, o.rest, o.nodes)
-	text += describeMachine(sync) + t.String()
-	fmt.Fprint(stdout, text)
+	text += describeMachine(sync)
+	fmt.Fprint(stdout, text+t.String())
 	if o.write == "" {
 		return nil
 	}
-	return replaceIn(o.write, "bench", text)
+	return publishScale(o, text, t.String())
+}
+
+// publishScale writes the results of this build and of redis-sentinel into the page for users, and the full table,
+// with the earlier builds and the targets, into the page for contributors.
+func publishScale(o options, intro, table string) error {
+	return errors.Join(
+		replaceIn(o.write, "bench", intro+tablesForUsers(table)),
+		replaceIn(o.writeTargets, "bench-targets", intro+table),
+	)
+}
+
+// tablesForUsers returns the comparison with redis-sentinel, followed by the figures that only this build has.
+func tablesForUsers(table string) string {
+	compared, others := parseTable(table).split("redis-sentinel")
+	return strings.Trim(compared.format("Measurement", "Unit", "sentineld", "redis-sentinel")+"\n"+
+		others.format("Measurement", "Unit", "sentineld"), "\n") + "\n"
 }
