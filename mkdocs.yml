@@ -1,6 +1,7 @@
 # The documentation site; see "make docs". scripts/docs_hooks.py takes the navigation from docs/README.md.
 site_name: sentineld
 site_description: High availability for Redis and Valkey, as a replacement for Redis Sentinel
+site_url: https://raftsentinel.github.io/raftsentinel/
 repo_url: https://github.com/raftsentinel/raftsentinel
 edit_uri: edit/main/docs/
 site_dir: bin/site
