@@ -31,6 +31,8 @@ linters:
       forbid:
         - pattern: ^time\.(Now|Since|Until|After|AfterFunc|Tick|NewTimer|NewTicker|Sleep)$
           msg: a pure package takes now as an argument
+        - pattern: ^backoff\.(Policy\.Start|Delays)
+          msg: a pure package uses Policy.Delay, which has no random jitter
         - pattern: ^os\.Exit$
           msg: only main ends the process
         - pattern: ^log\.(Fatal|Panic|Print).*$
@@ -96,15 +98,45 @@ linters:
       - linters: [sloglint]
         text: message should be a string literal
         path: ^raftfsm/node/(log|sparselog/sparselog)\.go$
-      # The clock is forbidden only in the pure packages, and in the procedures that scenarios run in virtual time.
+      # These are the packages of pure_packages.txt, which a test verifies, and failover/procedure,
+      # which the scenarios run with a simulated clock.
       - linters: [forbidigo]
-        text: takes now as an argument
-        path-except: ^(raftfsm(/node/agreement)?|detector|failover(/(observed|steps|lineage|candidates|topology|fence|procedure|users))?|doctor(/incident)?|config(/options)?|internal/redisargs|cmd/sentinelctl/(applyplan|rollplan))/[^/]+\.go$
+        text: a pure package
+        path-except: "^(\
+          api/apierror|\
+          api/policy|\
+          cmd/sentinelctl/applyplan|\
+          cmd/sentinelctl/promotion|\
+          cmd/sentinelctl/rollplan|\
+          config|\
+          config/options|\
+          detector|\
+          doctor|\
+          doctor/incident|\
+          failover|\
+          failover/candidates|\
+          failover/discard|\
+          failover/fence|\
+          failover/lineage|\
+          failover/observed|\
+          failover/steps|\
+          failover/topology|\
+          failover/users|\
+          internal/acl|\
+          internal/frozen|\
+          internal/redisacl|\
+          internal/redisargs|\
+          internal/release|\
+          internal/text|\
+          raftfsm|\
+          raftfsm/node/agreement|\
+          failover/procedure\
+          )/[^/]+$"
       - linters: [forbidigo]
         text: only main ends the process
         path: (main\.go|_test\.go)$
       - linters: [forbidigo]
-        text: takes now as an argument
+        text: a pure package
         path: _test\.go$
       - linters: [forbidigo]
         text: write to the io.Writer that was given

@@ -74,8 +74,7 @@ SUITES  := $(addprefix ./test/,browser chart clients e2e kube packages soak syst
 SLOWEST := ./failover/executor ./test/sim
 UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
-PURE    := . ./raftfsm ./raftfsm/node/agreement ./detector ./failover ./doctor ./config ./config/options ./test/docs \
-           $(addprefix ./cmd/sentinelctl/,applyplan rollplan) $(addprefix ./internal/,acl redisargs text)
+PURE     = . ./test/docs $(addprefix ./,$(shell grep '^[a-z]' pure_packages.txt))
 # The simulation takes minutes with the race detector, so only the long suite runs it that way.
 SLOW_RACE := $(if $(TEST_LONG),,./test/sim)
 
