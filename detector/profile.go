@@ -53,8 +53,7 @@ var ProfileSettings = []string{
 // The last two are nil if the command is denied. It does not set At and Modules.
 func ParseProfile(info string, settings map[string]string, users redisacl.Users) *Profile {
 	p, fields := &Profile{Users: users}, map[string]string{}
-	for line := range strings.Lines(info) {
-		name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
+	for name, value := range InfoFields(info) {
 		fields[name] = value
 		if n, err := strconv.Atoi(strings.TrimPrefix(name, "db")); err == nil {
 			p.LastDatabase = max(p.LastDatabase, n)

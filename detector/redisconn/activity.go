@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
@@ -18,8 +19,7 @@ func (c *Conn) InfoCounters(ctx context.Context, names ...string) (map[string]in
 	figures := map[string]int64{}
 	for _, reply := range replies {
 		section, _ := reply.(string)
-		for line := range strings.Lines(section) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		for name, value := range detector.InfoFields(section) {
 			if i := slices.Index(names, name); i >= 0 {
 				figures[names[i]], _ = strconv.ParseInt(value, 10, 64)
 			}

@@ -82,9 +82,8 @@ func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknow
 // redis.conf names.
 func copyInfoSettings(text string, into map[string]string) {
 	yesOrNo := map[string]string{"1": "yes", "0": "no"}
-	for line := range strings.Lines(text) {
-		key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
-		switch key {
+	for name, value := range detector.InfoFields(text) {
+		switch name {
 		case "maxmemory":
 			if _, err := strconv.ParseInt(value, 10, 64); err == nil {
 				into["maxmemory"] = value

@@ -8,6 +8,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/raftsentinel/raftsentinel/detector"
 )
 
 // errScanReply quotes no part of the reply, which may contain key names.
@@ -21,8 +23,7 @@ func (c *Conn) Databases(ctx context.Context) ([]int, error) {
 	}
 	text, _ := reply.(string)
 	var all []int
-	for line := range strings.Lines(text) {
-		name, _, _ := strings.Cut(line, ":")
+	for name := range detector.InfoFields(text) {
 		number, found := strings.CutPrefix(name, "db")
 		if n, err := strconv.Atoi(number); found && err == nil {
 			all = append(all, n)

@@ -21,9 +21,9 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 		return s, err
 	}
 	server, _ := replies[0].(string)
-	for line := range strings.Lines(server) {
-		if file, ok := strings.CutPrefix(strings.TrimSpace(line), "config_file:"); ok {
-			s.File = file != ""
+	for name, value := range detector.InfoFields(server) {
+		if name == "config_file" {
+			s.File = value != ""
 		}
 	}
 	modules, _ := replies[1].(string)
@@ -65,11 +65,14 @@ func ModuleNames(info string) []string {
 // module:name=search,ver=20809,api=1.
 func modulesIn(info string) iter.Seq2[string, string] {
 	return func(yield func(name, version string) bool) {
-		for line := range strings.Lines(info) {
-			fields, ok := strings.CutPrefix(strings.TrimSpace(line), "module:name=")
-			name, rest, _ := strings.Cut(fields, ",ver=")
+		for field, value := range detector.InfoFields(info) {
+			module, ok := strings.CutPrefix(value, "name=")
+			if field != "module" || !ok {
+				continue
+			}
+			name, rest, _ := strings.Cut(module, ",ver=")
 			version, _, _ := strings.Cut(rest, ",")
-			if ok && !yield(name, version) {
+			if !yield(name, version) {
 				return
 			}
 		}

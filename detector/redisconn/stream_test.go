@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -33,16 +35,8 @@ func resyncCounts(t *testing.T, c *Conn) (full, partial string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(text.(string)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		switch name {
-		case "sync_full":
-			full = value
-		case "sync_partial_ok":
-			partial = value
-		}
-	}
-	return full, partial
+	fields := maps.Collect(detector.InfoFields(text.(string)))
+	return fields["sync_full"], fields["sync_partial_ok"]
 }
 
 // ReadWrites returns a master's writes after the point where the histories diverged, and never

@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -101,13 +102,11 @@ type info struct {
 
 func parseInfo(text string) info {
 	i := info{fields: map[string]string{}, modules: redisconn.ModuleNames(text)}
-	for line := range strings.Lines(text) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			i.fields[name] = value
-		}
+	for name, value := range detector.InfoFields(text) {
+		i.fields[name] = value
 		var database int
 		var keys int64
-		if _, err := fmt.Sscanf(line, "db%d:keys=%d", &database, &keys); err == nil {
+		if _, err := fmt.Sscanf(name+":"+value, "db%d:keys=%d", &database, &keys); err == nil {
 			i.keys, i.databases = i.keys+keys, max(i.databases, database+1)
 		}
 	}

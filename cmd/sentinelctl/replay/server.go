@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
@@ -213,13 +215,7 @@ func (s *Server) Info(ctx context.Context, section string) (map[string]string, e
 	if err != nil {
 		return nil, err
 	}
-	fields := map[string]string{}
-	for line := range strings.Lines(fmt.Sprint(replies[0])) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			fields[name] = value
-		}
-	}
-	return fields, nil
+	return maps.Collect(detector.InfoFields(fmt.Sprint(replies[0]))), nil
 }
 
 // flatten returns all strings in a reply, at any depth of nesting.
