@@ -34,7 +34,7 @@ func BenchmarkInstance(b *testing.B) {
 	}
 	serving, served := servingCost(b, dial, ports)
 	for b.Loop() {
-		cluster := newFakeCluster()
+		cluster := newFakeCluster(b)
 		f, err := New(Options{
 			Cluster: cluster, Dialer: redisconn.Dialer{DialContext: dial}, Log: slog.New(slog.DiscardHandler),
 		})

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,18 +14,20 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// fakeCluster applies each proposal immediately to the real state machine.
+// fakeCluster is node a of a cluster of a, b and c. It records when each command was committed.
 type fakeCluster struct {
-	mu      sync.Mutex
-	state   *raftfsm.State
-	changed chan struct{}
-	leading bool
+	*fakenode.Node[struct{}]
 	removed chan struct{}
+
+	mu      sync.Mutex
+	leading bool
 	fail    error // If set, Propose returns this error.
 	entries []entry
 	calls   int
@@ -36,54 +39,28 @@ type entry struct {
 	res raftfsm.Result
 }
 
-func newFakeCluster() *fakeCluster {
-	l := &fakeCluster{state: raftfsm.New(), changed: make(chan struct{}), removed: make(chan struct{}), leading: true}
-	var servers []raftfsm.Server
-	for _, id := range []string{"a", "b", "c"} {
-		servers = append(servers, raftfsm.Server{ID: id, Address: id + ":1", Voter: true})
+func newFakeCluster(t testing.TB) *fakeCluster {
+	t.Helper()
+	n := fakenode.New[struct{}](t, "t", fakenode.Behavior{Status: doctor.NodeStatus{RaftID: "a", ClusterID: "c"}})
+	ids := []string{"a", "b", "c"}
+	n.SetVoters(ids...)
+	for _, id := range ids {
+		n.Register(t, &raftlogv1.RegisterNode{RaftId: id, NodeId: id})
 	}
-	l.state = raftfsm.ApplyServers(l.state, 1, servers)
-	l.apply(&raftlogv1.Command{
-		Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"}},
-	})
-	for _, id := range []string{"a", "b", "c"} {
-		l.apply(&raftlogv1.Command{
-			Op: &raftlogv1.Command_RegisterNode{
-				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},
-			},
-		})
-	}
-	l.apply(&raftlogv1.Command{
-		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
-	})
-	l.entries = nil
-	return l
+	n.SetFeatureLevel(t, raftfsm.Level)
+	return &fakeCluster{Node: n, removed: make(chan struct{}), leading: true}
 }
 
+// apply commits a command. Its proposer is node b, unless its header names another.
 func (l *fakeCluster) apply(c *raftlogv1.Command) raftfsm.Result {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.Header == nil {
-		c.Header = &raftlogv1.Header{Level: 1, Proposer: "b"}
+	res, err := l.CommitAs(cmp.Or(c.GetHeader().GetProposer(), "b"), time.Now(), c)
+	if err != nil {
+		panic(err) // The command cannot be encoded.
 	}
-	next, res := raftfsm.Apply(l.state, l.state.Index()+1, c)
-	l.state = next
 	l.entries = append(l.entries, entry{time.Now(), c, res})
-	close(l.changed)
-	l.changed = make(chan struct{})
 	return res
-}
-
-func (l *fakeCluster) State() *raftfsm.State {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.state
-}
-
-func (l *fakeCluster) Changed() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.changed
 }
 
 func (l *fakeCluster) Propose(_ context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
@@ -242,7 +219,7 @@ func withHarness(
 ) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		r := &harness{t: t, net: fakeredis.NewNet(), fakeCluster: newFakeCluster()}
+		r := &harness{t: t, net: fakeredis.NewNet(), fakeCluster: newFakeCluster(t)}
 		way := r.net.From("a")
 		if dial != nil {
 			way = dial(r.net)

@@ -205,23 +205,19 @@ func TestRemovedNodeProbesNothing(t *testing.T) {
 // A snapshot from the leader does not list what was removed before it was taken.
 func TestProbesFollowAStateRestoredFromASnapshot(t *testing.T) {
 	withGroup(t, func(r *harness) {
-		other := newFakeCluster()
-		other.state = r.fakeCluster.State()
+		other := newFakeCluster(t)
+		other.Publish(r.fakeCluster.State())
 		other.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 		other.monitor("n", "10.0.0.9:6379")
 		var image bytes.Buffer
-		if err := raftfsm.WriteSnapshot(&image, other.state); err != nil {
+		if err := raftfsm.WriteSnapshot(&image, other.State()); err != nil {
 			t.Fatal(err)
 		}
 		restored, err := raftfsm.ReadSnapshot(&image)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.fakeCluster.mu.Lock()
-		r.fakeCluster.state = restored
-		close(r.fakeCluster.changed)
-		r.fakeCluster.changed = make(chan struct{})
-		r.fakeCluster.mu.Unlock()
+		r.fakeCluster.Publish(restored)
 		synctest.Wait()
 		for a, want := range map[string]bool{master: false, replica: false, "10.0.0.9:6379": true} {
 			if _, ok := r.fleet.Observe(addrOf(a)); ok != want {
@@ -254,8 +250,7 @@ func TestInstanceInMaintenanceGetsNoDownVotes(t *testing.T) {
 		}
 		maintain := func(end bool) {
 			res := r.fakeCluster.apply(&raftlogv1.Command{
-				Header: &raftlogv1.Header{Level: raftfsm.Level},
-				Op:     &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: at.Proto(), End: end}},
+				Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: at.Proto(), End: end}},
 			})
 			if res.Code != raftfsm.OK {
 				t.Fatalf("got %v; want it accepted", res.Detail)

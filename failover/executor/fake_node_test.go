@@ -41,7 +41,7 @@ type leadership struct {
 func (o *leadership) loseQuorum() {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
-	o.cut = o.w.state
+	o.cut = o.w.raft.State()
 }
 
 func (o *leadership) State() *raftfsm.State {
@@ -50,20 +50,12 @@ func (o *leadership) State() *raftfsm.State {
 	if o.cut != nil {
 		return o.cut
 	}
-	return o.w.state
+	return o.w.raft.State()
 }
 
-func (n *member) State() *raftfsm.State {
-	n.w.mu.Lock()
-	defer n.w.mu.Unlock()
-	return n.w.state
-}
+func (n *member) State() *raftfsm.State { return n.w.raft.State() }
 
-func (n *member) Changed() <-chan struct{} {
-	n.w.mu.Lock()
-	defer n.w.mu.Unlock()
-	return n.w.changed
-}
+func (n *member) Changed() <-chan struct{} { return n.w.raft.Changed() }
 
 func (n *member) RaftID() string { return n.id }
 func (n *member) Self() string   { return n.id }
@@ -125,7 +117,7 @@ func (o *leadership) Verify(ctx context.Context, term uint64) error {
 // Renewed returns the nodes whose observations still support all of their votes.
 func (o *leadership) Renewed() map[string]bool {
 	o.w.mu.Lock()
-	st, up := o.w.state, map[string]*member{}
+	st, up := o.w.raft.State(), map[string]*member{}
 	for id, n := range o.w.nodes {
 		if !o.w.silent[id] && !o.w.dead[id] {
 			up[id] = n
@@ -147,7 +139,7 @@ func (o *leadership) Renewed() map[string]bool {
 func (o *leadership) NotProbing(master string) (out []string) {
 	o.w.views.Add(1)
 	o.w.mu.Lock()
-	st, nodes := o.w.state, maps.Clone(o.w.nodes)
+	st, nodes := o.w.raft.State(), maps.Clone(o.w.nodes)
 	o.w.mu.Unlock()
 	m, ok := st.Master(master)
 	if !ok {

@@ -17,9 +17,11 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector/probe"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
@@ -37,10 +39,11 @@ type harness struct {
 	ctx context.Context
 	log *slog.Logger
 
+	// raft holds the log and the state that all nodes share.
+	raft *fakenode.Node[struct{}]
+
 	mu      sync.Mutex
-	state   *raftfsm.State
-	changed chan struct{}
-	entries []*raftlogv1.Command
+	entries []*raftlogv1.Command // the commands that the state machine accepted
 	leader  string
 	term    uint64
 	dead    map[string]bool
@@ -91,7 +94,8 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 			out = os.Stderr
 		}
 		w := &harness{
-			t: t, net: fakeredis.NewNet(), ctx: ctx, state: raftfsm.New(), changed: make(chan struct{}),
+			t: t, net: fakeredis.NewNet(), ctx: ctx,
+			raft: fakenode.New[struct{}](t, "t", fakenode.Behavior{Status: doctor.NodeStatus{ClusterID: "c"}}),
 			dead: map[string]bool{}, silent: map[string]bool{}, unelectable: map[string]bool{},
 			nodes: map[string]*member{},
 			hosts: map[string][]string{},
@@ -108,12 +112,7 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 		for _, id := range ids {
 			servers = append(servers, raftfsm.Server{ID: id, Address: id + ":1", Voter: true})
 		}
-		w.state = raftfsm.ApplyServers(w.state, 1, servers)
-		w.must(&raftlogv1.Command{
-			Op: &raftlogv1.Command_FoundCluster{
-				FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c", ClusterName: "t"},
-			},
-		})
+		w.raft.SetServers(servers...)
 		for _, id := range ids {
 			w.must(&raftlogv1.Command{
 				Op: &raftlogv1.Command_RegisterNode{
@@ -224,18 +223,14 @@ func (w *harness) votersReaching(_ context.Context, a raftfsm.Addr, among []stri
 func (w *harness) apply(proposer string, c *raftlogv1.Command) raftfsm.Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c.Header == nil {
-		c.Header = &raftlogv1.Header{}
+	res, err := w.raft.CommitAs(proposer, time.Now().Add(w.skew), c)
+	if err != nil {
+		panic(err) // The command cannot be encoded.
 	}
-	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), proposer,
-		time.Now().Add(w.skew).UnixMilli()
-	next, res := raftfsm.Apply(w.state, w.state.Index()+1, c)
-	w.state = next
 	if res.Code == raftfsm.OK {
-		w.entries = append(w.entries, c)
+		log := w.raft.Log() // Its entries have complete headers.
+		w.entries = append(w.entries, log[len(log)-1])
 	}
-	close(w.changed)
-	w.changed = make(chan struct{})
 	return res
 }
 

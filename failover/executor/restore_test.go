@@ -136,12 +136,8 @@ func (w *harness) back(old *raftfsm.State, by string) {
 	}
 	w.kill("b")
 	w.kill("c")
-	w.mu.Lock()
-	w.state = raftfsm.Recover(old, w.state.Index()+1, "c2", []raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}},
-		time.Now().UnixMilli())
-	close(w.changed)
-	w.changed = make(chan struct{})
-	w.mu.Unlock()
+	survivors := []raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}}
+	w.raft.Publish(raftfsm.Recover(old, w.raft.State().Index()+1, "c2", survivors, time.Now().UnixMilli()))
 	w.must(&raftlogv1.Command{
 		Op: &raftlogv1.Command_Set{
 			Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}}},

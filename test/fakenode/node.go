@@ -1,4 +1,4 @@
-// Package fakenode is an in-memory cluster member for the tests of package api and its subpackages.
+// Package fakenode is an in-memory cluster member for unit tests.
 //
 // A [Node] has no Raft log, network or goroutines: it applies each command to the real state
 // machine immediately. It therefore also works in the virtual time of testing/synctest. A test
@@ -29,7 +29,7 @@ var ErrNoLeader = errors.New("no leader")
 
 // Behavior is everything that a node returns apart from the replicated state.
 type Behavior struct {
-	// Status is returned by Status. Its RaftID is also the proposer of all commands.
+	// Status is returned by Status. Its RaftID is also the proposer of the node's commands.
 	Status doctor.NodeStatus
 	// Age is the age of the state that Local returns.
 	Age time.Duration
@@ -106,9 +106,14 @@ func (n *Node[Contact]) publish(st *raftfsm.State) {
 // Commit applies a command regardless of ProposeErr. If the state machine refuses the command, the
 // refusal is in the result, not in the error.
 func (n *Node[Contact]) Commit(c *raftlogv1.Command) (raftfsm.Result, error) {
+	return n.CommitAs(n.Self(), time.Now(), c)
+}
+
+// CommitAs is Commit for a command that another member proposed, at the given time by its own clock.
+func (n *Node[Contact]) CommitAs(proposer string, at time.Time, c *raftlogv1.Command) (raftfsm.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	c, err := logEntry(n.behavior.Status.RaftID, c)
+	c, err := logEntry(proposer, at, c)
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
@@ -140,7 +145,7 @@ func (n *Node[Contact]) Log() []*raftlogv1.Command {
 // step.
 func Apply(t testing.TB, st *raftfsm.State, proposer string, c *raftlogv1.Command) *raftfsm.State {
 	t.Helper()
-	c, err := logEntry(proposer, c)
+	c, err := logEntry(proposer, time.Now(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,12 +158,12 @@ func Apply(t testing.TB, st *raftfsm.State, proposer string, c *raftlogv1.Comman
 
 // logEntry returns a copy of the command as the state machine would read it from the Raft log: with
 // a complete header, encoded and decoded.
-func logEntry(proposer string, c *raftlogv1.Command) (*raftlogv1.Command, error) {
+func logEntry(proposer string, at time.Time, c *raftlogv1.Command) (*raftlogv1.Command, error) {
 	c = proto.CloneOf(c)
 	if c.GetHeader() == nil {
 		c.Header = &raftlogv1.Header{}
 	}
-	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), proposer, time.Now().UnixMilli()
+	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), proposer, at.UnixMilli()
 	data, err := raftfsm.Encode(c)
 	if err != nil {
 		return nil, err
