@@ -19,7 +19,8 @@ const (
 // responsive and no decision depends on it. The caller holds mu.
 func (pr *prober) isRoutine(now time.Time) bool {
 	_, silent := pr.track.SilenceSince()
-	if silent || pr.plan.failoverLikely || pr.failoverMayBeNear(now) || pr.isLoadingMaster() || pr.symptoms.Unconfirmed() {
+	if silent || pr.plan.failoverLikely || pr.failoverMayBeNear(now) || pr.isLoadingMaster() ||
+		pr.symptoms.Unconfirmed() {
 		return false
 	}
 	return pr.info != nil && pr.nextInfoAfter(now) >= InfoEvery // Decisions rely on the frequent readings.
