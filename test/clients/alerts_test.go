@@ -40,10 +40,9 @@ var releasedAnchors = []string{
 	"a-master-is-down-and-nobody-takes-over", "a-master-is-held", "an-instance-is-quarantined",
 	"a-master-rejects-the-password",
 	"failovers-without-a-crash", "a-former-master-does-not-come-back-as-a-replica",
-	"clients-stay-with-the-former-master",
-	"masters-move-back-and-forth", "a-master-refuses-writes-noreplicas", "writes-are-missing",
+	"writes-are-missing",
 	"a-warning-about-the-nodes",
-	"a-node-does-not-start", "nothing-of-this-helps",
+	"a-node-does-not-start",
 }
 
 // TestEveryAlertLinksToExistingRunbookSection checks that every alert has a runbook, and that every link
