@@ -130,21 +130,15 @@ func (h *Hooks) register(ctx context.Context, self *sentinelv1.Address) error {
 	return h.recordRegistration(added.GetClusterId())
 }
 
-// monitor adds the master that f describes. It lists every pod, so that the nodes choose the master only
-// after they have seen the data of all.
+// monitor adds the master that f describes.
 func (h *Hooks) monitor(ctx context.Context, f groupFile) (*sentinelv1.Master, error) {
-	// The other pods may not run yet, and the proxy can be added only afterwards.
-	req := &sentinelv1.MonitorMasterRequest{Name: f.Master, Options: &sentinelv1.MasterOptions{}, Force: true}
-	var pods []*sentinelv1.Address
-	for _, instance := range f.Instances {
-		at, err := session.ParseAddress(instance)
-		if err != nil {
-			return nil, err
-		}
-		pods = append(pods, at)
+	pods, err := h.readSiblings(ctx, f.Instances)
+	if err != nil {
+		return nil, err
 	}
-	master := currentMaster(pods, h.readPods(ctx, pods))
-	req.Address, req.Replicas = pods[master], slices.Concat(pods[:master], pods[master+1:])
+	// The pods may have no role yet, and the proxy can be added only afterwards.
+	req := &sentinelv1.MonitorMasterRequest{Name: f.Master, Options: &sentinelv1.MasterOptions{}, Force: true}
+	req.Address, req.Replicas = chooseInstances(pods)
 	password, err := h.redisPassword()
 	if err != nil {
 		return nil, err

@@ -115,7 +115,8 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	if known.GetQuarantine() != nil {
 		return nil
 	}
-	if known == nil && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
+	hasJoined := known != nil || replicatesFrom(info, m.GetAddress())
+	if !hasJoined && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
 		if err := h.join(ctx, m, self, own, info); err != nil {
 			return err
 		}
@@ -211,6 +212,7 @@ func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
+	defer h.tryRecordPosition(ctx, addr)
 	m, err := h.committedMaster(ctx, name)
 	if err != nil || render.InstanceAt(m, self) == nil {
 		return err

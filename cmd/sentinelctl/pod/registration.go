@@ -14,17 +14,16 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
-	"github.com/raftsentinel/raftsentinel/detector"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // registrationTimeout limits [Hooks.keepRegistered], because the readiness probe must not time out if the nodes are
 // down.
 const registrationTimeout = 5 * time.Second
 
-// siblingTimeout is how long a registration waits for the roles of the pods.
-const siblingTimeout = time.Second
+// siblingTimeout is how long a registration waits for the replies of the pods, and siblingWait is how long it is
+// postponed for a pod that has not started.
+const siblingTimeout, siblingWait = time.Second, 2 * time.Minute
 
 // groupRemoved replaces the cluster ID in the registration file once an operator has removed the group.
 const groupRemoved = "removed"
@@ -92,29 +91,46 @@ func (h *Hooks) lookUpGroup(ctx context.Context, name string) (clusterID string,
 	return list.GetClusterId(), false, err
 }
 
-// readPods returns the INFO of each pod, or nil for a pod that does not respond.
-func (h *Hooks) readPods(ctx context.Context, pods []*sentinelv1.Address) []*detector.Info {
+// readSiblings reads all pods of the group. If none has a role, it fails while one is missing, because that pod may
+// have the newest volume. After [siblingWait], the group is registered anyway, so that an operator can forget the pod.
+func (h *Hooks) readSiblings(ctx context.Context, instances []string) ([]sibling, error) {
+	pods := make([]sibling, len(instances))
+	for i, instance := range instances {
+		var err error
+		if pods[i].addr, err = session.ParseAddress(instance); err != nil {
+			return nil, err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, siblingTimeout)
 	defer cancel()
-	infos := make([]*detector.Info, len(pods))
+	errs := make([]error, len(pods))
 	var all sync.WaitGroup
-	for i, at := range pods {
-		all.Go(func() { infos[i], _ = h.readPod(ctx, at) })
+	for i := range pods {
+		all.Go(func() { pods[i], errs[i] = h.readSibling(ctx, pods[i].addr) })
 	}
 	all.Wait()
-	return infos
+
+	missing := slices.IndexFunc(errs, func(err error) bool { return err != nil })
+	hasWaited := func(p sibling) bool { return p.info != nil && p.info.Uptime >= siblingWait }
+	if missing >= 0 && assignedMaster(pods) < 0 && !slices.ContainsFunc(pods, hasWaited) {
+		return nil, exit.Checkf("waiting up to %v for %s, whose volume may have the newest data: %v",
+			siblingWait, instances[missing], errs[missing])
+	}
+	return pods, nil
 }
 
-// currentMaster returns the index of the pod that has the master role, or else of the pod that a replica is configured
-// with. If no pod has been assigned a role, the result is 0, and the nodes choose the master by its data. If the pods
-// disagree, the nodes hold the group.
-func currentMaster(pods []*sentinelv1.Address, infos []*detector.Info) int {
-	isMaster := func(i *detector.Info) bool { return i != nil && i.Role == raftfsm.RoleMaster }
-	if master := slices.IndexFunc(infos, isMaster); master >= 0 {
-		return master
+func (h *Hooks) readSibling(ctx context.Context, addr *sentinelv1.Address) (sibling, error) {
+	pod := sibling{addr: addr}
+	c, err := h.dialPod(addr)
+	if err != nil {
+		return pod, err
 	}
-	return max(0, slices.IndexFunc(pods, func(at *sentinelv1.Address) bool {
-		isItsReplica := func(i *detector.Info) bool { return i != nil && i.MasterHost == at.GetHost() }
-		return slices.ContainsFunc(infos, isItsReplica)
-	}))
+	defer func() { _ = c.Close() }()
+	if pod.info, err = readInfo(ctx, c); err != nil {
+		return pod, err
+	}
+	if pod.position, err = publishedPosition(ctx, c); !isReply(err) { // CONFIG may be disabled.
+		return pod, err
+	}
+	return pod, nil
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +27,8 @@ type dataFiles struct {
 	aof, aofDir string
 	// staged is an RDB file that replaces all other files at the next start.
 	staged string
+	// position has the record of the data's [position].
+	position string
 
 	appendOnly bool
 }
@@ -50,6 +51,7 @@ func dataFilesOf(config string) dataFiles {
 		aof:        filepath.Join(dir, values["appendfilename"]),
 		aofDir:     filepath.Join(dir, values["appenddirname"]),
 		staged:     filepath.Join(dir, "restore.rdb"),
+		position:   filepath.Join(dir, "sentineld-position.json"),
 		appendOnly: strings.EqualFold(values["appendonly"], "yes"),
 	}
 }
@@ -144,11 +146,17 @@ func (f dataFiles) replaceWith(file, previous string) error {
 }
 
 // hasAOF reports whether there is an AOF, or a part of one.
-func (f dataFiles) hasAOF() bool {
-	parts, _ := os.ReadDir(f.aofDir) // Redis reports a directory that it cannot read.
-	return exists(f.aof) || slices.ContainsFunc(parts, func(e os.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), filepath.Base(f.aof))
-	})
+func (f dataFiles) hasAOF() bool { return exists(f.aof) || len(f.aofParts()) > 0 }
+
+// aofParts returns the paths of the AOF's files in aofDir.
+func (f dataFiles) aofParts() (paths []string) {
+	entries, _ := os.ReadDir(f.aofDir) // Redis reports a directory that it cannot read.
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), filepath.Base(f.aof)) {
+			paths = append(paths, filepath.Join(f.aofDir, e.Name()))
+		}
+	}
+	return paths
 }
 
 // copyRDBToAOF creates an AOF that consists only of an RDB preamble.

@@ -46,6 +46,7 @@ func (h *Hooks) Sync(ctx context.Context, addr string) error {
 		return err
 	}
 	defer func() { _ = own.Close() }()
+	h.tryRecordPosition(ctx, addr)
 	h.tryKeepRegistered(ctx, addr)
 	h.tryAnnouncePassword(ctx)
 	if err := own.Ping(ctx).Err(); !isReply(err) || redis.IsAuthError(err) {

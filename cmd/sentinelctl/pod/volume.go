@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // join adds the pod at self, whose Redis has the client own and the given INFO, to a group that does not know it.
@@ -33,6 +34,9 @@ func (h *Hooks) join(
 		if master, err = h.readPod(ctx, at); err != nil {
 			return fmt.Errorf("cannot compare the data of %s with the master %s: %w", addr, client.HostPort(at), err)
 		}
+		if master.Loading {
+			return exit.Checkf("the master %s is loading its data", client.HostPort(at))
+		}
 	}
 	e := discard.Evidence{Data: info.Dataset(), Position: discard.Unknown, Baseline: master.Dataset().Baseline()}
 	if discard.Decide(e) != discard.None {
@@ -40,6 +44,10 @@ func (h *Hooks) join(
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 		return nil
+	}
+	// Until the nodes have promoted the newest volume, they would prefer one with more keys.
+	if h.Group.File != "" && master.Role != raftfsm.RoleMaster {
+		return exit.Checkf("%s is waiting for the promotion of %s", addr, client.HostPort(at))
 	}
 	resp, err := h.API.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
 		Name: m.GetName(), Address: at, Options: &sentinelv1.MasterOptions{Quorum: m.GetOptions().Quorum},
@@ -57,12 +65,20 @@ func (h *Hooks) join(
 		addr, describeData(info), client.HostPort(at), describeData(master), why, at.GetHost(), at.GetPort())
 }
 
-func (h *Hooks) readPod(ctx context.Context, at *sentinelv1.Address) (*detector.Info, error) {
+// dialPod returns a client for another pod of the group.
+func (h *Hooks) dialPod(at *sentinelv1.Address) (*redis.Client, error) {
 	o, err := h.podOptions(client.HostPort(at), at.GetHost())
 	if err != nil {
 		return nil, err
 	}
-	c := redis.NewClient(o)
+	return redis.NewClient(o), nil
+}
+
+func (h *Hooks) readPod(ctx context.Context, at *sentinelv1.Address) (*detector.Info, error) {
+	c, err := h.dialPod(at)
+	if err != nil {
+		return nil, err
+	}
 	defer func() { _ = c.Close() }()
 	return readInfo(ctx, c)
 }

@@ -2,6 +2,8 @@ package rdbfile
 
 import (
 	"encoding/binary"
+	"io"
+	"os"
 	"regexp"
 	"strconv"
 	"time"
@@ -21,6 +23,25 @@ const (
 
 // magic matches the start of an RDB file, and captures the format.
 var magic = regexp.MustCompile(`^(?:REDIS(\d{4})|VALKEY(\d{3}))`)
+
+// ReadHeader returns the fields of a [Summary] that come from the header of the file at path. It does not verify the
+// file.
+func ReadHeader(path string) (Summary, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return Summary{}, err
+	}
+	defer func() { _ = file.Close() }()
+	header, err := io.ReadAll(io.LimitReader(file, headerLimit))
+	if err != nil {
+		return Summary{}, err
+	}
+	s, ok := parseHeader(header)
+	if !ok {
+		return Summary{}, identifyOtherFile(header)
+	}
+	return s, nil
+}
 
 // parseHeader returns the format and the header fields at the start of a file. ok is false if it is
 // not an RDB file. It stops at the first field that it cannot decode.
@@ -46,6 +67,10 @@ func parseHeader(b []byte) (s Summary, ok bool) {
 			s.CreatedAt = time.Unix(number, 0).UTC()
 		case name == "used-mem" && err == nil:
 			s.UsedMemory = number
+		case name == "repl-id":
+			s.ReplID = value
+		case name == "repl-offset" && err == nil:
+			s.ReplOffset = number
 		}
 	}
 	return s, true

@@ -37,6 +37,10 @@ type Summary struct {
 	Writer     release.Release
 	CreatedAt  time.Time
 	UsedMemory int64
+	// ReplID and ReplOffset are the replication ID and offset of the data. They are zero if the server had neither a
+	// master nor replicas.
+	ReplID     string
+	ReplOffset int64
 }
 
 // AOFBaseWarning is the warning for a file with [Summary.IsAOFBase].

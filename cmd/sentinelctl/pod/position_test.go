@@ -1,0 +1,151 @@
+package pod
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/wait"
+)
+
+// volume is a real replica with an AOF, whose position has been recorded before the master's last write.
+type volume struct {
+	*testing.T
+	servers  *launcher.Launcher
+	server   *launcher.Redis
+	client   *redis.Client
+	files    dataFiles
+	recorded *detector.Info
+}
+
+func newVolume(t *testing.T) *volume {
+	t.Helper()
+	v := &volume{T: t}
+	var err error
+	v.servers, err = launcher.New(t.TempDir())
+	v.must(err)
+	t.Cleanup(func() { _ = v.servers.Close() })
+	master, writer := v.start(launcher.RedisOptions{Config: []string{"repl-diskless-sync-delay 0"}})
+	v.server, v.client = v.start(launcher.RedisOptions{
+		ReplicaOf: master.Addr(), Config: []string{"appendonly yes", "save 3600 1"},
+	})
+	v.files = dataFilesOf(fmt.Sprintf("appendonly yes\ndir %q", v.server.Dir()))
+	wait.True(t, "the replica has a complete AOF", func() bool {
+		v.recorded = v.info()
+		return v.recorded.InSync() && v.recorded.AOFComplete
+	})
+	v.must(v.files.recordPosition(v.recorded))
+	v.must(writer.Set(t.Context(), "key", 1, 0).Err())
+	wait.For(t, "the write arrives", func(ctx context.Context) error { return v.client.Get(ctx, "key").Err() })
+	return v
+}
+
+func (v *volume) must(err error) {
+	v.Helper()
+	if err != nil {
+		v.Fatal(err)
+	}
+}
+
+func (v *volume) start(o launcher.RedisOptions) (*launcher.Redis, *redis.Client) {
+	v.Helper()
+	server, err := v.servers.Redis(o)
+	v.must(err)
+	v.must(server.Start(v.Context()))
+	c := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	v.Cleanup(func() { _ = c.Close() })
+	return server, c
+}
+
+func (v *volume) info() *detector.Info {
+	v.Helper()
+	info, err := readInfo(v.Context(), v.client)
+	v.must(err)
+	return info
+}
+
+func (v *volume) positionAtStart() *position {
+	v.Helper()
+	p, err := v.files.positionAtStart()
+	v.must(err)
+	return p
+}
+
+func TestPositionIsExactAfterAShutdown(t *testing.T) {
+	v := newVolume(t)
+	v.must(v.client.ReplicaOf(t.Context(), "NO", "ONE").Err())
+	final := v.info()
+	v.must(v.server.Stop())
+	for _, start := range []string{"the first start", "a start without the RDB file"} {
+		p := v.positionAtStart()
+		if p == nil || !p.Exact || p.ReplID != final.ReplID || p.Offset != final.Offset {
+			t.Fatalf("%s: got %+v; want exactly offset %d of %s", start, p, final.Offset, final.ReplID)
+		}
+		if _, ok := lineageOf([]sibling{{position: p}}).sharedOffset(p, v.recorded.ReplID); !ok {
+			t.Errorf("%s: %+v does not descend from the recorded history", start, p)
+		}
+		v.must(os.RemoveAll(v.files.rdb))
+	}
+}
+
+func TestPositionIsInexactAfterACrash(t *testing.T) {
+	v := newVolume(t)
+	v.must(v.client.Save(t.Context()).Err())
+	v.must(v.client.ReplicaOf(t.Context(), "NO", "ONE").Err())
+	wait.For(t, "a write is newer than the RDB file", func(ctx context.Context) error {
+		if v.files.aofModifiedAt().After(modifiedAt(v.files.rdb)) {
+			return nil
+		}
+		return fmt.Errorf("not yet, after %v", v.client.Incr(ctx, "key"))
+	})
+	v.must(v.server.Kill())
+	if p := v.positionAtStart(); p == nil || p.Exact || p.Offset != v.recorded.Offset {
+		t.Errorf("got %+v; want at least the recorded offset %d", p, v.recorded.Offset)
+	}
+}
+
+func TestPositionOfOtherDataIsIgnored(t *testing.T) {
+	for name, change := range map[string]func(f dataFiles) error{
+		"the AOF was written much later": func(f dataFiles) error {
+			return os.Chtimes(f.position, time.Time{}, time.Now().Add(-time.Minute))
+		},
+		"the record is damaged": func(f dataFiles) error { return os.Truncate(f.position, 20) },
+		"a backup was restored": func(f dataFiles) error {
+			if err := os.WriteFile(f.staged, nil, 0o600); err != nil {
+				return err
+			}
+			return f.replaceWith(f.staged, f.dir+"/previous")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			v := newVolume(t)
+			v.must(v.server.Stop())
+			v.must(change(v.files))
+			if p := v.positionAtStart(); p != nil || exists(v.files.position) {
+				t.Errorf("got %+v; want no position, and no record", p)
+			}
+		})
+	}
+}
+
+func TestPositionIsPublishedUntilThePodGetsARole(t *testing.T) {
+	v := newVolume(t)
+	v.must(v.server.Stop())
+	directive := (&Hooks{Group: Group{File: "group.json"}}).positionDirective(v.files)
+	_, c := v.start(launcher.RedisOptions{ReplicaOf: "127.0.0.1:1", Config: []string{directive}})
+	if p, err := publishedPosition(t.Context(), c); p == nil || p.ReplID != v.recorded.ReplID {
+		t.Errorf("after the start: got %+v, %v; want the history %s", p, err, v.recorded.ReplID)
+	}
+	v.must(c.ReplicaOf(t.Context(), "NO", "ONE").Err())
+	v.must(c.ReplicaOf(t.Context(), "127.0.0.1", "1").Err())
+	if p, err := publishedPosition(t.Context(), c); p != nil || err != nil {
+		t.Errorf("after a promotion and a quarantine: got %+v, %v; want no position", p, err)
+	}
+}
