@@ -31,8 +31,8 @@ type clockMonitor struct {
 
 // SkewedClocks returns the members whose clocks differ from the leader's by more than five minutes.
 // It maps each Raft ID to how far that clock is ahead, and is nil unless this node is the leader.
-// The caller must not modify the map. Such members keep working, because the timestamps in the log
-// are only informational.
+// The caller must not modify the map. Such members keep working, because neither failure detection
+// nor the order of the log depends on wall clocks.
 func (n *Node) SkewedClocks() map[string]time.Duration {
 	return n.clocks.skewed()
 }
