@@ -83,7 +83,7 @@ func TestEveryRPCRequiresAnACLPermission(t *testing.T) {
 		}
 		ctx, err := r.server.auth.authorize(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
 		if got := r.server.auth.actor(ctx); err != nil || got != "ada@192.0.2.1" {
-			t.Errorf("the actor is %q, %v; want no error, ada@192.0.2.1", got, err)
+			t.Errorf("the actor is %q, %v; want ada@192.0.2.1", got, err)
 		}
 		_, err = r.server.auth.authorize(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
 		if strings.Contains(err.Error(), "wrong\"") {
@@ -107,7 +107,7 @@ func TestUserWithUnparsableRulesCannotLogIn(t *testing.T) {
 	users := clusterUsers(r.node.State())
 	if got := strings.Join(users.Lines(), "\n"); users.Default().Open() || strings.Contains(got, "eve") ||
 		strings.Count(got, " off ") != 2 {
-		t.Errorf("got\n%s; want open false, no %q in it", got, "eve")
+		t.Errorf("got\n%s; want the default user to be closed, two disabled users, and no mention of eve", got)
 	}
 }
 

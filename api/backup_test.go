@@ -85,18 +85,18 @@ func TestCreateBackupStreamsCompleteStateInChunks(t *testing.T) {
 	}
 	data, pieces, err := r.backup(t, 0)
 	if err != nil || pieces < 2 {
-		t.Fatalf("got %d chunks, %v; want no error, at least 2", pieces, err)
+		t.Fatalf("got %d chunks, %v; want at least 2 chunks", pieces, err)
 	}
 	b, err := raftfsm.ReadBackup(bytes.NewReader(data))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if m, _ := b.State.Master("m0000"); b.State.MasterCount() != 1500 || m.Options.AuthPass.Reveal() != "secret" {
-		t.Errorf("got %d masters, %+v; want 1500, password secret", b.State.MasterCount(), m)
+		t.Errorf("got %d masters, %+v; want 1500 masters, and the password to be kept", b.State.MasterCount(), m)
 	}
 	if b.Node != "a" || b.Version != "1.2.3" || b.Local || b.AgeMs != 0 ||
 		time.Since(time.UnixMilli(b.TakenAtMs)) > time.Minute {
-		t.Errorf("got %+v; want node a, version 1.2.3, local false, age ms 0", b)
+		t.Errorf("got %+v; want a current backup that is not local, just taken by node a in version 1.2.3", b)
 	}
 	// Without a leader, the backup is of the node's local state and is marked as such.
 	r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
@@ -108,7 +108,7 @@ func TestCreateBackupStreamsCompleteStateInChunks(t *testing.T) {
 	}
 	if b, err = raftfsm.ReadBackup(bytes.NewReader(data)); err != nil || !b.Local || b.AgeMs != 7 ||
 		b.State.MasterCount() != 1500 {
-		t.Errorf("got %+v, %v; want no error, local true, age ms 7, master count 1500", b, err)
+		t.Errorf("got %+v, %v; want a backup of the local state, 7 ms old, with 1500 masters", b, err)
 	}
 }
 
@@ -126,30 +126,33 @@ func TestRestoreBackupIsIdempotentAndOverwritesOnlyWithReplace(t *testing.T) {
 	dry, err := r.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{ValidateOnly: true})
 	if err != nil || !dry.GetChanged() || dry.GetMasters() != 2 || dry.GetClusterId() != "c1" ||
 		r.node.State() != before {
-		t.Fatalf("validate only: got %v, %v; want no error, changed true, masters 2, cluster id c1, state %v",
-			dry, err, before)
+		t.Fatalf(
+			"validate only: got %v, %v; want a preview that restores 2 masters to cluster c1, and an unchanged state",
+			dry,
+			err,
+		)
 	}
 	done, err := r.restore(t.Context(), t, data, same())
 	if err != nil || !done.GetChanged() || done.GetMasters() != 2 || done.GetEpoch() <= from.node.State().Epoch() {
-		t.Fatalf("got %v, %v; want no error, changed true, masters 2, epoch more than %v", done, err,
-			from.node.State().Epoch())
+		t.Fatalf("got %v, %v; want 2 restored masters and an epoch above %v", done, err, from.node.State().Epoch())
 	}
 	if got := r.node.State().Cluster(); got.ID != "c1" || got.PublicID == "c1" || got.PublicID != done.GetClusterId() {
-		t.Errorf("got %+v, %v; want id c1, public id not c1, public id %v", got, done, done.GetClusterId())
+		t.Errorf("got %+v, %v; want the cluster to keep its ID c1, and to get the new public ID %v",
+			got, done, done.GetClusterId())
 	}
 	resp, err := r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "a"})
 	if err != nil || resp.GetClusterId() != done.GetClusterId() ||
 		!strings.HasPrefix(resp.GetMaster().GetPause().GetReason(), "restored from a backup of ") {
-		t.Errorf("got %v, %v; want no error, cluster id %v, %q at the beginning", resp, err, done.GetClusterId(),
-			"restored from a backup of ")
+		t.Errorf("got %v, %v; want cluster ID %v, and a pause whose reason starts with %q",
+			resp, err, done.GetClusterId(), "restored from a backup of ")
 	}
 	// A caller can repeat a restore whose outcome is unknown.
 	proposed := r.node.proposed()
 	again, err := r.restore(t.Context(), t, data, same())
 	if err != nil || again.GetChanged() || again.GetClusterId() != done.GetClusterId() ||
 		r.node.proposed() != proposed {
-		t.Errorf("got %v, %v; want no error, changed false, cluster id %v, proposed %v", again, err,
-			done.GetClusterId(), proposed)
+		t.Errorf("got %v, %v; want no change and no proposal, and still the cluster ID %v",
+			again, err, done.GetClusterId())
 	}
 	r.remove(t, "a")
 	_, err = r.restore(t.Context(), t, data, same())
@@ -159,14 +162,14 @@ func TestRestoreBackupIsIdempotentAndOverwritesOnlyWithReplace(t *testing.T) {
 	if err != nil || !replaced.GetChanged() || !slices.Equal(replaced.GetRemoved(), []string{"c"}) ||
 		replaced.GetEpoch() <= done.GetEpoch() ||
 		replaced.GetClusterId() == done.GetClusterId() {
-		t.Errorf("got %v, %v; want no error, changed true, epoch more than %v, cluster id not %v", replaced, err,
-			done.GetEpoch(), done.GetClusterId())
+		t.Errorf("got %v, %v; want master c to be removed, an epoch above %v, and a cluster ID other than %v",
+			replaced, err, done.GetEpoch(), done.GetClusterId())
 	}
 	// The same backup can be restored again after the masters have been removed.
 	r.remove(t, "a")
 	r.remove(t, "b")
 	if once, err := r.restore(t.Context(), t, data, same()); err != nil || !once.GetChanged() {
-		t.Errorf("got %v, %v; want no error, changed true", once, err)
+		t.Errorf("got %v, %v; want a change", once, err)
 	}
 }
 
@@ -220,7 +223,7 @@ func TestFollowerForwardsRestoreToTheLeader(t *testing.T) {
 		done, err := follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
 		if err != nil || !done.GetChanged() || leader.node.State().MasterCount() != 1 ||
 			follower.node.State().MasterCount() != 0 {
-			t.Fatalf("got %v, %v; want no error, changed true, one master at the leader", done, err)
+			t.Fatalf("got %v, %v; want a change that restores one master on the leader only", done, err)
 		}
 		_, err = follower.restore(t.Context(), t, data[:40], &sentinelv1.RestoreBackupRequest{})
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)

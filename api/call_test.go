@@ -41,7 +41,7 @@ func TestFailoverMasterChecksPreconditionsAndIsIdempotent(t *testing.T) {
 	}
 	same1, err := call(func(q *sentinelv1.FailoverMasterRequest) { q.To, q.Force = addr("10.0.0.1", 6379), false })
 	if err != nil || same1.GetChanged() || same1.GetFailover() != nil {
-		t.Errorf("to the master: got %v, %v; want no error, changed false, no failover", same1, err)
+		t.Errorf("to the master: got %v, %v; want no change and no failover", same1, err)
 	}
 	_, err = call(func(q *sentinelv1.FailoverMasterRequest) { q.To = addr("10.0.0.9", 6379) })
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA)
@@ -50,17 +50,17 @@ func TestFailoverMasterChecksPreconditionsAndIsIdempotent(t *testing.T) {
 	before := r.policy.begun
 	dry, err := call(func(q *sentinelv1.FailoverMasterRequest) { q.ValidateOnly = true })
 	if err != nil || dry.GetFailover().GetTo().GetHost() != "10.0.0.2" || r.policy.begun != before {
-		t.Fatalf("validate only: got %v, %v; want no error, host 10.0.0.2, begun %v", dry, err, before)
+		t.Fatalf("validate only: got %v, %v; want a preview of a failover to 10.0.0.2 that does not begin", dry, err)
 	}
 	first, err := call(same)
 	if err != nil || !first.GetChanged() || first.GetEpoch() == 0 ||
 		first.GetFailover().GetTo().GetHost() != "10.0.0.2" {
-		t.Fatalf("got %v, %v; want no error, changed true, epoch not 0, host 10.0.0.2", first, err)
+		t.Fatalf("got %v, %v; want a failover to 10.0.0.2 with a new epoch", first, err)
 	}
 	again, err := call(same)
 	if err != nil || again.GetChanged() || again.GetEpoch() != first.GetEpoch() || r.policy.begun != before+1 {
-		t.Fatalf("repeated: got %v, %v; want no error, changed false, epoch %v, begun %v", again, err,
-			first.GetEpoch(), before+1)
+		t.Fatalf("repeated: got %v, %v; want the first failover, in epoch %v, and no second one",
+			again, err, first.GetEpoch())
 	}
 	_, err = call(func(q *sentinelv1.FailoverMasterRequest) { q.RequestId = "op-2" })
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS)
@@ -76,8 +76,7 @@ func TestFailoverMasterChecksPreconditionsAndIsIdempotent(t *testing.T) {
 	again, err = call(same)
 	if err != nil || again.GetChanged() ||
 		again.GetFailover().GetOutcome() != sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED {
-		t.Fatalf("repeated after its end: got %v, %v; want no error, changed false, outcome %v", again, err,
-			sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED)
+		t.Fatalf("repeated after its end: got %v, %v; want no change, and the aborted failover", again, err)
 	}
 }
 
@@ -120,8 +119,7 @@ func TestExplainMasterReportsFailoverPossibleOnlyWithoutBlockers(t *testing.T) {
 	}
 	if x := explain(); x.GetCanFailover() || x.GetCanSwitchover() || x.GetWinner() != nil ||
 		x.GetFailoverBlockers()[0].GetCode() != "no_replica" {
-		t.Errorf("without a replica: got %v; want can failover false, can switchover false, no winner, code no_replica",
-			x)
+		t.Errorf("without a replica: got %v; want no winner, and no_replica to block a failover and a switchover", x)
 	}
 	r.replica(t, "10.0.0.2")
 	if x := explain(); !x.GetCanFailover() || !x.GetCanSwitchover() || x.GetWinner() == nil ||
@@ -131,7 +129,9 @@ func TestExplainMasterReportsFailoverPossibleOnlyWithoutBlockers(t *testing.T) {
 	r.replica(t, "10.0.0.3")
 	if x := explain(); x.GetWinner().GetHost() != "10.0.0.2" || x.GetPlannedWinner().GetHost() != "10.0.0.3" ||
 		!x.GetPlannedCandidates()[0].GetChosen() {
-		t.Errorf("a switchover prefers another replica: got %v; want host 10.0.0.2, host 10.0.0.3, chosen true", x)
+		t.Errorf("a switchover prefers another replica: got %v; "+
+			"want 10.0.0.2 to win a failover, and 10.0.0.3 to be chosen for a switchover",
+			x)
 	}
 	r.node.MustCommit(t, &raftlogv1.Command{
 		Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}},
@@ -191,13 +191,13 @@ func TestFollowerForwardsLeaderOnlyRequestsOnce(t *testing.T) {
 				x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
 		}
 		if err != nil || !x.GetFromLeader() || x.GetWinner().GetHost() != "10.0.0.2" {
-			t.Fatalf("got %v, %v; want no error, from leader true, host 10.0.0.2", x, err)
+			t.Fatalf("got %v, %v; want the leader's explanation, with the winner 10.0.0.2", x, err)
 		}
 		_, err = follower.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m"})
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY)
 		if _, err := follower.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"}); err != nil ||
 			leader.node.removed[0] != "c-1" {
-			t.Errorf("removed %v, %v; want no error, removed c-1", leader.node.removed, err)
+			t.Errorf("removed %v, %v; want c-1 to be removed", leader.node.removed, err)
 		}
 		// A LOCAL read is not forwarded.
 		explain.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
@@ -279,7 +279,7 @@ func TestListMastersReturnsEachMasterOnceAcrossPages(t *testing.T) {
 	for pages := 1; ; pages++ {
 		resp, err := r.app.ListMasters(t.Context(), &sentinelv1.ListMastersRequest{PageSize: 10, PageToken: token})
 		if err != nil || resp.GetTotal() != 25 {
-			t.Fatalf("got %v, %v; want no error, 25", resp.GetTotal(), err)
+			t.Fatalf("got %v, %v; want a total of 25", resp.GetTotal(), err)
 		}
 		for _, m := range resp.GetMasters() {
 			names = append(names, m.GetName())
@@ -319,7 +319,7 @@ func TestPageFitsAMessage(t *testing.T) {
 	out, more, err := paginate(items, 0, "", "x", func(int, string) bool { return true },
 		func(i int) string { return fmt.Sprint(i) }, func(int) *sentinelv1.Failover { return long })
 	if err != nil || len(out) != 2 || more == "" {
-		t.Errorf("got %d items, %q, %v; want no error, 2, not empty", len(out), more, err)
+		t.Errorf("got %d items, %q, %v; want 2 items and a token for the next page", len(out), more, err)
 	}
 }
 
@@ -334,24 +334,24 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	r.reached(t, "run1")
 	st, err = r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil || !st.GetHealthy() || st.GetLeaderNodeId() != "a" || st.GetVoters() != 3 || st.GetMastersOk() != 1 {
-		t.Errorf("got %v, %v; want no error, healthy true, leader node id a, voters 3, masters ok 1", st, err)
+		t.Errorf("got %v, %v; want a healthy cluster with leader a, 3 voters and one healthy master", st, err)
 	}
 	r.report(t, "b-1", raftfsm.CauseAuth)
 	r.report(t, "c-1", raftfsm.CauseTimeout)
 	st, _ = r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if st.GetHealthy() || len(st.GetProblems()) != 2 || st.GetMastersSdown() != 1 {
-		t.Errorf("problems %q; want healthy false, number of problems 2, masters sdown 1", st.GetProblems())
+		t.Errorf("problems %q; want an unhealthy cluster with 2 problems and one master in SDOWN", st.GetProblems())
 	}
 	withholding := newHarness(t, func(o *Options) { o.Fleet = braked{} })
 	if st, _ = withholding.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() ||
 		!strings.Contains(st.GetProblems()[0], "node a is withholding its down votes: 12 of 12 masters") {
-		t.Errorf("problems %q; want healthy false, %q in it", st.GetProblems(),
-			"node a is withholding its down votes: 12 of 12 masters")
+		t.Errorf("problems %q; want an unhealthy cluster whose first problem contains %q",
+			st.GetProblems(), "node a is withholding its down votes: 12 of 12 masters")
 	}
 	nodes, err := r.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 	if err != nil || len(nodes.GetNodes()) != 3 || !nodes.GetNodes()[0].GetSelf() || !nodes.GetNodes()[0].GetLeader() ||
 		nodes.GetNodes()[1].GetVotes() != 1 {
-		t.Errorf("got %v, %v; want no error, number of nodes 3, self true, leader true, votes 1", nodes, err)
+		t.Errorf("got %v, %v; want 3 nodes: first this node as the leader, then a node with one vote", nodes, err)
 	}
 	check := func(heard ...string) *sentinelv1.CheckQuorumResponse {
 		t.Helper()
@@ -366,16 +366,14 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	}
 	if q := check("a-1", "b-1", "c-1"); !q.GetOk() ||
 		q.GetMessage() != "3 usable Sentinels. Quorum and failover authorization can be reached" {
-		t.Errorf("got %v; want ok true, message 3 usable Sentinels. Quorum and failover authorization can be reached",
-			q)
+		t.Errorf("got %v; want success with 3 usable Sentinels", q)
 	}
 	if q := check("a-1", "unknown"); q.GetOk() || q.GetUsable() != 1 ||
 		q.GetMessage() != "1 usable Sentinels. Not enough available Sentinels "+
 			"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover" {
 		t.Errorf(
-			"got %v; want ok false, usable 1, message %v",
+			"got %v; want a failure with 1 usable Sentinel, which is too few for both the quorum and the majority",
 			q,
-			"1 usable Sentinels. Not enough available Sentinels "+"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover",
 		)
 	}
 	r.node.SetVoters("a-1")
@@ -411,7 +409,7 @@ func TestObservationsAreListedButNotWatched(t *testing.T) {
 	if o.GetLagBytes() != 10 || o.GetLastReplyAgeMs() < 1000 || o.GetPingMs() != 1 || o.GetPingPendingMs() != -1 ||
 		!o.GetLinkUp() {
 		t.Errorf(
-			"got %v; want lag bytes 10, last reply age ms at least 1000, ping ms 1, ping pending ms -1, link up true",
+			"got %v; want a link that is up and lags by 10 bytes, a last reply at least 1 s ago, a 1 ms PING and none pending",
 			o,
 		)
 	}
@@ -421,7 +419,7 @@ func TestObservationsAreListedButNotWatched(t *testing.T) {
 	var msg sentinelv1.WatchMastersResponse
 	if err := proto.Unmarshal(f[0].ReadOnlyData(), &msg); err != nil ||
 		msg.GetMaster().GetInstances()[0].GetObservation() != nil {
-		t.Errorf("got %v, %v; want no error, no observation", &msg, err)
+		t.Errorf("got %v, %v; want the instance without an observation", &msg, err)
 	}
 }
 
@@ -440,7 +438,7 @@ func TestGetMasterReturnsCurrentStateAndItsAge(t *testing.T) {
 		if err != nil || resp.GetClusterId() != "c1" || resp.GetRevision() != r.node.State().Index() ||
 			resp.GetAgeMs() != c.ageMs ||
 			resp.GetMaster().GetName() != "m" || resp.GetMaster().GetOptions().GetQuorum() != int32(3+i) {
-			t.Errorf("%v: got %v, %v; want no error, cluster id c1, revision %v, age ms %v, name m, quorum %v",
+			t.Errorf("%v: got %v, %v; want cluster c1 at revision %v and %v ms old, with quorum %v for master m",
 				c.consistency, resp, err, r.node.State().Index(), c.ageMs, int32(3+i))
 		}
 		_, err = r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "none", Consistency: c.consistency})

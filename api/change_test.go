@@ -112,7 +112,7 @@ func TestInvalidArgumentErrorsNameFieldAndValue(t *testing.T) {
 			wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 			for _, w := range c.words {
 				if !strings.Contains(err.Error(), w) {
-					t.Errorf("got error %q, want %q in it", err, w)
+					t.Errorf("got error %q, want it to contain %q", err, w)
 				}
 			}
 			if r.node.State() != before {
@@ -162,13 +162,13 @@ func TestRepeatedChangesChangeNothing(t *testing.T) {
 	} {
 		first, err := step.call()
 		if err != nil || !first.GetChanged() {
-			t.Fatalf("got %s: changed %v, %v; want no error, changed true", step.name, first.GetChanged(), err)
+			t.Fatalf("got %s: changed %v, %v; want a change", step.name, first.GetChanged(), err)
 		}
 		proposed := r.node.proposed()
 		second, err := step.call()
 		if err != nil || second.GetChanged() || r.node.proposed() != proposed {
-			t.Fatalf("got %s again: changed %v, %d entries, %v; want no error, changed false, proposed %v", step.name,
-				second.GetChanged(), r.node.proposed()-proposed, err, proposed)
+			t.Fatalf("got %s again: changed %v, %d entries, %v; want no change and no new entries",
+				step.name, second.GetChanged(), r.node.proposed()-proposed, err)
 		}
 	}
 	_, err := r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "never"})
@@ -186,7 +186,7 @@ func TestMonitorMasterDetectsDuplicates(t *testing.T) {
 	}
 	if resp, err := monitor("m", "10.0.0.2", 2); err != nil || resp.GetChanged() ||
 		resp.GetMaster().GetAddress().GetHost() != "10.0.0.1" {
-		t.Errorf("by a replica's address: got %v, %v; want no error, changed false, host 10.0.0.1", resp, err)
+		t.Errorf("by a replica's address: got %v, %v; want no change, and the master at 10.0.0.1", resp, err)
 	}
 	_, err := monitor("m", "10.0.0.3", 2)
 	wantError(t, err, codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER)
@@ -218,8 +218,7 @@ func TestUpdateMaskSelectsOptionsToChangeOrReset(t *testing.T) {
 	})
 	if o.GetDownAfterMs() != 500 || o.GetParallelSyncs() != 3 || o.GetTls() != sentinelv1.TlsMode_TLS_MODE_YES ||
 		len(o.GetRenameCommand()) != 2 {
-		t.Errorf("set fields: got %v; want down after ms 500, parallel syncs 3, tls %v, number of rename command 2", o,
-			sentinelv1.TlsMode_TLS_MODE_YES)
+		t.Errorf("set fields: got %v; want a down-after of 500 ms, 3 parallel syncs, TLS and 2 renamed commands", o)
 	}
 	o = update(&sentinelv1.MasterOptions{DownAfterMs: proto.Int64(600), ParallelSyncs: proto.Int32(9)}, "down_after_ms")
 	if o.GetDownAfterMs() != 600 || o.GetParallelSyncs() != 3 {
@@ -241,7 +240,7 @@ func TestExpectedRevisionAndValidateOnly(t *testing.T) {
 		Name: "m", ValidateOnly: true, Options: &sentinelv1.MasterOptions{Quorum: proto.Int32(7)},
 	})
 	if err != nil || !up.GetChanged() || up.GetMaster().GetOptions().GetQuorum() != 7 || len(up.GetWarnings()) != 1 {
-		t.Errorf("validate only: got %v, %v; want no error, changed true, quorum 7, number of warnings 1", up, err)
+		t.Errorf("validate only: got %v, %v; want a preview with quorum 7 and one warning", up, err)
 	}
 	_, err = r.admin.RemoveMaster(t.Context(),
 		&sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: m.GetRevision() + 1})
@@ -252,7 +251,7 @@ func TestExpectedRevisionAndValidateOnly(t *testing.T) {
 	if resp, err := r.admin.RemoveMaster(t.Context(),
 		&sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: m.GetRevision()}); err != nil ||
 		!resp.GetChanged() {
-		t.Errorf("at the right revision: got %v, %v; want no error, changed true", resp, err)
+		t.Errorf("at the right revision: got %v, %v; want a change", resp, err)
 	}
 }
 
@@ -300,7 +299,7 @@ func TestMonitorMasterPreflightChecks(t *testing.T) {
 			resp, err := r.admin.MonitorMaster(t.Context(), req)
 			if c.reason == 0 {
 				if err != nil || !resp.GetChanged() || (len(resp.GetWarnings()) > 0) != c.warns {
-					t.Fatalf("got %v, %v; want no error, changed true", resp, err)
+					t.Fatalf("got %v, %v; want a change (with warnings: %t)", resp, err, c.warns)
 				}
 				return
 			}
@@ -310,7 +309,7 @@ func TestMonitorMasterPreflightChecks(t *testing.T) {
 			}
 			req.Force = true
 			if resp, err := r.admin.MonitorMaster(t.Context(), req); err != nil || len(resp.GetWarnings()) != 1 {
-				t.Errorf("forced: got %v, %v; want no error, number of warnings 1", resp, err)
+				t.Errorf("forced: got %v, %v; want success with one warning", resp, err)
 			}
 		})
 	}
@@ -337,7 +336,7 @@ func TestPasswordIsTriedOnEveryInstance(t *testing.T) {
 	req.Force = true
 	resp, err := r.admin.UpdateMaster(t.Context(), req)
 	if err != nil || !resp.GetMaster().GetOptions().GetAuthPassSet() || len(resp.GetWarnings()) != 2 {
-		t.Errorf("forced: got %v, %v; want no error, auth pass set true, number of warnings 2", resp, err)
+		t.Errorf("forced: got %v, %v; want the password to be set, with 2 warnings", resp, err)
 	}
 }
 
@@ -377,7 +376,11 @@ func TestOptionThatMakesAMasterUnreachableIsRefused(t *testing.T) {
 		_, err = r.admin.UpdateMaster(t.Context(), req)
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 		if m, _ := r.node.State().Master("m"); m.Options.TLS != "" || !strings.Contains(err.Error(), "10.0.0.1:6379") {
-			t.Errorf("tls is %q after %v; want empty, %q in it", m.Options.TLS, err, "10.0.0.1:6379")
+			t.Errorf(
+				"tls is %q after %v; want it to stay unset, and an error that names 10.0.0.1:6379",
+				m.Options.TLS,
+				err,
+			)
 		}
 		_, err = r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
 			Name: "m", Options: &sentinelv1.MasterOptions{RenameCommand: map[string]string{"PING": "nope"}},
@@ -385,7 +388,7 @@ func TestOptionThatMakesAMasterUnreachableIsRefused(t *testing.T) {
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 		req.Force = true
 		if resp, err := r.admin.UpdateMaster(t.Context(), req); err != nil || !resp.GetChanged() {
-			t.Errorf("forced: got %v, %v; want no error, changed true", resp, err)
+			t.Errorf("forced: got %v, %v; want a change", resp, err)
 		}
 	})
 }
@@ -424,16 +427,22 @@ func TestCredentialChangeInTwoStepsKeepsAFallback(t *testing.T) {
 		{AuthUser: new("b")}, {AuthPass: new("tow")}, {AuthPass: new("two")},
 	} {
 		if w := set(o).GetWarnings(); len(w) != 1 || !strings.Contains(w[0], "not accepted yet by 10.0.0.1:6379") {
-			t.Errorf("got %v: warnings %q; want length 1, %q in it", o, w, "not accepted yet by 10.0.0.1:6379")
+			t.Errorf(
+				"got %v: warnings %q; want one warning that contains %q",
+				o,
+				w,
+				"not accepted yet by 10.0.0.1:6379",
+			)
 		}
 		if m, _ := r.node.State().Master("m"); m.Options.FormerAuthUser != "a" ||
 			m.Options.FormerAuthPass.Reveal() != "one" {
-			t.Fatalf("got %v: the nodes fall back to user %q; want a, password one", o, m.Options.FormerAuthUser)
+			t.Fatalf(`got %v: the nodes fall back to user %q; want user a with the password "one"`,
+				o, m.Options.FormerAuthUser)
 		}
 	}
 	inspector.user, inspector.pass = "b", "two"
 	if w := set(&sentinelv1.MasterOptions{AuthPass: new("three")}).GetWarnings(); len(w) != 1 {
-		t.Errorf("warnings %q; want length 1", w)
+		t.Errorf("warnings %q; want one warning", w)
 	}
 	if m, _ := r.node.State().Master("m"); m.Options.FormerAuthUser != "b" ||
 		m.Options.FormerAuthPass.Reveal() != "two" {
@@ -525,7 +534,7 @@ func TestPasswordIsNeverReturnedOrLogged(t *testing.T) {
 		Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: proto.String(secret + "\n")},
 	})
 	if err == nil || strings.Contains(err.Error(), secret) {
-		t.Errorf("error %v; want an error, no %q in it", err, secret)
+		t.Errorf("error %v; want an error that does not reveal %q", err, secret)
 	}
 	if strings.Contains(log.String(), secret) {
 		t.Error("the log contains the password")
@@ -561,7 +570,7 @@ func TestErrorsWithoutARaftMajority(t *testing.T) {
 			Name: "m", Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
 		})
 		if err != nil || got.GetAgeMs() != 7 {
-			t.Errorf("local read: got %v, %v; want no error, age ms 7", got, err)
+			t.Errorf("local read: got %v, %v; want a state that is 7 ms old", got, err)
 		}
 		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
 		_, err = r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{
@@ -587,7 +596,7 @@ func TestUnknownOutcomeIsResolvedFromTheState(t *testing.T) {
 	got, err := set(3)
 	if err != nil || !got.GetChanged() || got.GetMaster().GetOptions().GetQuorum() != 3 ||
 		r.node.State().Index() != before+1 {
-		t.Errorf("committed: got %v, %v; want no error, changed true, quorum 3, index %v", got, err, before+1)
+		t.Errorf("committed: got %v, %v; want quorum 3, committed at index %v", got, err, before+1)
 	}
 	r.node.afterCommitErr = nil
 	r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })

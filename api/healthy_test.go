@@ -48,8 +48,14 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 				if err != nil || st.GetHealthy() != c.healthy || !c.healthy &&
 					!slices.Contains(st.GetProblems(), "master m has no up-to-date replica: "+stalled.Detail) {
-					t.Errorf("status of %s: got %t, %q, %v; want no error, %v", st.GetNodeId(), st.GetHealthy(),
-						st.GetProblems(), err, c.healthy)
+					t.Errorf(
+						"status of %s: got %t, %q, %v; want healthy to be %t, and the stalled replica as the problem if it is false",
+						st.GetNodeId(),
+						st.GetHealthy(),
+						st.GetProblems(),
+						err,
+						c.healthy,
+					)
 				}
 				if got := st.GetWarnings(); len(got) != len(c.warnings) ||
 					len(got) > 0 && got[0] != "master m: "+stalled.Detail {
@@ -62,25 +68,27 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 			}
 			q, err := leader.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "m"})
 			if err != nil || q.GetOk() != c.healthy || strings.Contains(q.GetMessage(), stalled.Detail) == c.healthy {
-				t.Errorf("got %v, %v; want no error, ok %v", q, err, c.healthy)
+				t.Errorf("got %v, %v; want ok to be %t, and the stalled replica in the message only if it is false",
+					q, err, c.healthy)
 			}
 			e, err := leader.admin.ExplainMaster(t.Context(), &sentinelv1.ExplainMasterRequest{Name: "m"})
 			if err != nil || e.GetCanFailover() != (c.healthy && !c.noReplica) ||
 				len(e.GetWarnings()) != len(c.warnings) {
-				t.Errorf("got %v, %v; want no error, number of warnings %v", e, err, len(c.warnings))
+				t.Errorf("got %v, %v; want %d warnings (failover possible: %t)",
+					e, err, len(c.warnings), c.healthy && !c.noReplica)
 			}
 			all, err := leader.admin.CheckFailovers(t.Context(),
 				&sentinelv1.CheckFailoversRequest{Names: []string{"m", "none"}})
 			if err != nil || !all.GetFromLeader() ||
 				len(all.GetMasters()) != min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())) {
-				t.Fatalf("got %v, %v; want no error, from leader true, number of masters %v", all, err,
-					min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())))
+				t.Fatalf("got %v, %v; want the leader's response, with %d masters",
+					all, err, min(1, len(c.blockers)+len(c.warnings)+len(e.GetFailoverBlockers())))
 			}
 			for _, m := range all.GetMasters() {
 				if m.GetName() != "m" || len(m.GetBlockers()) != len(e.GetFailoverBlockers()) ||
 					len(m.GetWarnings()) != len(c.warnings) {
-					t.Errorf("got %v; want name m, number of blockers %v, number of warnings %v", m,
-						len(e.GetFailoverBlockers()), len(c.warnings))
+					t.Errorf("got %v; want master m with %d blockers and %d warnings",
+						m, len(e.GetFailoverBlockers()), len(c.warnings))
 				}
 			}
 		})
@@ -121,14 +129,14 @@ func TestAPausedMasterIsNotHealthy(t *testing.T) {
 	}
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil || st.GetHealthy() || !strings.Contains(strings.Join(st.GetProblems(), "; "), "disks") {
-		t.Errorf("got %t %q, %v; want no error, healthy false, %q in it", st.GetHealthy(),
-			st.GetProblems(), err, "disks")
+		t.Errorf("got %t %q, %v; want an unhealthy cluster, with a problem about the disks",
+			st.GetHealthy(), st.GetProblems(), err)
 	}
 	q, err := r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "m"})
 	if err != nil || q.GetOk() || !q.GetQuorumReachable() || len(q.GetBlockers()) != 1 ||
 		q.GetBlockers()[0].GetCode() != "paused" {
-		t.Errorf("got %v, %v; want no error, ok false, quorum reachable true, number of blockers 1, code paused", q,
-			err)
+		t.Errorf("got %v, %v; want a failed check although the quorum is reachable, with the pause as the only blocker",
+			q, err)
 	}
 	_, err = r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "none"})
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
@@ -152,6 +160,7 @@ func TestNodeWithoutProbeResultsIsAProblem(t *testing.T) {
 	st, err := queried.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	const want = "node b has no response yet from 1 of 1 masters, and would not detect their failure"
 	if err != nil || st.GetHealthy() || !slices.Equal(st.GetProblems(), []string{want}) {
-		t.Errorf("got %t %q, %v; want no error, healthy false", st.GetHealthy(), st.GetProblems(), err)
+		t.Errorf("got %t %q, %v; want an unhealthy cluster whose only problem is %q",
+			st.GetHealthy(), st.GetProblems(), err, want)
 	}
 }

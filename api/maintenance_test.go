@@ -187,11 +187,11 @@ func TestStartMaintenanceValidatesAndRecordsRequest(t *testing.T) {
 	}
 	dry, err := start("10.0.0.2", func(q *sentinelv1.StartMaintenanceRequest) { q.ValidateOnly = true })
 	if err != nil || !dry.GetChanged() || r.maintained("m", "10.0.0.2") != nil {
-		t.Fatalf("validate only: got %v, %v; want no error, changed true", dry, err)
+		t.Fatalf("validate only: got %v, %v; want a preview of the change, and no maintenance", dry, err)
 	}
 	first, err := start("10.0.0.2", func(q *sentinelv1.StartMaintenanceRequest) { q.DurationMs = 60000 })
 	if err != nil || !first.GetChanged() {
-		t.Fatalf("got %v, %v; want no error, changed true", first, err)
+		t.Fatalf("got %v, %v; want a change", first, err)
 	}
 	p := r.maintained("m", "10.0.0.2")
 	if p == nil || p.Actor == "" || p.Reason != "new memory" ||
@@ -205,12 +205,12 @@ func TestStartMaintenanceValidatesAndRecordsRequest(t *testing.T) {
 	}
 	if more, err := start("10.0.0.2", nil); err != nil || !more.GetChanged() ||
 		r.maintained("m", "10.0.0.2").UntilMs != 0 {
-		t.Errorf("without an end: got %v, %v; want no error, changed true, until ms 0", more, err)
+		t.Errorf("without an end: got %v, %v; want a change to a maintenance that does not expire", more, err)
 	}
 	proposed := r.node.proposed()
 	if again, err := start("10.0.0.2", nil); err != nil || again.GetChanged() || again.GetMaster() == nil ||
 		r.node.proposed() != proposed {
-		t.Errorf("again: got %v, %v; want no error, changed false, master, proposed %v", again, err, proposed)
+		t.Errorf("again: got %v, %v; want the master, without a change or a proposal", again, err)
 	}
 	_, err = start("10.0.0.3", nil)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA)
@@ -222,10 +222,10 @@ func TestStartMaintenanceValidatesAndRecordsRequest(t *testing.T) {
 	end := &sentinelv1.EndMaintenanceRequest{Instance: addr("10.0.0.3", 6379)}
 	if done, err := r.admin.EndMaintenance(t.Context(), end); err != nil || !done.GetChanged() ||
 		r.maintained("m", "10.0.0.3") != nil {
-		t.Errorf("got %v, %v; want no error, changed true", done, err)
+		t.Errorf("got %v, %v; want the maintenance of 10.0.0.3 to end", done, err)
 	}
 	if done, err := r.admin.EndMaintenance(t.Context(), end); err != nil || done.GetChanged() {
-		t.Errorf("again: got %v, %v; want no error, changed false", done, err)
+		t.Errorf("again: got %v, %v; want no change", done, err)
 	}
 	_, err = r.admin.EndMaintenance(t.Context(), &sentinelv1.EndMaintenanceRequest{Instance: addr("10.0.0.9", 6379)})
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND)
@@ -284,7 +284,7 @@ func TestConcurrentMaintenancesKeepTheLastReplica(t *testing.T) {
 		}
 		q := &sentinelv1.StartMaintenanceRequest{Instance: addr("10.0.0.2", 6379), Reason: "new memory"}
 		if resp, err := r.admin.StartMaintenance(t.Context(), q); err != nil || !resp.GetChanged() {
-			t.Errorf("got %v, %v; want no error, changed true", resp, err)
+			t.Errorf("got %v, %v; want a change", resp, err)
 		}
 	})
 }
@@ -343,7 +343,7 @@ func TestDrainHostMovesMastersAndStartsMaintenance(t *testing.T) {
 	proposed := r.node.proposed()
 	got, err := r.drained(t, q)
 	if err != nil || r.node.proposed() != proposed {
-		t.Fatalf("a dry run proposed %d, %v; want no error, proposed %v", r.node.proposed()-proposed, err, proposed)
+		t.Fatalf("a dry run proposed %d, %v; want no proposal", r.node.proposed()-proposed, err)
 	}
 	if dry := slices.Clone(want); !slices.Equal(got, dry) {
 		t.Errorf("dry run:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(dry, "\n"))
@@ -361,7 +361,7 @@ func TestDrainHostMovesMastersAndStartsMaintenance(t *testing.T) {
 	}
 	if m, _ := r.node.State().Master("here"); m.History[0].OperationID != "d1-here" ||
 		m.History[0].Kind != raftfsm.KindPlanned {
-		t.Errorf("got %+v; want operation id d1-here, kind %v", m.History[0], raftfsm.KindPlanned)
+		t.Errorf("got %+v; want a switchover with the operation ID d1-here", m.History[0])
 	}
 	if p := r.maintained("here", "10.0.0.1"); p == nil || p.Reason != "kernel" {
 		t.Errorf("got %+v; want one with reason kernel", p)
@@ -370,18 +370,24 @@ func TestDrainHostMovesMastersAndStartsMaintenance(t *testing.T) {
 	got, err = r.drained(t, q)
 	if err != nil || policy.orders.Load() != orders ||
 		slices.ContainsFunc(got, func(l string) bool { return strings.HasSuffix(l, "changed") }) {
-		t.Errorf("again: got %v, %v; want no error, and still %v switchovers", got, err, orders)
+		t.Errorf("again: got %v, %v; want no change, and still %v switchovers", got, err, orders)
 	}
 	other := &sentinelv1.UndrainHostRequest{Host: "10.0.0.1", Reason: new("host shutdown")}
 	if resp, err := r.admin.UndrainHost(t.Context(), other); err != nil || resp.GetChanged() ||
 		r.maintained("here", "10.0.0.1") == nil {
-		t.Errorf("undrained for another reason: got %v, %v; want no error, changed false", resp, err)
+		t.Errorf("undrained for another reason: got %v, %v; want no change, and 10.0.0.1 to stay in maintenance",
+			resp, err)
 	}
 	un := &sentinelv1.UndrainHostRequest{Host: "10.0.0.1", Reason: new("kernel")}
 	for _, changed := range []bool{true, false} {
 		resp, err := r.admin.UndrainHost(t.Context(), un)
 		if err != nil || resp.GetChanged() != changed || (len(resp.GetInstances()) == 2) != changed {
-			t.Errorf("undrain: got %v, %v; want no error, changed %v", resp, err, changed)
+			t.Errorf(
+				"undrain: got %v, %v; want both instances or none to be undrained (change: %t)",
+				resp,
+				err,
+				changed,
+			)
 		}
 	}
 	if r.maintained("here", "10.0.0.1") != nil || r.maintained("there", "10.0.0.1") != nil {

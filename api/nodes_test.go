@@ -48,17 +48,15 @@ func TestListNodesQueriesEachMemberForItsStatus(t *testing.T) {
 	resp, err := queried.cluster.ListNodes(t.Context(),
 		&sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil || len(resp.GetNodes()) != 3 {
-		t.Fatalf("got %v, %v; want no error, number of nodes 3", resp, err)
+		t.Fatalf("got %v, %v; want 3 nodes", resp, err)
 	}
 	na, nb, nc := resp.GetNodes()[0], resp.GetNodes()[1], resp.GetNodes()[2]
 	if na.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER || na.GetTerm() != 7 || na.GetAppliedIndex() != 998 ||
 		na.LagEntries == nil ||
 		na.GetLagEntries() != 2 || na.GetInstancesProbed() != 2 || na.UptimeMs == nil || na.GetUptimeMs() > 30000 {
-		t.Errorf(
-			"a: got %v; want role %v, term 7, applied index 998, lag entries, lag entries 2, instances probed 2, uptime ms, uptime ms at most 30000",
-			na,
-			sentinelv1.NodeRole_NODE_ROLE_LEADER,
-		)
+		t.Errorf("a: got %v; "+
+			"want the leader in term 7, 2 entries behind at index 998, probing 2 instances, and up for at most 30 s",
+			na)
 	}
 	if nb.GetRole() != sentinelv1.NodeRole_NODE_ROLE_FOLLOWER || nb.GetTerm() != 6 || nb.GetLagEntries() != 100 ||
 		nb.InstancesProbed == nil ||
@@ -101,7 +99,7 @@ func TestDrainNodeIsIdempotentAndRequiresAnotherEligibleLeader(t *testing.T) {
 	before := r.node.proposed()
 	resp, err := r.cluster.DrainNode(t.Context(), &sentinelv1.DrainNodeRequest{Node: "b", ValidateOnly: true})
 	if err != nil || !resp.GetChanged() || r.node.proposed() != before {
-		t.Fatalf("a dry run: got %v, %v; want no error, changed true, proposed %v", resp, err, before)
+		t.Fatalf("a dry run: got %v, %v; want a preview of the change, and no proposal", resp, err)
 	}
 	for _, changed := range []bool{true, false} {
 		if resp, err = r.drain(t, "b", "new disk"); err != nil || resp.GetChanged() != changed ||
@@ -111,11 +109,11 @@ func TestDrainNodeIsIdempotentAndRequiresAnotherEligibleLeader(t *testing.T) {
 	}
 	nodes, err := r.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 	if err != nil || nodes.GetNodes()[1].GetDrain().GetReason() != "new disk" || nodes.GetNodes()[0].Drain != nil {
-		t.Errorf("got %v, %v; want no error, reason new disk, no drain", nodes, err)
+		t.Errorf(`got %v, %v; want only the second node to be drained, with the reason "new disk"`, nodes, err)
 	}
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil || strings.Join(st.GetDrained(), " ") != "b" || !st.GetHealthy() {
-		t.Errorf("got %v, %v; want no error, healthy true", st, err)
+		t.Errorf("got %v, %v; want a healthy cluster with node b drained", st, err)
 	}
 	_, err = r.cluster.TransferLeadership(t.Context(), &sentinelv1.TransferLeadershipRequest{Node: "b"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
@@ -125,7 +123,7 @@ func TestDrainNodeIsIdempotentAndRequiresAnotherEligibleLeader(t *testing.T) {
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if want := "no voter other than node a is reachable and able to become the leader"; !strings.Contains(err.Error(),
 		want) {
-		t.Errorf("got %v; want %q in it", err, want)
+		t.Errorf("got %v; want it to contain %q", err, want)
 	}
 	setReachable("a-1", "b-1", "c-1")
 	// The response waits until another node is the leader.
@@ -139,7 +137,7 @@ func TestDrainNodeIsIdempotentAndRequiresAnotherEligibleLeader(t *testing.T) {
 		r.node.Publish(r.node.State())
 	}()
 	if resp, err = r.drain(t, "a", ""); err != nil || !resp.GetChanged() || resp.GetLeaderNodeId() != "c" {
-		t.Fatalf("got %v, %v; want no error, changed true, leader node id c", resp, err)
+		t.Fatalf("got %v, %v; want the leadership to move to c", resp, err)
 	}
 	r.node.Set(func(b *fakenode.Behavior) { b.Status.LeaderID, b.Status.Role = "a-1", RoleLeader })
 	_, err = r.drain(t, "c", "")
@@ -177,12 +175,12 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	err = remove(true)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "lose its quorum: nothing was changed") {
-		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed,
-			"lose its quorum: nothing was changed")
+		t.Errorf("got %v, removed %v; want no removal, and an error that contains %q",
+			err, r.node.removed, "lose its quorum: nothing was changed")
 	}
 	r.node.raftErr = nil
 	if err := remove(true); err != nil || len(r.node.removed) != 1 || r.node.removed[0] != "c-1" {
-		t.Errorf("got %v, removed %v; want no error, number of removed 1, removed c-1", err, r.node.removed)
+		t.Errorf("got %v, removed %v; want only c-1 to be removed", err, r.node.removed)
 	}
 }
 
@@ -194,8 +192,8 @@ func TestConcurrentNodeRemovalIsCheckedAgain(t *testing.T) {
 	_, err := r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voter would remain after removing node c") {
-		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed,
-			"1 voter would remain after removing node c")
+		t.Errorf("got %v, removed %v; want no removal, and an error that contains %q",
+			err, r.node.removed, "1 voter would remain after removing node c")
 	}
 }
 
@@ -207,7 +205,7 @@ func TestTransferLeadership(t *testing.T) {
 	}{{"", true}, {"b", true}, {"a", false}} {
 		resp, err := r.cluster.TransferLeadership(t.Context(), &sentinelv1.TransferLeadershipRequest{Node: c.node})
 		if err != nil || resp.GetChanged() != c.changed {
-			t.Errorf("to %q: got %v, %v; want no error, changed %v", c.node, resp, err, c.changed)
+			t.Errorf("to %q: got %v, %v; want success (change: %t)", c.node, resp, err, c.changed)
 		}
 	}
 	if got := strings.Join(r.node.transferred, " "); got != " b-1" {

@@ -53,7 +53,7 @@ func TestInstanceCannotBelongToTwoMasters(t *testing.T) {
 			wantError(t, err, codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_ADDRESS_TAKEN)
 			for _, w := range []string{host, at, "belongs to master m and", "master other"} {
 				if !strings.Contains(err.Error(), w) {
-					t.Errorf("got error %q, want %q in it", err, w)
+					t.Errorf("got error %q, want it to contain %q", err, w)
 				}
 			}
 		}
@@ -100,7 +100,7 @@ func TestForcedPasswordChangeWarnsInsteadOfRefusing(t *testing.T) {
 	req := &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("geheim")}}
 	_, err := r.admin.UpdateMaster(t.Context(), req)
 	if err == nil || !strings.HasSuffix(err.Error(), ": nothing was changed"+apierror.ForceHint) {
-		t.Errorf("refused: got %v; want an error, %q at the end", err, ": nothing was changed"+apierror.ForceHint)
+		t.Errorf("refused: got %v; want an error that ends with %q", err, ": nothing was changed"+apierror.ForceHint)
 	}
 	if got := apierror.MetaOf(err, apierror.WithoutHintKey); err != nil &&
 		got+apierror.ForceHint != status.Convert(err).Message() {
@@ -110,7 +110,7 @@ func TestForcedPasswordChangeWarnsInsteadOfRefusing(t *testing.T) {
 	resp, err := r.admin.UpdateMaster(t.Context(), req)
 	if err != nil || !resp.GetChanged() ||
 		strings.Contains(strings.Join(resp.GetWarnings(), ""), "nothing was changed") {
-		t.Errorf("forced: got %v, %v; want no error, changed true, no %q in it", resp, err, "nothing was changed")
+		t.Errorf("forced: got %v, %v; want a change, and no warning that contains %q", resp, err, "nothing was changed")
 	}
 }
 
@@ -192,10 +192,10 @@ func TestAddressConflictsAreReportedAsProblems(t *testing.T) {
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if want := "10.0.0.5:6379 is listed as a replica of m, but belongs to master other"; err != nil ||
 		!slices.Contains(st.GetProblems(), want) || strings.Contains(strings.Join(st.GetProblems(), ""), "redis-0") {
-		t.Errorf("got %q, %v; want no error, no %q in it", st.GetProblems(), err, "redis-0")
+		t.Errorf("got %q, %v; want the problem %q, and no mention of redis-0", st.GetProblems(), err, want)
 	}
 	if m, _ := r.node.State().Master("m"); len(m.Conflicts) != 2 {
-		t.Errorf("got %+v; want number of conflicts 2", m.Conflicts)
+		t.Errorf("got %+v; want 2 conflicts", m.Conflicts)
 	}
 }
 
@@ -345,30 +345,29 @@ func TestFollowerStatusIncludesTheLeadersProblems(t *testing.T) {
 	st, err := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil || st.GetHealthy() || st.GetLocal() || st.GetNodeId() != "b" ||
 		!slices.Contains(st.GetProblems(), "node c is unreachable") {
-		t.Errorf("got %v, %v; want no error, healthy false, local false, node id b", st, err)
+		t.Errorf(
+			"got %v, %v; want node b to report an unhealthy cluster, not only its local view, with node c unreachable",
+			st,
+			err,
+		)
 	}
 	nodes, err := follower.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 	if err != nil || !nodes.GetNodes()[1].GetHeard() || nodes.GetNodes()[2].Heard == nil ||
 		nodes.GetNodes()[2].GetHeard() {
-		t.Errorf("got %v, %v; want no error, b reachable, c unreachable", nodes, err)
+		t.Errorf("got %v, %v; want b to be reachable and c unreachable", nodes, err)
 	}
 	const hour = int64(time.Hour / time.Millisecond)
 	if b, c, d := nodes.GetNodes()[1], nodes.GetNodes()[2], nodes.GetNodes()[3]; b.LastContactMs == nil ||
 		b.GetLastContactMs() > hour/2 ||
 		c.GetLastContactMs() < hour-1000 || c.GetLastContactMs() > hour*3/2 || d.Heard == nil ||
 		d.LastContactMs != nil {
-		t.Errorf(
-			"last contacts: got %v; want last contact ms, last contact ms at most %v, last contact ms at least %v, last contact ms at most %v, heard, no last contact ms",
-			nodes,
-			hour/2,
-			hour-1000,
-			hour*3/2,
-		)
+		t.Errorf("last contacts: got %v; want a recent contact with b, a contact with c an hour ago, and none with d",
+			nodes)
 	}
 	local, err := follower.cluster.GetStatus(t.Context(),
 		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil || !local.GetLocal() || !local.GetHealthy() {
-		t.Errorf("local: got %v, %v; want no error, local true, healthy true", local, err)
+		t.Errorf("local: got %v, %v; want a healthy status from the local view", local, err)
 	}
 	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Heard = []string{"a-1", "b-1", "c-1", "d-1"} })
 	follower.node.Set(func(b *fakenode.Behavior) { b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn} })
@@ -382,7 +381,7 @@ func TestFollowerStatusIncludesTheLeadersProblems(t *testing.T) {
 		follower.node.Set(func(b *fakenode.Behavior) { b.Peers[id+"-1"] = r.conn })
 	}
 	if st, _ := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); !st.GetHealthy() {
-		t.Errorf("all nodes reachable: got %v; want healthy true", st)
+		t.Errorf("all nodes reachable: got %v; want a healthy cluster", st)
 	}
 	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = nil })
 	if st, _ := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() ||
@@ -415,13 +414,13 @@ func TestReadsFailImmediatelyWhenTheLeaderIsLost(t *testing.T) {
 		took, err := read()
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 		if took > 0 {
-			t.Errorf("took %v; want at most 0", took)
+			t.Errorf("took %v; want no delay", took)
 		}
 		began := time.Now()
 		_, err = r.admin.ExplainMaster(t.Context(), &sentinelv1.ExplainMasterRequest{Name: "m"})
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 		if took := time.Since(began); took > 0 {
-			t.Errorf("explain took %v; want at most 0", took)
+			t.Errorf("explain took %v; want no delay", took)
 		}
 		// An election, and a node that has just started.
 		for _, contact := range []time.Duration{leaderLostAfter / 2, -1} {

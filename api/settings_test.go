@@ -27,7 +27,7 @@ func TestHostnameSettingsAreUpdatedIndependently(t *testing.T) {
 		t.Helper()
 		resp, err := r.admin.GetSettings(t.Context(), &sentinelv1.GetSettingsRequest{})
 		if err != nil || resp.GetClusterId() != "c1" {
-			t.Fatalf("got %v, %v; want no error, cluster id c1", resp, err)
+			t.Fatalf("got %v, %v; want the cluster ID c1", resp, err)
 		}
 		return [2]bool{resp.GetSettings().GetResolveHostnames(), resp.GetSettings().GetAnnounceHostnames()}
 	}
@@ -55,8 +55,8 @@ func TestHostnameSettingsAreUpdatedIndependently(t *testing.T) {
 		}
 		answer := [2]bool{resp.GetSettings().GetResolveHostnames(), resp.GetSettings().GetAnnounceHostnames()}
 		if resp.GetChanged() != c.changed || answer != c.answer || hostnames() != c.stored {
-			t.Errorf("got %+v: changed %t, response %v, stored %v; want %v, %v, %v", c, resp.GetChanged(), answer,
-				hostnames(), c.changed, c.answer, c.stored)
+			t.Errorf("got %+v: changed %t, response %v, stored %v; want changed %t, response %v, stored %v",
+				c, resp.GetChanged(), answer, hostnames(), c.changed, c.answer, c.stored)
 		}
 	}
 }
@@ -74,8 +74,8 @@ func TestFailoverBrakeIsSetAsAPercentage(t *testing.T) {
 			resp, err := r.admin.UpdateSettings(t.Context(),
 				&sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{FailoverBrakePercent: c.set}})
 			if err != nil || resp.GetChanged() != c.changed || resp.GetSettings().GetFailoverBrakePercent() != c.want {
-				t.Errorf("set %d: got %v, %v; want no error, changed %v, failover brake percent %v", *c.set, resp, err,
-					c.changed, c.want)
+				t.Errorf("set %d: got %v, %v; want a failover brake of %v percent (change: %t)",
+					*c.set, resp, err, c.want, c.changed)
 			}
 		}
 		resp, err := r.admin.GetSettings(t.Context(), &sentinelv1.GetSettingsRequest{})
@@ -106,8 +106,12 @@ func TestMonitorMasterImportsReplicasEpochAndPause(t *testing.T) {
 		m := resp.GetMaster()
 		if err != nil || resp.GetChanged() != changed || m.GetEpoch() != 7 || m.GetReplicaCount() != 1 ||
 			m.GetPause().GetReason() != "imported" {
-			t.Errorf("got %v, %v; want no error, changed %v, epoch 7, replica count 1, reason imported",
-				resp, err, changed)
+			t.Errorf(
+				`got %v, %v; want epoch 7, one replica and the pause reason "imported" (change: %t)`,
+				resp,
+				err,
+				changed,
+			)
 		}
 	}
 }
@@ -126,7 +130,7 @@ func TestRemoveDeadNodesAfter(t *testing.T) {
 	for _, ms := range []int64{3_600_000, 0} {
 		resp, err := update(ms)
 		if err != nil || !resp.GetChanged() || resp.GetSettings().GetRemoveDeadNodesAfterMs() != ms {
-			t.Errorf("got %v, %v; want no error, changed true, remove dead nodes after ms %v", resp, err, ms)
+			t.Errorf("got %v, %v; want dead nodes to be removed after %v ms", resp, err, ms)
 		}
 	}
 }

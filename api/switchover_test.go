@@ -106,19 +106,18 @@ func TestSwitchoverReportsItsSteps(t *testing.T) {
 		first, next, err := r.switchover(t)
 		if err != nil || !first.GetChanged() || first.GetOperationId() != "op-1" || first.GetEpoch() != 1 ||
 			first.GetFailover().GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
-			t.Fatalf("got %v, %v; want no error, changed true, operation id op-1, epoch 1, kind %v", first, err,
-				sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED)
+			t.Fatalf("got %v, %v; want a new switchover with operation ID op-1, in epoch 1", first, err)
 		}
 		if m, _ := r.node.State().Master("m"); m.Failover.Kind != raftfsm.KindPlanned || m.Failover.MaxWaitMs != 5000 {
 			t.Errorf("got failover %+v, want a planned one with 5 s", m.Failover)
 		}
 		repeat, again, err := r.switchover(t)
 		if err != nil || repeat.GetChanged() || repeat.GetEpoch() != 1 || r.policy.begun != 1 {
-			t.Fatalf("repeated: got %v, %v; want no error, changed false, epoch 1, begun 1", repeat, err)
+			t.Fatalf("repeated: got %v, %v; want the first switchover, in epoch 1, and no second one", repeat, err)
 		}
 		watch := r.operation(t, "op-1")
 		if got := watch(); got != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
-			t.Errorf("got %v; want 10.0.0.1>10.0.0.2 steps 0 switched false unspecified", got)
+			t.Errorf("got %v; want a switchover from 10.0.0.1 to 10.0.0.2, without any steps yet", got)
 		}
 		for _, step := range []struct {
 			do   func()
@@ -146,7 +145,11 @@ func TestSwitchoverReportsItsSteps(t *testing.T) {
 		late, next, err := r.switchover(t)
 		if err != nil || late.GetChanged() ||
 			progressOf(late.GetFailover()) != "10.0.0.1>10.0.0.2 steps 3 switched true completed" || next() != "end" {
-			t.Errorf("repeated after its end: got %v, %v; want no error, changed false, next end", late, err)
+			t.Errorf(
+				"repeated after its end: got %v, %v; want no change, the completed switchover, and then the end of the stream",
+				late,
+				err,
+			)
 		}
 		if watch := r.operation(t, "op-1"); watch() != "10.0.0.1>10.0.0.2 steps 3 switched true completed" ||
 			watch() != "end" {
@@ -271,7 +274,7 @@ func TestUnsafeOrInvalidSwitchoverIsRefused(t *testing.T) {
 			})
 			wantError(t, err, c.code, c.reason)
 			if !strings.Contains(err.Error(), c.wantText) {
-				t.Errorf("got error %q, want %q in it", err, c.wantText)
+				t.Errorf("got error %q, want it to contain %q", err, c.wantText)
 			}
 			if r.node.State().Epoch() != before {
 				t.Error("the epoch changed, want no switchover to start")
@@ -305,7 +308,11 @@ func TestSwitchoverToTheMasterAndDryRunStartNothing(t *testing.T) {
 	r := switchoverHarness(t, func(o *Options) { o.Fleet = fleet })
 	first, next, err := r.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.To = addr("10.0.0.1", 6379) })
 	if err != nil || first.GetChanged() || first.GetFailover() != nil || next() != "end" {
-		t.Errorf("to the master: got %v, %v; want no error, changed false, no failover, next end", first, err)
+		t.Errorf(
+			"to the master: got %v, %v; want no change and no switchover, and then the end of the stream",
+			first,
+			err,
+		)
 	}
 	m, _ := r.node.State().Master("m")
 	r.node.MustCommit(t, &raftlogv1.Command{
@@ -317,17 +324,15 @@ func TestSwitchoverToTheMasterAndDryRunStartNothing(t *testing.T) {
 	if err != nil || !dry.GetChanged() || dry.GetFailover().GetTo().GetHost() != "10.0.0.2" ||
 		dry.GetFailover().GetMaxWaitMs() != 700 ||
 		next() != "end" || r.policy.begun != 0 {
-		t.Errorf(
-			"dry run: got %v, %v; want no error, changed true, host 10.0.0.2, max wait ms 700, next end, begun 0",
-			dry, err,
-		)
+		t.Errorf("dry run: got %v, %v; want only a preview of a switchover to 10.0.0.2 that waits at most 700 ms",
+			dry, err)
 	}
 	if len(dry.GetWarnings()) != 1 || !strings.Contains(dry.GetWarnings()[0], "6.0.16") {
-		t.Errorf("warnings %q; want number of warnings 1, %q in it", dry.GetWarnings(), "6.0.16")
+		t.Errorf("warnings %q; want one warning about version 6.0.16", dry.GetWarnings())
 	}
 	// A paused master can be switched over manually.
 	if first, _, err = r.switchover(t); err != nil || !first.GetChanged() || len(first.GetWarnings()) != 1 {
-		t.Errorf("paused: got %v, %v; want no error, changed true, number of warnings 1", first, err)
+		t.Errorf("paused: got %v, %v; want a switchover with one warning", first, err)
 	}
 }
 
@@ -350,20 +355,24 @@ func TestSwitchoverThroughAFollower(t *testing.T) {
 		first, next, err := follower.switchover(t)
 		if err != nil || !first.GetChanged() ||
 			progressOf(first.GetFailover()) != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
-			t.Fatalf("got %v, %v; want no error, changed true", first, err)
+			t.Fatalf("got %v, %v; want a new switchover from 10.0.0.1 to 10.0.0.2, without any steps yet", first, err)
 		}
 		follower.node.Publish(behind) // The watch wakes up, but is still behind.
 		synctest.Wait()
 		leader.node.took(t, "pause")
 		applies()
 		if got := next(); got != "10.0.0.1>10.0.0.2 steps 1 switched false unspecified" {
-			t.Errorf("got %v; want 10.0.0.1>10.0.0.2 steps 1 switched false unspecified", got)
+			t.Errorf("got %v; want the switchover to be in progress, with one step", got)
 		}
 		_ = leader.conn.Close()
 		leader.node.ended(t, raftfsm.OutcomeAborted)
 		applies()
 		if got, end := next(), next(); got != "10.0.0.1>10.0.0.2 steps 1 switched false aborted" || end != "end" {
-			t.Errorf("got %v, %v; want 10.0.0.1>10.0.0.2 steps 1 switched false aborted, end", got, end)
+			t.Errorf(
+				"got %v, %v; want the switchover to be aborted after one step, and then the end of the stream",
+				got,
+				end,
+			)
 		}
 		_, _, err = follower.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.RequestId = "op-2" })
 		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
@@ -393,11 +402,15 @@ func TestWatchOfAnUnknownOrRemovedOperation(t *testing.T) {
 		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
 		next := r.operation(t, "op-1")
 		if got := next(); got != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
-			t.Errorf("got %v; want 10.0.0.1>10.0.0.2 steps 0 switched false unspecified", got)
+			t.Errorf("got %v; want a switchover from 10.0.0.1 to 10.0.0.2, without any steps yet", got)
 		}
 		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 		if got, end := next(), next(); got != "10.0.0.1>10.0.0.2 steps 0 switched false removed" || end != "end" {
-			t.Errorf("got %v, %v; want 10.0.0.1>10.0.0.2 steps 0 switched false removed, end", got, end)
+			t.Errorf(
+				`got %v, %v; want the switchover to end with the outcome "removed", and then the end of the stream`,
+				got,
+				end,
+			)
 		}
 	})
 }
@@ -432,6 +445,6 @@ func TestServerSwitchoverReturnsTheFirstResponse(t *testing.T) {
 	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", leader.conn })
 	first, err := follower.server.Switchover(t.Context(), &sentinelv1.SwitchoverMasterRequest{Name: "m"})
 	if err != nil || !first.GetChanged() || len(first.GetOperationId()) != 32 {
-		t.Errorf("got %v, %v; want no error, changed true, an operation ID of 32 characters", first, err)
+		t.Errorf("got %v, %v; want a new switchover with an operation ID of 32 characters", first, err)
 	}
 }

@@ -20,8 +20,7 @@ func TestEveryRefusalCodeMapsToAnAPIReason(t *testing.T) {
 		err := refusalError(raftfsm.Refusal{Code: c, Detail: "why"})
 		if r := apierror.ReasonOf(err); r == sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED ||
 			r == sentinelv1.ErrorReason_ERROR_REASON_INTERNAL {
-			t.Errorf("code %d: reason %v; want not %v, not %v", c, r, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				sentinelv1.ErrorReason_ERROR_REASON_INTERNAL)
+			t.Errorf("code %d: reason %v; want a specific reason, not UNSPECIFIED or INTERNAL", c, r)
 		}
 	}
 }

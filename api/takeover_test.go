@@ -92,7 +92,7 @@ func TestMasterMonitoredBySentinelsStartsPaused(t *testing.T) {
 			}
 			// The pause reason is not an option, so a repeated request describes the same master.
 			if resp, err := r.admin.MonitorMaster(t.Context(), req); err != nil || resp.GetChanged() {
-				t.Errorf("again: got %v, %v; want no error, changed false", resp, err)
+				t.Errorf("again: got %v, %v; want no change", resp, err)
 			}
 		})
 	}
@@ -226,7 +226,7 @@ func TestResumePreflightChecksAndOverrides(t *testing.T) {
 					&sentinelv1.ResumeMasterRequest{Name: "m", Force: q.force, Incomplete: q.incomplete})
 				if enough {
 					if err != nil || !resp.GetChanged() || resp.GetMaster().GetPause() != nil {
-						t.Fatalf("%+v: got %v, %v; want no error, changed true, no pause", q, resp, err)
+						t.Fatalf("%+v: got %v, %v; want the master to be resumed", q, resp, err)
 					}
 					r.wantOverridden(t, resp.GetWarnings(), c.wantText, c.force || c.incomplete)
 					return
@@ -240,7 +240,7 @@ func TestResumePreflightChecksAndOverrides(t *testing.T) {
 				wantError(t, err, codes.FailedPrecondition, c.reason)
 				for _, w := range c.wantText {
 					if !strings.Contains(err.Error(), w) || !strings.HasSuffix(err.Error(), c.end) {
-						t.Errorf("got error %q, want %q in it, and %q at the end", err, w, c.end)
+						t.Errorf("got error %q, want it to contain %q and to end with %q", err, w, c.end)
 					}
 				}
 				if at := metaOf(err)["sentinels"]; c.force &&
@@ -272,7 +272,11 @@ func (r *harness) wantOverridden(t *testing.T, warnings, wantText []string, reco
 		}
 	}
 	if len(wantText) == 0 && warned != "" || strings.Contains(warned, "nothing was changed") {
-		t.Errorf("warnings %q; want no %q in it", warned, "nothing was changed")
+		t.Errorf(
+			"warnings %q; want only the expected warnings, and none that contains %q",
+			warned,
+			"nothing was changed",
+		)
 	}
 }
 
@@ -290,7 +294,8 @@ func TestDownMasterCanBeResumed(t *testing.T) {
 	resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
 	if err != nil || !resp.GetChanged() || !resp.GetMasterUnresponsive() ||
 		!strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not answer") {
-		t.Errorf("got %v, %v; want no error, changed true, %q in it", resp, err, "10.0.0.1:6379 does not answer")
+		t.Errorf("got %v, %v; want a change that reports an unresponsive master, with the warning %q",
+			resp, err, "10.0.0.1:6379 does not answer")
 	}
 }
 
@@ -366,14 +371,15 @@ func TestScriptPathChangesAreRestricted(t *testing.T) {
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 		if !strings.Contains(err.Error(), "notification-script: /none: no such file") ||
 			metaOf(err)["script"] != "notification-script" {
-			t.Errorf("got %v, %v; want %q in it", err, metaOf(err), "notification-script: /none: no such file")
+			t.Errorf("got %v, %v; want an error that contains %q, with the script's option in its metadata",
+				err, metaOf(err), "notification-script: /none: no such file")
 		}
 	}
 	if err := update(r, ""); err != nil {
 		t.Errorf("cleared: got %v; want no error", err)
 	}
 	if m, _ := r.node.State().Master("m"); m.Options.NotificationScript != "" {
-		t.Errorf("the script is %q; want empty", m.Options.NotificationScript)
+		t.Errorf("the script is %q; want no script", m.Options.NotificationScript)
 	}
 }
 
@@ -408,7 +414,8 @@ func TestTimedPauseCannotReplaceAnIndefinitePause(t *testing.T) {
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED)
 		if m, _ := r.node.State().Master("m"); m.Pause.UntilMs != 0 ||
 			!strings.Contains(err.Error(), "Resume it first") {
-			t.Errorf("got %v, until %d; want 0, %q in it", err, m.Pause.UntilMs, "Resume it first")
+			t.Errorf("got %v, until %d; want the pause to stay unlimited, and an error that contains %q",
+				err, m.Pause.UntilMs, "Resume it first")
 		}
 	}
 }
@@ -430,7 +437,7 @@ func TestResumeNeedsForceIfNoInstanceResponds(t *testing.T) {
 	}
 	if resp, err := r.admin.ResumeMaster(t.Context(),
 		&sentinelv1.ResumeMasterRequest{Name: "m", Force: true}); err != nil || !resp.GetChanged() {
-		t.Errorf("forced: got %v, %v; want no error, changed true", resp, err)
+		t.Errorf("forced: got %v, %v; want a change", resp, err)
 	}
 }
 
@@ -519,8 +526,9 @@ func TestManualFailoverIsRefusedWhileSentinelsAreActive(t *testing.T) {
 		map[string][]string{"m": {"10.0.0.1", "10.0.0.2"}}, func(o *Options) { o.Inspector = seen })
 	if got, err := hosts.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1"}); err != nil || len(got) != 1 ||
 		got[0] != "m 10.0.0.1: Redis..." || policy.orders.Load() != 0 {
-		t.Errorf("drain of the host: got %q, %d orders, %v; want no error, length 1, m 10.0.0.1: Redis..., 0", got,
-			policy.orders.Load(), err)
+		t.Errorf("drain of the host: got %q, %d orders, %v; "+
+			"want no switchover, and only a refusal for master m because of Redis Sentinel",
+			got, policy.orders.Load(), err)
 	}
 	// The check does not wait for an unresponsive instance.
 	fleet["10.0.0.1:6379"] = detector.Observation{Down: true}
@@ -579,7 +587,7 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 			if c.reason == "" {
 				if err != nil || resp.GetMaster().GetAddress().GetHost() != c.adopt ||
 					resp.GetMaster().GetHold() != nil {
-					t.Errorf("got %v, %v; want no error, host %v, no hold", resp, err, c.adopt)
+					t.Errorf("got %v, %v; want the master at %v, without a hold", resp, err, c.adopt)
 				}
 				return
 			}
@@ -588,7 +596,7 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 				t.Error(err)
 			}
 			if m, _ := r.node.State().Master("m"); m.Hold == nil || m.Address.Host != "10.0.0.1" {
-				t.Errorf("got %+v; want hold, host 10.0.0.1", m)
+				t.Errorf("got %+v; want a hold, and the master to stay at 10.0.0.1", m)
 			}
 		})
 	}

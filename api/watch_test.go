@@ -421,13 +421,13 @@ func TestMessagesAreEncodedOnceForAllWatchers(t *testing.T) {
 	f, err := h.masterFrame(st, m)
 	g, _ := h.masterFrame(st, m)
 	if err != nil || &f[0] != &g[0] {
-		t.Errorf("masters: got %v; want no error, and the shared frame %v", err, &g[0])
+		t.Errorf("masters: got %v; want the shared frame %v", err, &g[0])
 	}
 	seq, _ := st.EventsSince(raftfsm.Cursor{})
 	events := slices.Collect(seq)[:1]
 	f, err = h.eventFrame(st, events, true)
 	g, _ = h.eventFrame(st, events, true)
 	if err != nil || &f[0] != &g[0] {
-		t.Errorf("events: got %v; want no error, and the shared frame %v", err, &g[0])
+		t.Errorf("events: got %v; want the shared frame %v", err, &g[0])
 	}
 }

@@ -437,7 +437,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 					entry.Severity, entry.Why)
 			}
 			if !hit {
-				t.Errorf("%s: got for %s: %s; want %q in it", c.code, x.Subject, x.What, c.what)
+				t.Errorf("%s: got for %s: %s; want it to contain %q", c.code, x.Subject, x.What, c.what)
 			}
 		}
 		if !hit || slices.ContainsFunc(codes, func(s string) bool { return s != c.code }) {

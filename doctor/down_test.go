@@ -30,7 +30,7 @@ func TestRestartAdviceWarnsOfAnOutdatedRDBFile(t *testing.T) {
 			s.replica.Info.ReplID, s.replica.Info.Offset = "a", 100
 		}, c.change)[0].Advice
 		if !strings.Contains(got, c.want) {
-			t.Errorf("%s: got %q, want %q in it", name, got, c.want)
+			t.Errorf("%s: got %q, want it to contain %q", name, got, c.want)
 		}
 	}
 }

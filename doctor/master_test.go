@@ -30,7 +30,7 @@ func TestFindingCodesAndAdvice(t *testing.T) {
 		} else if c.wantText != "" {
 			if all := fmt.Sprintf("%s; %s; %s", c.found[0].Text, c.found[0].Advice,
 				strings.Join(c.found[0].Commands, "; ")); !strings.Contains(all, c.wantText) {
-				t.Errorf("%s: got %q, want %q in it", c.name, all, c.wantText)
+				t.Errorf("%s: got %q, want it to contain %q", c.name, all, c.wantText)
 			}
 		}
 	}

@@ -69,7 +69,8 @@ func TestFindingGivesTheCommandThatEndsAWait(t *testing.T) {
 			s.state, s.replica.Info.Priority = stateWithZones("a", "b", "c"), 100
 		}}, c.changes...)...)[0]
 		if got := f.Advice + "\n" + strings.Join(f.Commands, "\n"); !strings.Contains(got, c.want) || f.Settling {
-			t.Errorf("%s: got %q, settling %t; want %q in it, not settling", name, got, f.Settling, c.want)
+			t.Errorf("%s: got %q, settling %t; want a finding that contains %q and is not settling",
+				name, got, f.Settling, c.want)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestConfigureValidatesAndStoresSettings(t *testing.T) {
 		}
 	}
 	if v, given := l.state.Setting("resolve-hostnames"); v != "yes" || !given {
-		t.Errorf("got %q %t; want yes, given", v, given)
+		t.Errorf("got %q %t; want an explicit yes", v, given)
 	}
 }
 

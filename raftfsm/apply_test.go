@@ -66,7 +66,7 @@ func TestReplacingTheCandidateStartsAnotherEpoch(t *testing.T) {
 	first := l.ok(l.begin("m", 2)).Epoch
 	second := l.ok(l.begin("m", 3, func(b *raftlogv1.BeginFailover) { b.Replaces = first })).Epoch
 	if second <= first {
-		t.Fatalf("epoch %d follows %d; want more than %v", second, first, first)
+		t.Fatalf("epoch %d follows %d; want a higher epoch", second, first)
 	}
 	l.refused(raftfsm.StaleEpoch, switchTo("m", first, 1, 2))
 	l.ok(switchTo("m", second, 1, 3))

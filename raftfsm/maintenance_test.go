@@ -298,6 +298,6 @@ func TestAdoptionEndsTheNewMastersMaintenance(t *testing.T) {
 		t.Errorf("got %+v; want the master %s, not in maintenance", l.master("m"), at(2))
 	}
 	if !slices.Contains(l.kinds(since), raftfsm.EventMaintenanceEnd) {
-		t.Errorf("events %v; want %v in it", l.kinds(since), raftfsm.EventMaintenanceEnd)
+		t.Errorf("events %v; want them to include %v", l.kinds(since), raftfsm.EventMaintenanceEnd)
 	}
 }

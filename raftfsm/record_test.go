@@ -40,7 +40,7 @@ func TestMonitorImportsEpochAndReplicas(t *testing.T) {
 		Master: "m", Generation: m.Generation, Gone: []*raftlogv1.Address{addr(2), addr(902)},
 	}}})
 	if got := l.master("m").Replicas(); len(got) != 1 || got[0].Addr != raftfsm.AddrOf(addr(2)) || got[0].Unconfirmed {
-		t.Errorf("got %+v; want %s alone, confirmed", got, raftfsm.AddrOf(addr(2)))
+		t.Errorf("got %+v; want only %s, as a confirmed instance", got, raftfsm.AddrOf(addr(2)))
 	}
 	since = l.index
 	l.ok(monitorImported("o", 7, 60))

@@ -45,7 +45,7 @@ func TestCallSkipsFailingNodes(t *testing.T) {
 					cancel()
 					want := Master{Name: "m", Addr: "10.0.0.1:6379", Cluster: "c", Epoch: 7, Revision: 70}
 					if err != nil || m != want {
-						t.Fatalf("got %+v, %v; want no error, %+v", m, err, want)
+						t.Fatalf("got %+v, %v; want %+v", m, err, want)
 					}
 				}
 				if first != nil && len(first.asked) > 1 {

@@ -57,7 +57,8 @@ func TestAKilledClientRunsNothingMore(t *testing.T) {
 			t.Errorf("the killed client reads %q; want %v", got, io.EOF.Error())
 		}
 		if v := snapshotOf(victim); v.info.name != "" || time.Since(began) > time.Millisecond {
-			t.Errorf("name %q, ended after %v; want empty", v.info.name, time.Since(began))
+			t.Errorf("name %q, ended after %v; want no name, and the connection to end immediately",
+				v.info.name, time.Since(began))
 		}
 	})
 }
@@ -130,7 +131,7 @@ func TestLimitsOnNamesPrefixesAndSubscriptions(t *testing.T) {
 		"CLIENT TRACKING ON BCAST" + strings.Repeat(" PREFIX p", maxPrefixes+1),
 	} {
 		if got := c.do(strings.Fields(command)...); !strings.HasPrefix(got, "-ERR ") {
-			t.Errorf("%.40s: got %s; want %q at the beginning", command, got, "-ERR ")
+			t.Errorf("%.40s: got %s; want it to start with %q", command, got, "-ERR ")
 		}
 	}
 	names := make([]string, 0, 1024)
@@ -155,7 +156,7 @@ func TestHTTPIsRefused(t *testing.T) {
 		c.write(head + "\r\nSENTINEL MONITOR m 10.0.0.1 6379 2\r\n")
 		for got := c.read(); got != io.EOF.Error(); got = c.read() {
 			if !strings.HasPrefix(got, "-ERR unknown command 'GET'") {
-				t.Errorf("%q: got %s; want %q at the beginning", head, got, "-ERR unknown command 'GET'")
+				t.Errorf("%q: got %s; want it to start with %q", head, got, "-ERR unknown command 'GET'")
 				break
 			}
 		}

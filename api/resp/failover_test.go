@@ -133,7 +133,7 @@ func TestConcurrentRequestsStartOneSwitchover(t *testing.T) {
 	}
 	second.converse(step{"SENTINEL FAILOVER m", "+OK"})
 	if m, _ := r.node.State().Master("m"); m.Address.Host != "10.0.0.2" || r.node.State().Epoch() != 1 {
-		t.Errorf("master %v, epoch %d; want host 10.0.0.2, 1", m.Address, r.node.State().Epoch())
+		t.Errorf("master %v, epoch %d; want the master at 10.0.0.2, in epoch 1", m.Address, r.node.State().Epoch())
 	}
 }
 
@@ -176,8 +176,8 @@ func TestConcurrentRequestsStartOneFailover(t *testing.T) {
 	second.converse(step{"SENTINEL FAILOVER m", "+OK"})
 	m, _ := r.node.State().Master("m")
 	if m.Address.Host != "10.0.0.2" || m.Epoch != 1 || r.node.State().Epoch() != 1 || m.Failover.EndedIndex != 0 {
-		t.Errorf("master %v, epoch %d of %d; want host 10.0.0.2, 1, 1, ended index 0", m.Address, m.Epoch,
-			r.node.State().Epoch())
+		t.Errorf("master %v, epoch %d of %d; want the master at 10.0.0.2 in epoch 1, and a failover that has not ended",
+			m.Address, m.Epoch, r.node.State().Epoch())
 	}
 }
 

@@ -386,7 +386,7 @@ func TestSubscriptionsAreLimitedPerConnection(t *testing.T) {
 	}
 	c.do("UNSUBSCRIBE", name+"0")
 	if got := c.do("SUBSCRIBE", name); !strings.HasPrefix(got, "[subscribe x") {
-		t.Errorf("got %.80q; want %q at the beginning", got, "[subscribe x")
+		t.Errorf("got %.80q; want it to start with %q", got, "[subscribe x")
 	}
 }
 

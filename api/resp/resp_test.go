@@ -98,8 +98,8 @@ func TestSentinelCommandRepliesAndArgumentErrors(t *testing.T) {
 		want := "-ERR Invalid argument at index "
 		if got := c.do(args...); !strings.HasPrefix(got, want) ||
 			!strings.HasSuffix(got, ": control characters are not allowed") {
-			t.Errorf("got %v; want %q at the beginning, %q at the end", got, want,
-				": control characters are not allowed")
+			t.Errorf("got %v; want a reply that starts with %q and ends with %q",
+				got, want, ": control characters are not allowed")
 		}
 	}
 }
@@ -242,11 +242,11 @@ func TestInfoReturnsRequestedSections(t *testing.T) {
 		}
 	}
 	if got := c.do("INFO", "keyspace"); got != "" {
-		t.Errorf("unknown section: got %q; want empty", got)
+		t.Errorf("unknown section: got %q; want an empty reply", got)
 	}
 	r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
 	if got := c.do("INFO"); strings.Contains(got, "# Sentinel") || !strings.Contains(got, "# Raft") {
-		t.Errorf("while loading: got %q; want no %q in it, %q in it", got, "# Sentinel", "# Raft")
+		t.Errorf("while loading: got %q; want a Raft section and no Sentinel section", got)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestLoadingAndRemovedNodesRejectLookups(t *testing.T) {
 			"GET-MASTER-ADDR-BY-NAME m", "MASTER m", "MASTERS", "REPLICAS m", "CKQUORUM m", "SET m quorum 1",
 		} {
 			if got := c.do(strings.Fields("SENTINEL " + command)...); !strings.HasPrefix(got, want) {
-				t.Errorf("%v: got %s: %s; want %q at the beginning", err, command, got, want)
+				t.Errorf("%v: got %s: %s; want it to start with %q", err, command, got, want)
 			}
 		}
 		if got := c.do("PING"); got != "+PONG" {
@@ -303,7 +303,12 @@ func TestWithoutQuorumChangesFailAndLookupsWork(t *testing.T) {
 		began := time.Now()
 		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") ||
 			!strings.HasSuffix(got, "nothing was changed") {
-			t.Errorf("got %v; want %q at the beginning, %q at the end", got, "-NOQUORUM ", "nothing was changed")
+			t.Errorf(
+				"got %v; want a reply that starts with %q and ends with %q",
+				got,
+				"-NOQUORUM ",
+				"nothing was changed",
+			)
 		}
 		if took := time.Since(began); took > changeTimeout {
 			t.Errorf("took %v; want at most %v", took, changeTimeout)
@@ -315,12 +320,12 @@ func TestWithoutQuorumChangesFailAndLookupsWork(t *testing.T) {
 			b.Status.LeaderID, b.Status.Role, b.Status.Heard = "", "follower", nil
 		})
 		if got := c.do("SENTINEL", "CKQUORUM", "m"); !strings.HasPrefix(got, "-NOQUORUM 1 usable Sentinels. ") {
-			t.Errorf("got %v; want %q at the beginning", got, "-NOQUORUM 1 usable Sentinels. ")
+			t.Errorf("got %v; want it to start with %q", got, "-NOQUORUM 1 usable Sentinels. ")
 		}
 		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = false })
 		r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-UNKNOWN outcome, ask again") {
-			t.Errorf("got %v; want %q at the beginning", got, "-UNKNOWN outcome, ask again")
+			t.Errorf("got %v; want it to start with %q", got, "-UNKNOWN outcome, ask again")
 		}
 	})
 }
@@ -339,7 +344,7 @@ func TestCkquorumWaitsForAnElection(t *testing.T) {
 			r.node.Set(func(b *fakenode.Behavior) { b.Status = elected })
 		})
 		if got := c.do("SENTINEL", "CKQUORUM", "m"); !strings.HasPrefix(got, "+OK 3 usable Sentinels. ") {
-			t.Errorf("got %v; want %q at the beginning", got, "+OK 3 usable Sentinels. ")
+			t.Errorf("got %v; want it to start with %q", got, "+OK 3 usable Sentinels. ")
 		}
 	})
 }

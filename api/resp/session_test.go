@@ -95,11 +95,11 @@ func TestACLCommandsWithOnlyTheDefaultUser(t *testing.T) {
 	)
 	for bits, digits := range map[string]int{"1": 1, "5": 2, "256": 64, "4096": 1024} {
 		if got := c.do("ACL", "GENPASS", bits); len(got) != digits {
-			t.Errorf("%s bits: got %q; want length %v", bits, got, digits)
+			t.Errorf("%s bits: got %q; want %d digits", bits, got, digits)
 		}
 	}
 	if a, b := c.do("ACL", "GENPASS"), c.do("ACL", "GENPASS"); len(a) != 64 || a == b {
-		t.Errorf("got %q, then %q; want length 64", a, b)
+		t.Errorf("got %q, then %q; want two different passwords of 64 digits", a, b)
 	}
 }
 
@@ -171,11 +171,11 @@ func TestCommandAndHelpDescribeSupportedCommands(t *testing.T) {
 	bare, all := c.do("COMMAND"), c.do("COMMAND", "INFO")
 	if bare != all || strings.Count(bare, "[sentinel ") != 1 ||
 		!strings.Contains(bare, "[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]") {
-		t.Errorf("got %s\n%s; want %q in it", bare, all,
-			"[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]")
+		t.Errorf("got %s\n%s; want two equal replies with one entry for SENTINEL, which contains %q",
+			bare, all, "[sentinel|set :-5 [+admin] :0 :0 :0 [+@admin +@slow +@dangerous] [] [] []]")
 	}
 	if list := c.do("COMMAND", "LIST"); strings.Contains(list, "quit") || strings.Contains(list, "primar") {
-		t.Errorf("COMMAND LIST: got %s; want neither %q nor %q in it", list, "quit", "primar")
+		t.Errorf("COMMAND LIST: got %s; want it to contain neither %q nor %q", list, "quit", "primar")
 	}
 }
 

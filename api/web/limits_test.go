@@ -38,8 +38,13 @@ func TestConnectionBeyondTheLimitIsRejected(t *testing.T) {
 	s.openConns.Add(3)
 	if code, body, closes := ask(); code != 503 || !closes ||
 		!strings.HasPrefix(body, "this node has reached its limit of 3 HTTP connections") {
-		t.Errorf("beyond the limit: got %d %q, closes %v; want 503, closes true, %q at the beginning", code, body,
-			closes, "this node has reached its limit of 3 HTTP connections")
+		t.Errorf(
+			"beyond the limit: got %d %q, closes %v; want 503, a closed connection, and a body that starts with %q",
+			code,
+			body,
+			closes,
+			"this node has reached its limit of 3 HTTP connections",
+		)
 	}
 	s.openConns.Add(5)
 	far, began := dial(t, addr), time.Now()
@@ -51,7 +56,7 @@ func TestConnectionBeyondTheLimitIsRejected(t *testing.T) {
 	s.openConns.Add(-5)
 	s.openConns.Add(-3)
 	if code, body, closes := ask(); code != 200 || closes {
-		t.Errorf("below the limit: got %d %q, closes %v; want 200, closes false", code, body, closes)
+		t.Errorf("below the limit: got %d %q, closes %v; want 200 and a connection that stays open", code, body, closes)
 	}
 	if err := end(); err != nil {
 		t.Error(err)

@@ -148,12 +148,15 @@ func TestOldMasterFailsIsMasterAfterTheSwitch(t *testing.T) {
 	code := func(addr string) int { return ask(s, http.MethodGet, "/v1/masters/m/is-master?addr="+addr).Code }
 	n.begin(t, "m", raftfsm.KindForced, two)
 	if code(one) != 200 || code(two) != 503 {
-		t.Errorf("before the switch: got %d for the old master, %d for the new one; want 200, 503",
+		t.Errorf("before the switch: got %d for the old master, %d for the new one; "+
+			"want 200 for the old master and 503 for the new one",
 			code(one), code(two))
 	}
 	n.finish(t, "m", raftfsm.OutcomeCompleted, raftfsm.Loss{Kind: raftfsm.LossUnknown})
 	if code(one) != 503 || code(two) != 200 {
-		t.Errorf("after the switch: got %d for the old master, %d for the new one; want 503, 200", code(one), code(two))
+		t.Errorf("after the switch: got %d for the old master, %d for the new one; "+
+			"want 503 for the old master and 200 for the new one",
+			code(one), code(two))
 	}
 }
 
@@ -189,7 +192,7 @@ func TestChecksOnObserverLeaderlessAndLoadingNodes(t *testing.T) {
 	s := newServer(t, options(t, n, nil))
 	w := ask(s, http.MethodGet, "/v1/masters/m/is-replica?addr="+two)
 	if w.Code != 503 || !strings.Contains(w.Body.String(), "observer") {
-		t.Errorf("observer: got %d %s; want 503, %q in it", w.Code, w.Body, "observer")
+		t.Errorf("observer: got %d %s; want 503 and a body that mentions the observer", w.Code, w.Body)
 	}
 	n.Set(func(b *fakenode.Behavior) { b.Age = -1 })
 	w = ask(s, http.MethodGet, "/v1/masters/m/is-master?addr="+one)
@@ -215,11 +218,12 @@ func TestMasterEndpointReturnsJSON(t *testing.T) {
 		Master    map[string]json.RawMessage
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 {
-		t.Fatalf("got %d %v %s; want no error, 200", w.Code, err, w.Body)
+		t.Fatalf("got %d %v %s; want 200 and valid JSON", w.Code, err, w.Body)
 	}
 	if got.ClusterID != "c1" || got.AgeMs != 7 || w.Header().Get("Sentineld-Age-Ms") != "7" ||
 		w.Header().Get("Content-Type") != "application/json" {
-		t.Errorf("got %+v %v; want cluster id c1, age ms 7", got, w.Header())
+		t.Errorf("got %+v %v; want JSON from cluster c1, with an age of 7 ms in both the body and the header",
+			got, w.Header())
 	}
 	if string(got.Master["address"]) != `{"host":"10.0.0.1","port":6379}` || string(got.Master["failover"]) != "null" {
 		t.Errorf("got master %s, want the one of GetMaster", got.Master)

@@ -225,7 +225,7 @@ func TestHungComponentFailsLivezInTime(t *testing.T) {
 		close(release)
 		synctest.Wait()
 		if w := ask(s, http.MethodGet, "/livez"); w.Code != 200 || asked.Load() != 2 {
-			t.Errorf("got %d %q, asked %d times; want 200, 2", w.Code, w.Body, asked.Load())
+			t.Errorf("got %d %q, asked %d times; want 200 after being asked twice", w.Code, w.Body, asked.Load())
 		}
 	})
 }
@@ -314,7 +314,7 @@ func TestRunCompletesRequestsAndClosesThePortOnStop(t *testing.T) {
 	close(release)
 	answer, err := http.ReadResponse(bufio.NewReader(busy), nil)
 	if err != nil || answer.StatusCode != 200 {
-		t.Errorf("request in progress: got %v %v; want no error, status code 200", answer, err)
+		t.Errorf("request in progress: got %v %v; want status 200", answer, err)
 	}
 	if err := <-ended; err != nil {
 		t.Errorf("Run: got %v; want no error", err)
@@ -335,7 +335,7 @@ func TestOversizedHeaderIsRejected(t *testing.T) {
 	go func() { _, _ = io.WriteString(c, "GET /livez HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", 1<<20)) }()
 	answer, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil || answer.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
-		t.Errorf("got %v %v; want no error, status code %v", answer, err, http.StatusRequestHeaderFieldsTooLarge)
+		t.Errorf("got %v %v; want status %v", answer, err, http.StatusRequestHeaderFieldsTooLarge)
 	}
 	if err := end(); err != nil {
 		t.Error(err)

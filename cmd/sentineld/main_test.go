@@ -52,7 +52,7 @@ func TestDevInstructionsMatchBinaryPathAndPorts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := devInstructions(args[0], c); !strings.HasSuffix(got, want) {
-			t.Errorf("%s: got %q; want %q at the end", line, got, want)
+			t.Errorf("%s: got %q; want it to end with %q", line, got, want)
 		}
 	}
 }

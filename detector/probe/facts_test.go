@@ -222,7 +222,7 @@ func TestAdoptedMasterIsConfirmedByItsOwnInfo(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		m := must(r.fakeCluster.State().Master("m"))
 		if in, _ := m.Instance(m.Address); m.Address != addrOf(replica) || in.Unconfirmed {
-			t.Errorf("got %+v; want %s the master, confirmed", in, addrOf(replica))
+			t.Errorf("got %+v; want %s to be the confirmed master", in, addrOf(replica))
 		}
 	})
 }

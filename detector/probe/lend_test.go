@@ -29,7 +29,7 @@ func TestLendingAConnectionCausesNoSDown(t *testing.T) {
 			}
 			if err := c.SetName(r.t.Context(), "order"); err != nil ||
 				!slices.Equal(r.at(replica).Clients(), []string{"order"}) {
-				t.Fatalf("got %v, %v; want no error, and one connection named order", err, r.at(replica).Clients())
+				t.Fatalf("got %v, %v; want one connection named order", err, r.at(replica).Clients())
 			}
 			if _, _, err := r.lend(replica); err == nil {
 				t.Fatal("lent twice at a time")

@@ -104,8 +104,8 @@ func TestRoleChangesWorkOnAReplicaThatServesNoStaleData(t *testing.T) {
 			conn := control(t, n, replica)
 			if _, optionalErr, err := conn.Follow(t.Context(), third.Addr(), false); err != nil || optionalErr != nil ||
 				replica.State().Follows != third.Addr() {
-				t.Errorf("%s: follow: %v, %v; %+v; want no error, and a replica of %s", version, optionalErr, err,
-					replica.State(), third.Addr())
+				t.Errorf("%s: follow: %v, %v; %+v; want a replica of %s",
+					version, optionalErr, err, replica.State(), third.Addr())
 			}
 			third.Crash()
 			if _, err := conn.Promote(t.Context()); err != nil || !replica.State().Master {
@@ -266,8 +266,8 @@ func TestFollowRepointsSavesAndDisconnectsClients(t *testing.T) {
 		master.Write(500)
 		had, optionalErr, err := conn.Follow(t.Context(), third.Addr(), true)
 		if optionalErr != nil || err != nil || had < 500 || had != master.State().Offset {
-			t.Fatalf("got %v, %v, %v; want no error, and the offset of the master: %d, which is 500 or more", had,
-				optionalErr, err, master.State().Offset)
+			t.Fatalf("got %v, %v, %v; want the offset of the master, %d, which is 500 or more",
+				had, optionalErr, err, master.State().Offset)
 		}
 		want := []string{
 			"REPLICAOF 10.0.0.3 6379", "CONFIG REWRITE", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub",

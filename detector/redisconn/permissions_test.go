@@ -74,7 +74,7 @@ func TestPermissionsAndSettingsAreReadWithoutSideEffects(t *testing.T) {
 		if strings.Join(r.Denied, ",") != c.denied || strings.Join(r.Missing, ",") != c.missing ||
 			strings.Join(r.Switchover, ",") != c.switchover || strings.Join(r.Options, ",") != c.options ||
 			(err != nil) != c.wantErr {
-			t.Errorf("%s %v: got %+v, %v; want denied %q, missing %q, of a switchover %q, of options %q, an error %t",
+			t.Errorf("%s %v: got %+v, %v; want denied %q, missing %q, for a switchover %q, for options %q (error: %t)",
 				c.user, c.rename, r, err, c.denied, c.missing, c.switchover, c.options, c.wantErr)
 		}
 		if _, err := conn.Ping(bounded(t)); err == nil {

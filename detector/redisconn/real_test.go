@@ -151,8 +151,8 @@ func TestRealPingInfoPromoteAndFollow(t *testing.T) {
 	for _, r := range []*launcher.Redis{master, replica} {
 		conf, err := os.ReadFile(r.Dir() + "/redis.conf")
 		if err != nil || strings.Contains(string(conf), "replicaof") != (r == master) {
-			t.Errorf("%s: configuration after the switch, %v:\n%s\nwant no error, and replicaof in it: %t", r.Name(),
-				err, conf, r == master)
+			t.Errorf("%s: configuration after the switch, %v:\n%s\nwant replicaof only in the file of the old master",
+				r.Name(), err, conf)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestRealSurveyFindsSentinelsAndRenamedCommands(t *testing.T) {
 	subscribers := func() int64 {
 		s, err := c.Survey(bounded(t), "__sentinel__:hello", func(Client) bool { return false })
 		if err != nil || s.SubscribersErr != nil {
-			t.Fatalf("got %v, %v; want no error, and a subscriber count", err, s)
+			t.Fatalf("got %v, %v; want a subscriber count", err, s)
 		}
 		return s.Subscribers
 	}

@@ -313,7 +313,7 @@ func TestForcedFailoverOfAHealthyMaster(t *testing.T) {
 		again, err := e.Begin(t.Context(),
 			failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindForced, OperationID: "op-1", Actor: "ann"})
 		if err != nil || again.Epoch != res.Epoch || w.master().Address != addr(3) {
-			t.Errorf("repeated: %+v %v; want no error, epoch %v and master %v", again, err, res.Epoch, addr(3))
+			t.Errorf("repeated: %+v %v; want epoch %v and master %v", again, err, res.Epoch, addr(3))
 		}
 	})
 }

@@ -256,7 +256,7 @@ func TestClusterConfiguresStartsAndStopsItsNodes(t *testing.T) {
 		}
 	}
 	if err := c.Nodes[0].Kill(); err != nil || c.Nodes[0].ExitCode() != -1 {
-		t.Errorf("kill: got %v, status %d; want no error, %d", err, c.Nodes[0].ExitCode(), -1)
+		t.Errorf("kill: got %v, status %d; want status -1", err, c.Nodes[0].ExitCode())
 	}
 	if err := c.Stop(); err != nil {
 		t.Error(err)

@@ -13,8 +13,8 @@ func TestConfirmAcceptsOnlyYes(t *testing.T) {
 		var out strings.Builder
 		got, err := Confirm(strings.NewReader(answer), &out, "do it")
 		if err != nil || got != want || out.String() != "This will do it.\nContinue? [y/N] " {
-			t.Errorf("%q: got %t, %v, %q; want no error, %t, %q", answer, got, err, out.String(), want,
-				"This will do it.\nContinue? [y/N] ")
+			t.Errorf("%q: got %t, %v, %q; want %t and the prompt %q",
+				answer, got, err, out.String(), want, "This will do it.\nContinue? [y/N] ")
 		}
 	}
 }

@@ -551,8 +551,12 @@ func TestStateSurvivesRestartOfAnyNumberOfNodes(t *testing.T) {
 				for _, m := range h.members {
 					s, _, err := m.Local()
 					if err != nil || s.MasterCount() != 1 || s.Index() < index {
-						t.Errorf("n%d after the restart: %v; want no error, 1 master and index at least %v",
-							m.number, err, index)
+						t.Errorf(
+							"n%d after the restart: %v; want 1 master and an index of at least %v",
+							m.number,
+							err,
+							index,
+						)
 					}
 				}
 				h.mustPropose(h.members[0], monitor("n", 101))

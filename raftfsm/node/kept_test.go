@@ -51,7 +51,7 @@ func TestNodeStartsOnDataDirectoriesOfReleases(t *testing.T) {
 				Name: "mymaster", Options: []*raftlogv1.OptionValue{{Name: "parallel-syncs", Value: "5"}},
 			}}})
 			if err != nil || res.Code != raftfsm.OK || !res.Changed {
-				t.Errorf("the next command: %+v, %v; want no error, code %v and a change", res, err, raftfsm.OK)
+				t.Errorf("the next command: %+v, %v; want a successful change", res, err)
 			}
 			if got := raisedLevel(t, n); got != raftfsm.Level {
 				t.Errorf("feature level %d after the upgrade; want %v", got, raftfsm.Level)

@@ -171,7 +171,7 @@ func TestClusterOnRealDisksAndSocketsSurvivesRestarts(t *testing.T) {
 		NodeID: "n0", ClusterName: "test", Dir: procs[0].dir, RaftListener: listen(t, "127.0.0.1:0"),
 		Raft: parseAddr(t, procs[0].raft), GRPC: parseAddr(t, procs[0].grpc),
 	}); err == nil || !strings.Contains(err.Error(), procs[0].dir) {
-		t.Errorf("a second process in the same dir: %v; want an error and %v in it", err, procs[0].dir)
+		t.Errorf("a second process in the same dir: %v; want an error that names %v", err, procs[0].dir)
 	}
 
 	next := 3
@@ -213,10 +213,8 @@ func TestClusterOnRealDisksAndSocketsSurvivesRestarts(t *testing.T) {
 			return err == nil
 		})
 		if s, _, err := p.Local(); err != nil || s.Index() < answered[i] || s.MasterCount() != next {
-			t.Errorf(
-				"%s alone: index %d after it has served index %d, %v; want no error, index at least %v and %v masters",
-				p.name, s.Index(), answered[i], err, answered[i], next,
-			)
+			t.Errorf("%s alone: index %d after it has served index %d, %v; want an index of at least %v and %v masters",
+				p.name, s.Index(), answered[i], err, answered[i], next)
 		}
 		if _, err := p.Propose(t.Context(), monitor("x", 200)); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("%s alone: propose: %v; want %v", p.name, err, ErrNoLeader)

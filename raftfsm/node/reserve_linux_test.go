@@ -24,21 +24,15 @@ func TestPreallocateReservesBlocksWithoutGrowingTheFile(t *testing.T) {
 	}
 	size, err := preallocate(path, 0, logReserve)
 	if text, _ := os.ReadFile(path); err != nil || size != 7 || string(text) != "entries" || blocks() < logReserve {
-		t.Errorf(
-			"got size %d, %v, %d bytes on disk, contents %q; want 7, no error, %d bytes or more, same contents",
-			size,
-			err,
-			blocks(),
-			text,
-			logReserve,
-		)
+		t.Errorf("got size %d, %v, %d bytes on disk, contents %q; want the same 7 bytes, and at least %d bytes on disk",
+			size, err, blocks(), text, logReserve)
 	}
 	if err := os.Truncate(path, 3*logReserve); err != nil { // as the log grows
 		t.Fatal(err)
 	}
 	if size, err = preallocate(path, size, logReserve); err != nil || size != 3*logReserve || blocks() < 4*logReserve {
-		t.Errorf("after it has grown: got size %d, %v, %d bytes on disk; want %d, no error, %d bytes or more", size,
-			err, blocks(), 3*logReserve, 4*logReserve)
+		t.Errorf("after it has grown: got size %d, %v, %d bytes on disk; want size %d, and at least %d bytes on disk",
+			size, err, blocks(), 3*logReserve, 4*logReserve)
 	}
 }
 

@@ -219,7 +219,14 @@ func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 		} {
 			text, there := files[n.Name()+"/"+name]
 			if !there || len(text) == 0 || !bytes.Contains(text, []byte(want)) {
-				l.t.Errorf("%s/%s: exists %v, %d bytes; want %q in it", n.Name(), name, there, len(text), want)
+				l.t.Errorf(
+					"%s/%s: exists %v, %d bytes; want a file that contains %q",
+					n.Name(),
+					name,
+					there,
+					len(text),
+					want,
+				)
 			}
 		}
 	}
@@ -227,7 +234,7 @@ func (l *testLab) checkBundle(asked, dead *node, secrets ...string) {
 		"doctor.json": "node_silent", "manifest.json": `"node_id": "` + dead.Name() + `"`,
 	} {
 		if !bytes.Contains(files[name], []byte(want)) {
-			l.t.Errorf("%s: got %s; want %q in it", name, files[name], want)
+			l.t.Errorf("%s: got %s; want it to contain %q", name, files[name], want)
 		}
 	}
 }

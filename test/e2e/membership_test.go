@@ -144,7 +144,7 @@ func TestNodeWithEmptyDataDirReplacesItsFormerMember(t *testing.T) {
 	l.checkRemovedNodeRefuses(n, s)
 	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(o *node) bool { return o == n })
 	if out := l.ctl(others[0], 4, "node", "remove", others[1].Name(), "--yes"); !strings.Contains(out, s.Name) {
-		t.Errorf("a removal that leaves one voter for a quorum of 2 printed %q; want %v in it", out, s.Name)
+		t.Errorf("a removal that leaves one voter for a quorum of 2 printed %q; want it to name %v", out, s.Name)
 	}
 	l.must(n.Stop())
 	l.wipe(n)

@@ -231,7 +231,7 @@ func TestProxyAddWithDownNodeAndPortConflict(t *testing.T) {
 		out := l.ctl(l.Nodes[0], 0, "proxy", "add", "m", at)
 		for _, words := range want {
 			if !strings.Contains(out, words) {
-				t.Errorf("got %q, want %q in it", out, words)
+				t.Errorf("got %q, want it to contain %q", out, words)
 			}
 		}
 	}
@@ -257,7 +257,7 @@ func TestProxyAddWithDownNodeAndPortConflict(t *testing.T) {
 	}
 	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove",
 		at), "node "+down.Name()+" still serves port "+at; !strings.Contains(out, want) {
-		t.Errorf("got %q, want %q in it", out, want)
+		t.Errorf("got %q, want it to contain %q", out, want)
 	}
 	for _, f := range []*proxyClient{fronts[0], fronts[2]} {
 		f.waitClosed()

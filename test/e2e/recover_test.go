@@ -59,7 +59,7 @@ func TestRecoverRebuildsClusterFromOneSurvivor(t *testing.T) {
 	}
 	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "local state (no leader)") ||
 		!strings.Contains(stdout, s.Servers[0].At) {
-		t.Errorf("inspect printed %s; want \"local state (no leader)\" and %v in it", stdout, s.Servers[0].At)
+		t.Errorf(`inspect printed %s; want it to contain "local state (no leader)" and %v`, stdout, s.Servers[0].At)
 	}
 	l.must(survivor.Stop())
 	l.recover(survivor, 2, "cannot ask for confirmation without a terminal", "--force-new-cluster")

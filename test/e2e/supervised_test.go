@@ -76,10 +76,10 @@ func TestNodeNotifiesSystemd(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m := manager.waitFor("RELOADING=1"); !strings.Contains(m, "\nMONOTONIC_USEC=") {
-			t.Errorf("got the notification %q; want %q in it", m, "\nMONOTONIC_USEC=")
+			t.Errorf("got the notification %q; want it to contain %q", m, "\nMONOTONIC_USEC=")
 		}
 		if m := manager.waitFor("READY=1"); !strings.Contains(m, "\n"+c.status) {
-			t.Errorf("got the notification %q; want %v in it", m, "\n"+c.status)
+			t.Errorf("got the notification %q; want it to contain %v", m, "\n"+c.status)
 		}
 	}
 	if log := n.Log(1 << 20); !strings.Contains(log, "sentineld.conf:") || !strings.Contains(log, "unknown directive") {

@@ -311,7 +311,13 @@ func TestUnreachableMasterFailsAfterDialTimeout(t *testing.T) {
 		_, err := r.ping(c)
 		if took := time.Since(begun); took != dialTimeout || err == nil ||
 			!strings.Contains(err.Error(), "connection refused") {
-			t.Errorf("got %v after %v; want %v, containing %q", err, took, dialTimeout, "connection refused")
+			t.Errorf(
+				"got %v after %v; want an error after %v that contains %q",
+				err,
+				took,
+				dialTimeout,
+				"connection refused",
+			)
 		}
 	})
 }

@@ -54,7 +54,7 @@ func TestPageOfADivergedNodeIsSentTheCause(t *testing.T) {
 	cancel()
 	for code, want := range map[codes.Code]string{codes.Unavailable: "the cause", codes.Unauthenticated: "refused"} {
 		if got := w.withPendingRepair(ctx, status.Error(code, "refused")); !strings.Contains(got.Error(), want) {
-			t.Errorf("%v: got %v, want %q in it", code, got, want)
+			t.Errorf("%v: got %v, want it to contain %q", code, got, want)
 		}
 	}
 }

@@ -72,8 +72,8 @@ func TestApplyMakesTheChangesOfItsDryRunOnce(t *testing.T) {
 
 	if r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune"); r.status != exit.Usage ||
 		!strings.Contains(r.stderr, "monitoring old on every node") {
-		t.Errorf("prune without --yes: got exit %d, %s; want %d, containing %q", r.status, r.stderr, exit.Usage,
-			"monitoring old on every node")
+		t.Errorf("prune without --yes: got exit %d, %s; want exit %d and output that contains %q",
+			r.status, r.stderr, exit.Usage, "monitoring old on every node")
 	}
 	r = ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--yes")
 	if r.status != exit.OK || r.stderr != "" {
@@ -186,13 +186,13 @@ func TestApplyRenamesAMasterOnlyWithPrune(t *testing.T) {
 	endpoint, file := serveNode(t, k), fileOf(t, "sentinel monitor fresh 10.0.0.9 6379 2\n")
 	if r := ctl(t.Context(), t, endpoint, nil, "apply", file); r.status != exit.Refused ||
 		!strings.Contains(r.stdout, "belongs to master old") {
-		t.Errorf("without --prune: got exit %d, %s; want %d, containing %q", r.status, r.stdout, exit.Refused,
-			"belongs to master old")
+		t.Errorf("without --prune: got exit %d, %s; want exit %d and output that contains %q",
+			r.status, r.stdout, exit.Refused, "belongs to master old")
 	}
 	if r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--dry-run"); r.status != exit.CheckFailed ||
 		!strings.Contains(r.stderr, "removed first") {
-		t.Errorf("dry run: got exit %d, %s%s; want %d, containing %q", r.status, r.stdout, r.stderr, exit.CheckFailed,
-			"removed first")
+		t.Errorf("dry run: got exit %d, %s%s; want exit %d and output that contains %q",
+			r.status, r.stdout, r.stderr, exit.CheckFailed, "removed first")
 	}
 	r := ctl(t.Context(), t, endpoint, nil, "apply", file, "--prune", "--yes")
 	if _, err := k.find("fresh"); err != nil || r.status != exit.OK {
@@ -213,8 +213,16 @@ func TestApplyNeverChangesTheAddressOfAMaster(t *testing.T) {
 		r := ctl(t.Context(), t, endpoint, nil, args...)
 		if r.status != exit.CheckFailed || !strings.Contains(r.stderr, "the address in the file, 10.0.0.7:6379") ||
 			!strings.Contains(r.stderr, "never changes the address of a master") {
-			t.Errorf("dry run %t: got exit %d, %s%s; want %d, containing %q and %q", dry, r.status, r.stdout, r.stderr,
-				exit.CheckFailed, "the address in the file, 10.0.0.7:6379", "never changes the address of a master")
+			t.Errorf(
+				"dry run %t: got exit %d, %s%s; want exit %d and output that contains %q and %q",
+				dry,
+				r.status,
+				r.stdout,
+				r.stderr,
+				exit.CheckFailed,
+				"the address in the file, 10.0.0.7:6379",
+				"never changes the address of a master",
+			)
 		}
 	}
 	if m, _ := k.find("cache"); m.GetOptions().GetQuorum() != 3 || m.GetAddress().GetHost() != "10.0.0.1" {
@@ -232,8 +240,8 @@ func TestApplyValidatesTheFileBeforeConnecting(t *testing.T) {
 	endpoint := serveNode(t, k)
 	r = ctl(t.Context(), t, endpoint, strings.NewReader("sentinel monitor m 10.0.0.1 6379 1\n"), "apply", "-")
 	if r.status != exit.OK || !strings.Contains(r.stdout, "created") {
-		t.Errorf("from stdin: got exit %d, %s%s; want %d, containing %q", r.status, r.stdout, r.stderr, exit.OK,
-			"created")
+		t.Errorf("from stdin: got exit %d, %s%s; want exit %d and output that contains %q",
+			r.status, r.stdout, r.stderr, exit.OK, "created")
 	}
 	k.fail = refusal(t, codes.Unavailable, "no leader")
 	if r = ctl(t.Context(), t, endpoint, nil, "apply",
@@ -289,8 +297,8 @@ func TestResumeOneOrAllMasters(t *testing.T) {
 		}
 		r := ctl(t.Context(), t, serveNode(t, k), nil, append([]string{"resume"}, c.args...)...)
 		if r.status != c.status || r.stdout != c.out || !strings.Contains(r.stderr, c.err) {
-			t.Errorf("%v: got exit %d, %q, %q; want %d, %q, containing %q", c.args, r.status, r.stdout, r.stderr,
-				c.status, c.out, c.err)
+			t.Errorf("%v: got exit %d, %q, %q; want exit %d, stdout %q, and stderr that contains %q",
+				c.args, r.status, r.stdout, r.stderr, c.status, c.out, c.err)
 		}
 	}
 }
@@ -315,8 +323,8 @@ func TestTimedPauseAllSkipsIndefinitelyPausedMasters(t *testing.T) {
 		k.refuse["a"] = c.refuse
 		r := ctl(t.Context(), t, serveNode(t, k), nil, "pause", c.arg, "--for", "30m")
 		if r.status != c.status || r.stdout != c.out || !strings.Contains(r.stderr, c.err) {
-			t.Errorf("%v: got exit %d, %q, %q; want %d, %q, containing %q", c.arg, r.status, r.stdout, r.stderr,
-				c.status, c.out, c.err)
+			t.Errorf("%v: got exit %d, %q, %q; want exit %d, stdout %q, and stderr that contains %q",
+				c.arg, r.status, r.stdout, r.stderr, c.status, c.out, c.err)
 		}
 	}
 }
@@ -399,8 +407,18 @@ func TestFailedRenameRestoresTheOldMaster(t *testing.T) {
 			}
 			if r.status != c.status || removed != c.removes || forced != c.forced ||
 				!strings.Contains(r.stdout, c.says) {
-				t.Errorf("got exit %d, removed %t, forced %t, %s%s; want %d, %t, %t, containing %q", r.status, removed,
-					forced, r.stdout, r.stderr, c.status, c.removes, c.forced, c.says)
+				t.Errorf(
+					"got exit %d, removed %t, forced %t, %s%s; want exit %d, removed %t, forced %t, and output that contains %q",
+					r.status,
+					removed,
+					forced,
+					r.stdout,
+					r.stderr,
+					c.status,
+					c.removes,
+					c.forced,
+					c.says,
+				)
 			}
 		})
 	}

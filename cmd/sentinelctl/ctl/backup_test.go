@@ -149,8 +149,8 @@ func TestBackupWritesToAFileOrStdout(t *testing.T) {
 	same(file)
 	if r := ctl(t.Context(), t, at, nil, "backup", "-"); r.status != exit.OK || r.stdout != string(fake.backup) ||
 		!strings.Contains(r.stderr, "2 masters of cluster sentineld (c1)") {
-		t.Errorf("got exit %d, %d bytes, stderr %q; want %d, containing %q", r.status, len(r.stdout), r.stderr, exit.OK,
-			"2 masters of cluster sentineld (c1)")
+		t.Errorf("got exit %d, %d bytes, stderr %q; want exit %d and output that contains %q",
+			r.status, len(r.stdout), r.stderr, exit.OK, "2 masters of cluster sentineld (c1)")
 	}
 	if r := ctl(t.Context(), t, at, nil, "backup", filepath.Join(dir, "none", "b")); r.status != exit.Failed {
 		t.Errorf("got %+v; want exit code %d", r, exit.Failed)

@@ -20,7 +20,7 @@ func TestDrainDryRunShowsPlannedSwitchovers(t *testing.T) {
 	y.drained[0].Switchover.Switched = false // As in a dry run.
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "drain", "10.0.0.1", "--dry-run")
 	if want := "master moves to 10.0.0.2:6379"; !strings.Contains(r.stdout, want) {
-		t.Errorf("got %q, want %q in it", r.stdout, want)
+		t.Errorf("got %q, want it to contain %q", r.stdout, want)
 	}
 }
 

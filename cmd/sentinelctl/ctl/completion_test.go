@@ -37,11 +37,18 @@ func TestShellCompletionSuggestsArgumentsFromCluster(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		if r := ctl(t.Context(), t, endpoint, nil, "completion", shell); r.status != exit.OK ||
 			!strings.Contains(r.stdout, "sentinelctl") {
-			t.Errorf("%s: got exit %d; want %d, containing %q", shell, r.status, exit.OK, "sentinelctl")
+			t.Errorf(
+				"%s: got exit %d; want exit %d and output that contains %q",
+				shell,
+				r.status,
+				exit.OK,
+				"sentinelctl",
+			)
 		}
 	}
 	if r := ctl(t.Context(), t, endpoint, nil, "version", "-o", "json"); r.status != exit.OK ||
 		!strings.Contains(r.stdout, `"version"`) {
-		t.Errorf("version: got exit %d, %q; want %d, containing %q", r.status, r.stdout, exit.OK, `"version"`)
+		t.Errorf("version: got exit %d, %q; want exit %d and output that contains %q",
+			r.status, r.stdout, exit.OK, `"version"`)
 	}
 }

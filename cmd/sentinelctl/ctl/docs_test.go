@@ -174,8 +174,8 @@ func TestDocsManPagesCoverEveryCommandAndDirective(t *testing.T) {
 	}
 	if r := ctl(t.Context(), t, "", nil, "docs", "sentineld.9"); r.status != exit.Usage ||
 		!strings.Contains(r.stderr, "sentinelctl.1") {
-		t.Errorf("an unknown page: got exit %d, %s; want %d, containing %q", r.status, r.stderr, exit.Usage,
-			"sentinelctl.1")
+		t.Errorf("an unknown page: got exit %d, %s; want exit %d and output that contains %q",
+			r.status, r.stderr, exit.Usage, "sentinelctl.1")
 	}
 }
 

@@ -183,7 +183,8 @@ func TestDebugBundleWritesAnArchive(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.status != exit.OK || made.Bytes == 0 ||
 		len(made.Nodes) != 3 {
-		t.Fatalf("got exit %d, %v in %s; want no error, %d", r.status, err, r.stdout, exit.OK)
+		t.Fatalf("got exit %d, %v in %s; want exit %d, and a summary of a bundle with 3 nodes",
+			r.status, err, r.stdout, exit.OK)
 	}
 	if _, err := os.Stat(made.File); err != nil || !strings.HasPrefix(made.File, "sentineld-debug-") {
 		t.Errorf("got %v, %v; want a file whose name begins with sentineld-debug-", err, made.File)
@@ -203,8 +204,8 @@ func TestDebugBundleWritesAnArchive(t *testing.T) {
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", file)
 	if m := untar(t, file)["manifest.json"]; r.status != exit.OK ||
 		!strings.Contains(m, "the transfer was interrupted: out of paper") {
-		t.Errorf("got exit %d, %s, %s; want %d, containing %q", r.status, r.stderr, m, exit.OK,
-			"the transfer was interrupted: out of paper")
+		t.Errorf("got exit %d, %s, %s; want exit %d and output that contains %q",
+			r.status, r.stderr, m, exit.OK, "the transfer was interrupted: out of paper")
 	}
 	c.bundle = nil
 	none := filepath.Join(t.TempDir(), "none.tar.gz")

@@ -197,8 +197,8 @@ func TestInterruptReportsThatTheOperationContinues(t *testing.T) {
 		fake.hang = true
 		r := execute(interruptAfter(t, 50*time.Millisecond), memoryApp(t, fake), "reset", "*")
 		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "the operation continues in the cluster") {
-			t.Errorf("got exit %d, %q; want %d, containing %q", r.status, r.stderr, exit.Interrupted,
-				"the operation continues in the cluster")
+			t.Errorf("got exit %d, %q; want exit %d and output that contains %q",
+				r.status, r.stderr, exit.Interrupted, "the operation continues in the cluster")
 		}
 	})
 }

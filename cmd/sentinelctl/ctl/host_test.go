@@ -133,8 +133,8 @@ func TestMaintenanceCommandsSendRequestsAndReportOutcomes(t *testing.T) {
 		y.fail = refusal(t, codes.FailedPrecondition, "it is the last replica")
 		if r := ctl(t.Context(), t, endpoint, nil, c.args...); r.status != exit.Refused ||
 			!strings.Contains(r.stderr, "last replica") {
-			t.Errorf("%v: got exit %d, %q; want %d, containing %q", c.args, r.status, r.stderr, exit.Refused,
-				"last replica")
+			t.Errorf("%v: got exit %d, %q; want exit %d and output that contains %q",
+				c.args, r.status, r.stderr, exit.Refused, "last replica")
 		}
 	}
 	for _, args := range [][]string{
@@ -169,8 +169,8 @@ func TestHostDrainSucceedsOnlyIfAllInstancesAreDrained(t *testing.T) {
 	endpoint := serveNode(t, y)
 	r := ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--for", "1h", "--reason", "kernel")
 	if r.status != exit.Refused || !strings.Contains(r.stderr, "1 of 2 instances on 10.0.0.1 could not be drained") {
-		t.Errorf("got exit %d, %q; want %d, containing %q", r.status, r.stderr, exit.Refused,
-			"1 of 2 instances on 10.0.0.1 could not be drained")
+		t.Errorf("got exit %d, %q; want exit %d and output that contains %q",
+			r.status, r.stderr, exit.Refused, "1 of 2 instances on 10.0.0.1 could not be drained")
 	}
 	golden(t, "host-drain", r.stdout)
 	q, ok := y.asked[0].(*sentinelv1.DrainHostRequest)

@@ -225,8 +225,8 @@ func TestImportFromSentinelsThatAgree(t *testing.T) {
 	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.CheckFailed ||
 		cache.GetOptions().GetQuorum() != 1 ||
 		!strings.Contains(r.stderr, "differences remain in: cache") || !strings.Contains(r.stdout, "quorum 1 -> 2") {
-		t.Errorf("got exit %d, %s%s; want %d, containing %q and %q", r.status, r.stdout, r.stderr, exit.CheckFailed,
-			"differences remain in: cache", "quorum 1 -> 2")
+		t.Errorf("got exit %d, %s%s; want exit %d and output that contains %q and %q",
+			r.status, r.stdout, r.stderr, exit.CheckFailed, "differences remain in: cache", "quorum 1 -> 2")
 	}
 }
 
@@ -363,8 +363,15 @@ func TestImportRequiresValidArgumentsAndAllSentinels(t *testing.T) {
 	r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", first)
 	if r.status != exit.Failed || !strings.Contains(r.stdout, "authentication failed on 10.0.0.1:6379") ||
 		!strings.Contains(r.stderr, "failed: cache; everything else is up to date") {
-		t.Errorf("got exit %d, %s%s; want %d, containing %q and %q", r.status, r.stdout, r.stderr, exit.Failed,
-			"authentication failed on 10.0.0.1:6379", "failed: cache; everything else is up to date")
+		t.Errorf(
+			"got exit %d, %s%s; want exit %d and output that contains %q and %q",
+			r.status,
+			r.stdout,
+			r.stderr,
+			exit.Failed,
+			"authentication failed on 10.0.0.1:6379",
+			"failed: cache; everything else is up to date",
+		)
 	}
 }
 

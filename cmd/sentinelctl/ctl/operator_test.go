@@ -120,7 +120,7 @@ func TestUnknownValueIsShownAsAQuestionMark(t *testing.T) {
 	out.Reset()
 	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil ||
 		!strings.Contains(out.String(), "fsync p50       ?\n") {
-		t.Errorf("got %q, %v; want no error, containing %q", out.String(), err, "fsync p50       ?\n")
+		t.Errorf("got %q, %v; want output that contains %q", out.String(), err, "fsync p50       ?\n")
 	}
 }
 
@@ -185,8 +185,8 @@ func TestFailoverDoesNotWaitForInstancesThatAreDown(t *testing.T) {
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "failover", "cache", "--force", "--yes")
 		if r.status != exit.OK || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") {
-			t.Errorf("got exit %d, %q; want %d, containing %q", r.status, r.stderr, exit.OK,
-				"will be reconfigured when they return: [fe80::1]:6380")
+			t.Errorf("got exit %d, %q; want exit %d and output that contains %q",
+				r.status, r.stderr, exit.OK, "will be reconfigured when they return: [fe80::1]:6380")
 		}
 	})
 }
@@ -227,7 +227,7 @@ func TestPasswordFileIgnoresBOMAndLineEnding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := new(console.Console).ReadValue("@" + file); err != nil || got != "secret1" {
-		t.Errorf("got %q, %v; want no error, %q", got, err, "secret1")
+		t.Errorf("got %q, %v; want %q", got, err, "secret1")
 	}
 }
 
@@ -240,8 +240,8 @@ func TestPasswordInputMustBeValidUTF8(t *testing.T) {
 	for _, value := range []string{"@" + file, "-"} {
 		r := ctl(t.Context(), t, endpoint, strings.NewReader("\xff"), "set", "cache", "auth-pass="+value)
 		if r.status != exit.Usage || !strings.Contains(r.stderr, "does not contain valid UTF-8") {
-			t.Errorf("%s: got exit %d, %q; want %d, containing %q", value, r.status, r.stderr, exit.Usage,
-				"does not contain valid UTF-8")
+			t.Errorf("%s: got exit %d, %q; want exit %d and output that contains %q",
+				value, r.status, r.stderr, exit.Usage, "does not contain valid UTF-8")
 		}
 	}
 }

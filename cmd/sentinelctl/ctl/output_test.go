@@ -269,8 +269,8 @@ func TestFailoverWaitsAndPrintsTheSteps(t *testing.T) {
 	endpoint := fake.serve(t)
 	r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.2:6379", "--force", "--yes")
 	if r.status != exit.OK || !strings.Contains(r.stdout, "at least 4200 B") || !strings.Contains(r.stdout, "11 ms") {
-		t.Errorf("got exit %d, %s, stderr %q; want %d, containing %q and %q", r.status, r.stdout, r.stderr, exit.OK,
-			"at least 4200 B", "11 ms")
+		t.Errorf("got exit %d, %s, stderr %q; want exit %d and output that contains %q and %q",
+			r.status, r.stdout, r.stderr, exit.OK, "at least 4200 B", "11 ms")
 	}
 	fake.failovers[0].Outcome, fake.failovers[0].Switched = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, false
 	if r = ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--yes"); r.status != exit.Failed {

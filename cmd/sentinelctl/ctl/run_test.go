@@ -37,8 +37,8 @@ func TestReadsFallBackToLocalStateWithoutALeader(t *testing.T) {
 				} {
 					r := execute(t.Context(), memoryApp(t, fake), append(args, "--timeout", "500ms", "-o", "json")...)
 					if r.status != exit.OK || !strings.Contains(r.stdout, `"local": true`) {
-						t.Errorf("%v: got exit %d, %s %s; want %d, containing %q", args, r.status, r.stdout, r.stderr,
-							exit.OK, `"local": true`)
+						t.Errorf("%v: got exit %d, %s %s; want exit %d and output that contains %q",
+							args, r.status, r.stdout, r.stderr, exit.OK, `"local": true`)
 					}
 					if args[0] != "explain" &&
 						r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
@@ -101,14 +101,15 @@ func TestSettingsFromFlagsEnvironmentAndConfigFile(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", home)
 	put("# mine\nendpoints\t" + endpoint + "\noutput json\n")
 	if code, out, _ := do("get-master-addr", "cache"); code != 0 || !strings.Contains(out, `"host"`) {
-		t.Errorf("file: got exit %d, %q; want %d, containing %q", code, out, 0, `"host"`)
+		t.Errorf("file: got exit %d, %q; want exit %d and output that contains %q", code, out, 0, `"host"`)
 	}
 	t.Setenv("SENTINELCTL_OUTPUT", "table")
 	if code, out, _ := do("get-master-addr", "cache"); code != 0 || out != "10.0.0.1 6379\n" {
 		t.Errorf("environment over file: got exit %d, %q; want %d, %q", code, out, 0, "10.0.0.1 6379\n")
 	}
 	if code, out, _ := do("get-master-addr", "cache", "-o", "json"); code != 0 || !strings.Contains(out, `"host"`) {
-		t.Errorf("flag over environment: got exit %d, %q; want %d, containing %q", code, out, 0, `"host"`)
+		t.Errorf("flag over environment: got exit %d, %q; want exit %d and output that contains %q",
+			code, out, 0, `"host"`)
 	}
 	put("endpoints 127.0.0.1:1," + endpoint + "\n")
 	if code, _, text := do("masters"); code != 0 {

@@ -162,8 +162,14 @@ func TestInterruptedSwitchoverPrintsTheLookupCommand(t *testing.T) {
 		r := execute(interruptAfter(t, 100*time.Millisecond), memoryApp(t, fake), "switchover", "cache")
 		if r.status != exit.Interrupted || !strings.Contains(r.stderr, "sentinelctl operation ") ||
 			!strings.Contains(r.stderr, "the operation continues in the cluster") {
-			t.Errorf("got exit %d, %q; want %d, containing %q and %q", r.status, r.stderr, exit.Interrupted,
-				"sentinelctl operation ", "the operation continues in the cluster")
+			t.Errorf(
+				"got exit %d, %q; want exit %d and output that contains %q and %q",
+				r.status,
+				r.stderr,
+				exit.Interrupted,
+				"sentinelctl operation ",
+				"the operation continues in the cluster",
+			)
 		}
 	})
 }
@@ -183,8 +189,8 @@ func TestOperationWaitIgnoresReplicasThatAreDown(t *testing.T) {
 		if r.status != exit.OK ||
 			!strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") ||
 			!strings.Contains(r.stdout, "open") {
-			t.Errorf("got exit %d, %s, stderr %q; want %d, containing %q and %q", r.status, r.stdout, r.stderr, exit.OK,
-				"will be reconfigured when they return: [fe80::1]:6380", "open")
+			t.Errorf("got exit %d, %s, stderr %q; want exit %d and output that contains %q and %q",
+				r.status, r.stdout, r.stderr, exit.OK, "will be reconfigured when they return: [fe80::1]:6380", "open")
 		}
 	})
 }

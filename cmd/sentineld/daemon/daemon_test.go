@@ -162,7 +162,7 @@ func TestNewCreatesAPrivateDataDirectory(t *testing.T) {
 		c.Dir = filepath.Join(w.dir, "fresh")
 		w.run(c).stopAndCheck()
 		if info, err := os.Stat(c.Dir); err != nil || info.Mode().Perm() != 0o700 {
-			t.Errorf("got %v, %v; want no error, perm %v", info, err, 0o700)
+			t.Errorf("got %v, %v; want permissions %#o", info, err, 0o700)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func TestCkquorumFailsIfTooFewNodesReachTheMaster(t *testing.T) {
 		for _, n := range nodes {
 			if _, err := n.command("SENTINEL", "CKQUORUM", "m"); err == nil ||
 				!strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels. ") {
-				t.Errorf("got %v; want an error, %q in it", err, "NOQUORUM 1 usable Sentinels. ")
+				t.Errorf("got %v; want an error that contains %q", err, "NOQUORUM 1 usable Sentinels. ")
 			}
 		}
 		nodesOnly := *nodes[0].live.Load()

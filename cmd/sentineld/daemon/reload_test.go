@@ -191,8 +191,8 @@ func TestReloadOpensMovesAndClosesTheSentinelPort(t *testing.T) {
 		}
 		if log := r.with("port 26379", "loglevel debug"); !strings.Contains(log, "test.conf:6: port 26379 is in use") ||
 			!strings.Contains(log, "nothing was changed") {
-			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use",
-				"nothing was changed")
+			t.Errorf("in use: got %s; want the log to contain %q and %q",
+				log, "test.conf:6: port 26379 is in use", "nothing was changed")
 		}
 		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" ||
 			r.logLevel.Level() != logging.Level("notice") {
@@ -204,7 +204,7 @@ func TestReloadOpensMovesAndClosesTheSentinelPort(t *testing.T) {
 		}
 		if log := r.with("port 26379", "loglevel debug"); strings.Contains(log, "level=ERROR") ||
 			strings.Contains(log, "restart") {
-			t.Errorf("free: got %s; want no %q in it, no %q in it", log, "level=ERROR", "restart")
+			t.Errorf("free: got %s; want no error and no request to restart in the log", log)
 		}
 		r.mustCommand("PING")
 		if r.logLevel.Level() != logging.Level("debug") {
@@ -223,8 +223,8 @@ func TestReloadOpensMovesAndClosesTheSentinelPort(t *testing.T) {
 			"announce-ip redis.example")
 		if !strings.Contains(log, "announce-ip now applies to the sentinel protocol") ||
 			!strings.Contains(log, `directives=http-port`) {
-			t.Errorf("moved: got %s; want %q in it, %q in it", log, "announce-ip now applies to the sentinel protocol",
-				`directives=http-port`)
+			t.Errorf("moved: got %s; want the log to contain %q and %q",
+				log, "announce-ip now applies to the sentinel protocol", `directives=http-port`)
 		}
 		r.mustCommand("PING")
 		w.waitUntil("the new announce-ip is announced", at("redis.example", 7))
@@ -271,19 +271,25 @@ func TestReloadRejectsAnInvalidConfiguration(t *testing.T) {
 		if log := r.log.take(); strings.Count(log, "level=ERROR") != 2 || !strings.Contains(log, "one") ||
 			!strings.Contains(log, "two") ||
 			!strings.Contains(log, "odd") {
-			t.Errorf("faults: got %s; want %q in it, %q in it, %q in it", log, "one", "two", "odd")
+			t.Errorf(
+				"faults: got %s; want two errors in the log, which mention %q, %q and %q",
+				log,
+				"one",
+				"two",
+				"odd",
+			)
 		}
 		r.file.set(nil, errors.New("no directory"))
 		r.Reload(context.Background())
 		if log := r.log.take(); !strings.Contains(log, "no directory") {
-			t.Errorf("not read: got %s; want %q in it", log, "no directory")
+			t.Errorf("not read: got %s; want it to contain %q", log, "no directory")
 		}
 		open := len(w.net.Listening("127.0.1.1"))
 		for what, lines := range map[string][]string{
 			"logfile: open": {"port 26400", "logfile " + filepath.Join(dir, "none", "log")},
 		} {
 			if log := r.with(lines...); !strings.Contains(log, what) || !strings.Contains(log, "nothing was changed") {
-				t.Errorf("%s: got %s; want %q in it", what, log, "nothing was changed")
+				t.Errorf("%s: got %s; want it to contain %q", what, log, "nothing was changed")
 			}
 			if a, _ := r.Addr(); a.String() != "127.0.1.1:26379" || len(w.net.Listening("127.0.1.1")) != open {
 				t.Errorf("%s: got address %v, open ports %v; want 127.0.1.1:26379 and %v open ports", what, a,
@@ -371,13 +377,13 @@ func TestReloadChangesLogFileAndScriptsDir(t *testing.T) {
 		r := w.reloadable()
 		log := r.with("logfile "+file, "scripts-dir "+dir, "log-format json", "protected-mode no", seedLine)
 		if log != "" {
-			t.Errorf("stderr %q; want empty", log)
+			t.Errorf("stderr %q; want no output", log)
 		}
 		text, err := os.ReadFile(file)
 		if err != nil || !strings.Contains(string(text), `directives="log-format, protected-mode"`) ||
 			!strings.Contains(string(text), "sentinelctl apply") {
-			t.Errorf("got %s, %v; want no error, %q in it, %q in it", text, err,
-				`directives="log-format, protected-mode"`, "sentinelctl apply")
+			t.Errorf("got %s, %v; want the log to contain %q and %q",
+				text, err, `directives="log-format, protected-mode"`, "sentinelctl apply")
 		}
 		// The log file is rotated even if the configuration is refused.
 		if err := os.Rename(file, file+".1"); err != nil {
@@ -386,14 +392,14 @@ func TestReloadChangesLogFileAndScriptsDir(t *testing.T) {
 		r.file.set(nil, errors.New("no directory"))
 		r.Reload(context.Background())
 		if text, err = os.ReadFile(file); err != nil || !strings.Contains(string(text), "no directory") {
-			t.Errorf("rotated: got %s, %v; want no error, %q in it", text, err, "no directory")
+			t.Errorf("rotated: got %s, %v; want the log to contain %q", text, err, "no directory")
 		}
 		if err := r.checkScript(filepath.Join(dir, "..", "x")); err == nil ||
 			!strings.Contains(err.Error(), "is not inside scripts-dir "+dir) {
-			t.Errorf("a script outside: got %v; want an error, %q in it", err, "is not inside scripts-dir "+dir)
+			t.Errorf("a script outside: got %v; want an error that contains %q", err, "is not inside scripts-dir "+dir)
 		}
 		if log := r.with(); !strings.Contains(log, "configuration reloaded") {
-			t.Errorf("back on stderr: got %q; want %q in it", log, "configuration reloaded")
+			t.Errorf("back on stderr: got %q; want it to contain %q", log, "configuration reloaded")
 		}
 		r.stopAndCheck()
 	})

@@ -88,8 +88,8 @@ func TestSeedIsProposedOnce(t *testing.T) {
 		m := nodes[2].verifiedMaster()
 		if m.Address != first || m.Pause != nil || m.Options.Quorum != 2 ||
 			m.Options.DownAfter != 4321*time.Millisecond {
-			t.Errorf("seeded as %+v; want address %v, no pause, quorum 2, down after %v", m, first,
-				4321*time.Millisecond)
+			t.Errorf("seeded as %+v; want an unpaused master at %v, with quorum 2 and a down-after of %v",
+				m, first, 4321*time.Millisecond)
 		}
 		log := &logBuffer{}
 		restart := func() {
@@ -468,7 +468,7 @@ func TestConflictingSeedsPauseTheMaster(t *testing.T) {
 		nodes := []*runner{w.run(w.config(1, 2, seedLine)), w.run(w.config(2, 2, other))}
 		w.waitUntil("the master is paused", func() bool { return nodes[0].master().Pause != nil })
 		if m := nodes[0].master(); !strings.Contains(m.Pause.Reason, "disagree") {
-			t.Errorf("paused because %q; want %q in it", m.Pause.Reason, "disagree")
+			t.Errorf("paused because %q; want it to contain %q", m.Pause.Reason, "disagree")
 		}
 		for _, n := range nodes {
 			n.stopAndCheck()

@@ -211,7 +211,7 @@ func TestReloadIsReportedToTheServiceManager(t *testing.T) {
 				t.Errorf("%v: got %q, want RELOADING=1, then READY=1", c.err, got)
 			}
 			if got := m.status(); !strings.HasPrefix(got, c.want) {
-				t.Errorf("%v: got status %q; want %q at the beginning", c.err, got, c.want)
+				t.Errorf("%v: got status %q; want it to start with %q", c.err, got, c.want)
 			}
 		}
 		r.stopAndCheck()

@@ -65,7 +65,8 @@ func TestHTTPEndpointsThroughAFailoverAndLeaderLoss(t *testing.T) {
 			t.Errorf("livez at the start: got %d %s; want 200", code, body)
 		}
 		if code, body := a.mustGet("/readyz"); code != 503 || !strings.Contains(body, "[-] leader: ") {
-			t.Errorf("readyz before there is a cluster: got %d %s; want 503, %q in it", code, body, "[-] leader: ")
+			t.Errorf("readyz before there is a cluster: got %d %s; want 503 and a body that contains %q",
+				code, body, "[-] leader: ")
 		}
 		w.waitUntil("ready", func() bool { return status("/readyz") == 200 && a.State().Voters() == 3 })
 		w.waitUntil("announced", func() bool {
@@ -76,7 +77,7 @@ func TestHTTPEndpointsThroughAFailoverAndLeaderLoss(t *testing.T) {
 			"/v1/masters/m/is-replica?max-lag-bytes=1000000&addr="
 		w.waitUntil("the replica is seen", func() bool { return status(isReplica+second.String()) == 200 })
 		if one, two := status(isMaster+first.String()), status(isMaster+second.String()); one != 200 || two != 503 {
-			t.Errorf("is-master: got %d %d; want 200, 503", one, two)
+			t.Errorf("is-master: got %d %d; want 200 for the master and 503 for the replica", one, two)
 		}
 		code, body := a.mustGet("/metrics")
 		for _, want := range []string{
@@ -98,8 +99,7 @@ func TestHTTPEndpointsThroughAFailoverAndLeaderLoss(t *testing.T) {
 		})
 		if code, body, err := a.get("10.9.9.9", "/metrics"); err != nil || code != 403 ||
 			strings.Contains(body, "sentineld_") {
-			t.Errorf("from another machine: got %d %s %v; want no error, 403, no %q in it", code, body,
-				err, "sentineld_")
+			t.Errorf("from another machine: got %d %s %v; want 403 and no metrics", code, body, err)
 		}
 		_, master := a.mustGet("/v1/masters/m")
 		if strings.Contains(body, secret) || strings.Contains(master, secret) ||
@@ -120,7 +120,7 @@ func TestHTTPEndpointsThroughAFailoverAndLeaderLoss(t *testing.T) {
 		nodes[2].stopAndCheck()
 		w.waitUntil("no leader", func() bool { return status("/readyz") == 503 })
 		if live, is := status("/livez"), status(isMaster+second.String()); live != 200 || is != 200 {
-			t.Errorf("without a leader: livez %d, is-master %d; want 200, 200", live, is)
+			t.Errorf("without a leader: livez %d, is-master %d; want 200 from both", live, is)
 		}
 		if !has(`failover_ready{master="m"} 0`, `failover_blocked{master="m",reason="no_leader"} 1`,
 			`switchover_ready{master="m"} 0`, `switchover_blocked{master="m",reason="no_leader"} 1`) {

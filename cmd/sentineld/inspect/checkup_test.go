@@ -65,12 +65,12 @@ func TestCheckUpReportsInstanceStateAndChangesNothing(t *testing.T) {
 		}
 		redis.Deny("config|get")
 		if got = check(o); !strings.Contains(got.SettingsUnknown, "NOPERM") || len(got.Denied) != 0 {
-			t.Errorf("without CONFIG GET: got %+v; want %q in it, and no denied commands", got, "NOPERM")
+			t.Errorf("without CONFIG GET: got %+v; want it to report %q, and no denied commands", got, "NOPERM")
 		}
 		redis.Deny()
 		redis.SetLoading(true)
 		if got = check(o); !strings.Contains(got.RightsUnknown, "LOADING") || got.ConnectError != "" {
-			t.Errorf("loading: got %+v; want %q in it, and no connection error", got, "LOADING")
+			t.Errorf("loading: got %+v; want it to report %q, and no connection error", got, "LOADING")
 		}
 		redis.SetLoading(false)
 		redis.SetAuth("", "geheim")
@@ -80,8 +80,10 @@ func TestCheckUpReportsInstanceStateAndChangesNothing(t *testing.T) {
 		o.AuthPass = raftfsm.NewSecret("geheim")
 		if got = check(o); got.AuthError != "" || strings.Contains(fmt.Sprintf("%+v", got), "geheim") ||
 			got.Settings == nil {
-			t.Errorf("with the password: got %+v; want no authentication error, no %q in it, and the settings", got,
-				"geheim")
+			t.Errorf(
+				"with the password: got %+v; want the settings, without an authentication error or the password",
+				got,
+			)
 		}
 		if !redis.State().Follows.IsZero() {
 			t.Error("the check turned the instance into a replica")

@@ -35,10 +35,10 @@ func TestLogTailKeepsLastWholeLinesWithinSizeLimit(t *testing.T) {
 	got := tail()
 	if !strings.HasSuffix(all.String(), got) || !strings.HasPrefix(got, "line ") || len(got) < tailSize-100 ||
 		len(got) > 2*tailSize {
-		t.Errorf("got %d bytes, from %q; want %q at the end, %q at the beginning, at least %v, at most %v", len(got),
-			got[:min(50, len(got))], got, "line ", tailSize-100, 2*tailSize)
+		t.Errorf("got %d bytes, from %q; want the last whole lines of the log, between %d and %d bytes",
+			len(got), got[:min(50, len(got))], tailSize-100, 2*tailSize)
 	}
 	if _, err := l.Write(bytes.Repeat([]byte("x"), 3*tailSize)); err != nil || len(l.tail) > 2*tailSize {
-		t.Errorf("got %d retained bytes, %v; want no error, at most %v", len(l.tail), err, 2*tailSize)
+		t.Errorf("got %d retained bytes, %v; want at most %d bytes", len(l.tail), err, 2*tailSize)
 	}
 }
