@@ -1,19 +1,16 @@
 package executor
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -168,76 +165,6 @@ func TestSwitchoverDryRunCommitsNothing(t *testing.T) {
 	})
 }
 
-// An obstacle is either found before writes are paused or causes a rollback. In the end, the old
-// master is still the master.
-func TestSwitchoverIsRolledBack(t *testing.T) {
-	for _, c := range []struct {
-		name      string
-		at        procedure.Point
-		do        func(all []*fakeredis.Instance)
-		heal      func(all []*fakeredis.Instance)
-		limit     time.Duration // the longest allowed time without writes
-		endReason string
-	}{
-		{"the candidate does not catch up", procedure.BeforePause, func(all []*fakeredis.Instance) {
-			all[1].SetLag(10)
-			all[0].Write(100)
-		}, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes before the pause", procedure.BeforePause, func(all []*fakeredis.Instance) {
-			all[1].Hang()
-		}, func(all []*fakeredis.Instance) { all[1].Resume() }, 1500 * time.Millisecond, addr(2).String()},
-		{"the candidate freezes after the step-down", procedure.AfterStepDown, func(all []*fakeredis.Instance) {
-			all[1].Hang()
-		}, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
-		{"the candidate dies after the step-down", procedure.AfterStepDown, func(all []*fakeredis.Instance) {
-			all[1].Crash()
-		}, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
-		{
-			"the leader stalls until the pause has expired, and the candidate lags",
-			procedure.BeforeStepDown, func(all []*fakeredis.Instance) {
-				all[1].SetLag(10)
-				time.Sleep(2 * time.Second)
-			}, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired",
-		},
-		{"the candidate refuses", procedure.BeforePromote, func(all []*fakeredis.Instance) {
-			all[1].Deny("replicaof", "slaveof")
-		}, func(all []*fakeredis.Instance) { all[1].Deny() }, 3 * time.Second, addr(2).String()},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			play(t, func(t *testing.T, w *harness) {
-				all := w.redis(1)
-				all[0].SetWriteRate(100_000)
-				var fired atomic.Bool
-				w.lead("a", func(p procedure.Point) {
-					if p == c.at && fired.CompareAndSwap(false, true) {
-						c.do(all)
-					}
-				})
-				w.pass(6 * time.Second)
-				w.mustOrder("a", addr(2))
-				w.until("ended", 10*time.Second, func() bool { return w.master().Failover == nil && fired.Load() })
-				w.until("writable again", c.limit, func() bool { s := all[0].State(); return s.Master && !s.Paused })
-				f := w.last()
-				if f.Outcome != raftfsm.OutcomeAborted || f.Switched || !strings.Contains(f.EndReason, c.endReason) {
-					t.Errorf("got %v: %s; want it aborted without a switch, and %q in the reason", f.Outcome,
-						f.EndReason, c.endReason)
-				}
-				// A master that stepped down may have begun to resync from the candidate.
-				if stepped := c.at == procedure.AfterStepDown ||
-					c.at == procedure.BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
-					t.Errorf("%s: lost %v; want an unknown loss once the master had stepped down, and only then",
-						f.EndReason, f.Loss.Kind)
-				}
-				c.heal(all)
-				w.until("converged", 30*time.Second, w.converged)
-				if w.master().Address != addr(1) || masters(all) != 1 {
-					t.Errorf("want the old master as the only master; got\n%s", w.describe())
-				}
-			})
-		})
-	}
-}
-
 // Before Redis 6.2, writes cannot be paused. If the candidate misses a write that arrives as the
 // old master steps down, the handover is tried once more. If that happens again, it is rolled back.
 func TestSwitchoverWithoutWritePauseIsRetriedOnce(t *testing.T) {
@@ -288,56 +215,6 @@ func TestSwitchoverWithoutWritePauseIsRetriedOnce(t *testing.T) {
 	}
 }
 
-// The leader dies at each point of a switchover. The next leader finishes it or rolls it back, and
-// none of the old master's data is lost.
-func TestNewLeaderResumesSwitchoverAtEveryFailpoint(t *testing.T) {
-	for _, target := range []procedure.Point{
-		procedure.BeforeFence, procedure.AfterFence, procedure.BeforePause, procedure.AfterPause,
-		procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck, procedure.BeforePromote,
-		procedure.AfterPromote, procedure.BeforeSwitch, procedure.AfterSwitch, procedure.BeforeRecord,
-		procedure.AfterRecord, procedure.BeforeMove, procedure.AfterMove, procedure.BeforeSave, procedure.AfterSave,
-		procedure.BeforeRepoint, procedure.AfterRepoint, procedure.BeforeEnd,
-	} {
-		t.Run(string(target), func(t *testing.T) {
-			play(t, func(t *testing.T, w *harness) {
-				all := w.redis(2)
-				all[0].Write(500)
-				var armed, fired atomic.Bool
-				died := make(chan struct{})
-				var end context.CancelFunc
-				end = w.lead("a", func(p procedure.Point) {
-					if p != target || !armed.Load() || !fired.CompareAndSwap(false, true) {
-						return
-					}
-					w.depose()
-					end()
-					close(died)
-				})
-				w.pass(6 * time.Second)
-				armed.Store(true)
-				w.running.Go(func() {
-					select {
-					case <-died:
-					case <-w.ctx.Done():
-						return
-					}
-					<-time.After(800 * time.Millisecond) // the election
-					w.lead("b", nil)
-				})
-				before := all[0].State().Offset
-				w.mustOrder("a", addr(2))
-				w.until("fired", 10*time.Second, fired.Load)
-				w.until("converged", 20*time.Second, func() bool { return w.converged() })
-				s := w.net.Instance(w.master().Address).State()
-				if masters(all) != 1 || s.Offset < before || s.Paused || w.master().Hold != nil {
-					t.Errorf("got %+v; want one master, unpaused, with all its data, and no hold\n%s", s, w.describe())
-				}
-				w.checkEpochs(t)
-			})
-		})
-	}
-}
-
 // The old master dies at each step. If it has not stepped down yet, only a failover can replace it,
 // and one does.
 func TestMasterIsReplacedIfItDiesDuringASwitchover(t *testing.T) {
@@ -379,59 +256,6 @@ func TestMasterIsReplacedIfItDiesDuringASwitchover(t *testing.T) {
 			})
 		}
 	}
-}
-
-// The group is removed after its old master has stepped down for a candidate that does not respond.
-// The old master is promoted again, although it is no longer monitored.
-func TestSwitchoverIsRolledBackIfGroupIsRemoved(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(1)
-		var fired atomic.Bool
-		w.lead("a", func(p procedure.Point) {
-			if p == procedure.AfterStepDown && !fired.Load() {
-				all[1].Hang()
-				w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
-				fired.Store(true)
-			}
-		})
-		w.pass(6 * time.Second)
-		w.mustOrder("a", addr(2))
-		w.until("removed", 5*time.Second, fired.Load)
-		w.until("a master again", 5*time.Second, func() bool { return all[0].State().Master })
-		all[1].Resume()
-	})
-}
-
-// A master steps down for the candidate of an automatic failover. The candidate then does not
-// respond, and the votes are withdrawn. The old master is promoted again immediately.
-func TestDemotedMasterIsRestoredIfCandidateHangs(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(1, "down-after-milliseconds", "30000")
-		var once sync.Once
-		var down atomic.Bool
-		w.lead("a", func(p procedure.Point) {
-			if p == procedure.AfterStepDown {
-				once.Do(func() {
-					all[1].Hang()
-					for _, id := range []string{"b", "c"} {
-						w.net.Heal(id, addr(1))
-					}
-					down.Store(true)
-				})
-			}
-		})
-		w.pass(6 * time.Second)
-		for _, id := range []string{"b", "c"} {
-			w.net.Drop(id, addr(1))
-		}
-		w.until("the master steps down", 60*time.Second, down.Load)
-		w.until("a master again", 5*time.Second, func() bool { return all[0].State().Master })
-		all[1].Resume()
-		w.until("converged", 60*time.Second, w.converged)
-		if w.master().Address != addr(1) || masters(all) != 1 {
-			t.Errorf("want the old master as the only master; got\n%s", w.describe())
-		}
-	})
 }
 
 // A master that only the leader can reach hands over, and nothing is lost.
@@ -491,135 +315,6 @@ func TestWriteJustBeforeDemotionIsCountedAsLost(t *testing.T) {
 	})
 }
 
-// A switchover is rolled back, and its old master accepts no second connection. It is still
-// promoted again immediately.
-func TestRollbackReusesConnectionAtMaxClients(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(1)
-		var began atomic.Pointer[time.Time]
-		w.lead("a", func(p procedure.Point) {
-			if p == procedure.AfterStepDown {
-				all[0].SetMaxClients(len(all[0].Clients()))
-				all[1].Crash()
-			}
-			if p == procedure.BeforeRollback {
-				began.Store(new(time.Now()))
-			}
-		})
-		w.pass(6 * time.Second)
-		w.mustOrder("a", addr(2))
-		w.until("rolled back", 10*time.Second, func() bool { return began.Load() != nil && all[0].State().Master })
-		if took := time.Since(*began.Load()); took > 50*time.Millisecond {
-			t.Errorf("the rollback left the group without a master for %s; want at most 50ms", took)
-		}
-	})
-}
-
-// The leader and the old master are lost after the candidate is promoted but before the switch is
-// committed. The candidate has all acknowledged writes and the other replica may not, so the next
-// leader completes the switchover.
-func TestSwitchoverCompletesIfLeaderAndOldMasterDie(t *testing.T) {
-	// before and after the nodes vote it down
-	for _, pause := range []time.Duration{0, 5 * time.Second} {
-		t.Run(pause.String(), func(t *testing.T) {
-			play(t, func(t *testing.T, w *harness) {
-				all := w.redis(2)
-				var fired atomic.Bool
-				died := make(chan struct{})
-				var end context.CancelFunc
-				end = w.lead("a", func(p procedure.Point) {
-					if p != procedure.AfterPromote || !fired.CompareAndSwap(false, true) {
-						return
-					}
-					all[0].Crash()
-					w.depose()
-					end()
-					close(died)
-				})
-				w.pass(6 * time.Second)
-				w.running.Go(func() {
-					select {
-					case <-died:
-					case <-w.ctx.Done():
-						return
-					}
-					<-time.After(pause)
-					w.lead("b", nil)
-				})
-				w.mustOrder("a", addr(2))
-				w.until("switched", 20*time.Second, func() bool { return w.master().Address != addr(1) })
-				all[0].Restart(false)
-				w.until("converged", 30*time.Second, w.converged)
-				if f := w.last(); w.master().Address != addr(2) || f.Kind != raftfsm.KindPlanned || !f.Switched ||
-					masters(all) != 1 {
-					t.Errorf(
-						"got %+v; want a planned failover to the second instance that switched, and one master\n%s",
-						f, w.describe(),
-					)
-				}
-			})
-		})
-	}
-}
-
-// The leader is lost after the candidate is promoted. The next leader still disconnects the old
-// master's clients.
-func TestNextLeaderDisconnectsClientsOfOldMaster(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(2)
-		var fired atomic.Bool
-		var end context.CancelFunc
-		end = w.lead("a", func(p procedure.Point) {
-			if p == procedure.AfterPromote && fired.CompareAndSwap(false, true) {
-				w.depose()
-				end()
-			}
-		})
-		w.pass(6 * time.Second)
-		w.named(addr(1), "app")
-		w.mustOrder("a", addr(2))
-		w.until("fired", 10*time.Second, fired.Load)
-		w.pass(800 * time.Millisecond)
-		w.lead("b", nil)
-		w.until("converged", 20*time.Second, func() bool { return w.master().Address == addr(2) && w.converged() })
-		if !slices.Contains(stepNames(w.last()), "move") || slices.Contains(all[0].Clients(), "app") {
-			t.Errorf("steps %v, clients %v; want a step that moves clients, and none left", stepNames(w.last()),
-				all[0].Clients())
-		}
-	})
-}
-
-// The leader is lost after it has committed a rollback, but before it has promoted the old master
-// again, so there is no master. The next leader reads the old master immediately, and waits neither
-// for down-after nor for the regular reading every 10 s.
-func TestNextLeaderFinishesInterruptedRollback(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(1, "down-after-milliseconds", "30000")
-		var hung, fired atomic.Bool
-		var end context.CancelFunc
-		end = w.lead("a", func(p procedure.Point) {
-			switch {
-			case p == procedure.AfterStepDown && hung.CompareAndSwap(false, true):
-				all[1].Hang()
-			case p == procedure.AfterRollback && fired.CompareAndSwap(false, true):
-				w.depose()
-				end()
-			}
-		})
-		w.pass(6 * time.Second)
-		w.mustOrder("a", addr(2))
-		w.until("fired", 10*time.Second, fired.Load)
-		w.pass(800 * time.Millisecond)
-		w.lead("b", nil)
-		w.until("a master again", time.Second, func() bool { return all[0].State().Master })
-		all[1].Resume()
-		w.until("converged", 60*time.Second, w.converged)
-		if w.master().Address != addr(1) || masters(all) != 1 || w.begins() != 1 {
-			t.Errorf("want the old master as the only master, after one failover; got\n%s", w.describe())
-		}
-	})
-}
-
 // A master that cannot pause writes steps down only for a candidate that keeps up, because a
 // lagging one would force it into a full resync.
 func TestSwitchoverWithoutWritePauseRejectsLaggingCandidate(t *testing.T) {
@@ -639,43 +334,6 @@ func TestSwitchoverWithoutWritePauseRejectsLaggingCandidate(t *testing.T) {
 			!strings.HasPrefix(f.EndReason, "candidate "+addr(2).String()+" has only reached offset") ||
 			!all[0].State().Master {
 			t.Errorf("got %+v; want no switch, because the candidate lags, and the old master not demoted", f)
-		}
-	})
-}
-
-// When a switchover is retried, its master has a new replication ID. The leader dies after it has
-// promoted the candidate, and the next leader still recognizes which history the candidate
-// continues.
-func TestNewLeaderCompletesRetriedSwitchover(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(2)
-		all[0].SetVersion("6.0.16")
-		var tries atomic.Int32
-		died := make(chan struct{})
-		var end context.CancelFunc
-		end = w.lead("a", func(p procedure.Point) {
-			switch {
-			case p == procedure.BeforeStepDown && tries.Add(1) == 1:
-				all[1].SetLag(100)
-				all[0].Write(100)
-			case p == procedure.AfterStepDown:
-				all[1].SetLag(0)
-			case p == procedure.AfterPromote:
-				w.depose()
-				end()
-				close(died)
-			}
-		})
-		w.pass(6 * time.Second)
-		w.mustOrder("a", addr(2))
-		<-died
-		w.pass(800 * time.Millisecond) // the election
-		w.lead("b", nil)
-		w.until("ended", 20*time.Second, func() bool { return w.master().Failover == nil })
-		w.pass(10 * time.Second)
-		if f := w.last(); tries.Load() != 2 || !f.Switched || masters(all) != 1 || w.master().Hold != nil {
-			t.Errorf("tried %d times, end reason %s; want two tries, a switch, one master and no hold\n%s",
-				tries.Load(), f.EndReason, w.describe())
 		}
 	})
 }

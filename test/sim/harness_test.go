@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -26,7 +25,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
-	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -316,52 +314,6 @@ func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
 	return raftfsm.ParseAddr(net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1])))
 }
 
-// advance advances virtual time by d and checks the invariants every 20 ms.
-func (w *harness) advance(d time.Duration) {
-	w.t.Helper()
-	for d > 0 {
-		step := min(d, 20*time.Millisecond)
-		time.Sleep(step)
-		d -= step
-		synctest.Wait()
-		w.checkInvariants()
-	}
-}
-
-// advanceCoarsely advances virtual time by d and checks the invariants only once a second.
-func (w *harness) advanceCoarsely(d time.Duration) {
-	w.t.Helper()
-	for d > 0 {
-		step := min(d, time.Second)
-		time.Sleep(step)
-		d -= step
-		synctest.Wait()
-		w.checkInvariants()
-	}
-}
-
-var errNotYet = errors.New("the condition is false")
-
-// poll calls check whenever the cluster has settled, and fails the test with a dump of the cluster
-// if the limit passes first.
-func (w *harness) poll(p wait.Poller, what string, check func() error) {
-	w.t.Helper()
-	if err := p.Until(w.t.Context(), func(context.Context) error { synctest.Wait(); return check() }); err != nil {
-		w.t.Fatalf("%s: %v\n%s", what, err, w.describe())
-	}
-}
-
-// until advances virtual time until cond returns true. The checker runs at every step.
-func (w *harness) until(what string, limit time.Duration, cond func() bool) {
-	w.t.Helper()
-	w.poll(wait.Poller{Limit: limit, Interval: 5 * time.Millisecond}, what, func() error {
-		if w.checkInvariants(); !cond() {
-			return errNotYet
-		}
-		return nil
-	})
-}
-
 // alive returns the running nodes.
 func (w *harness) alive() (out []*simNode) {
 	for _, n := range w.nodes {
@@ -445,68 +397,6 @@ func (w *harness) between(a, b []*simNode, f func(from, to string)) {
 	}
 }
 
-// convergenceProblem returns the first problem of any group, or "" if all groups have converged.
-func (w *harness) convergenceProblem() string {
-	for _, g := range w.groups {
-		if missing := w.groupProblem(g); missing != "" {
-			return g.name + ": " + missing
-		}
-	}
-	return ""
-}
-
-// groupProblem describes why a group has not converged, or returns "". A group has converged if all
-// running nodes record and return the same master, that master accepts writes, and all other
-// running instances replicate from it. There must also be no failover in progress, no hold and no
-// ODOWN.
-func (w *harness) groupProblem(g *group) string {
-	var at raftfsm.Addr
-	for _, n := range w.alive() {
-		m, ok := n.State().Master(g.name)
-		switch {
-		case !ok:
-			return fmt.Sprintf("n%d does not know the group", n.number)
-		case m.Failover != nil:
-			return fmt.Sprintf("n%d: a failover is open", n.number)
-		case m.Hold != nil:
-			return fmt.Sprintf("n%d: the master is held: %s", n.number, m.Hold.Reason)
-		case m.IsODown():
-			return fmt.Sprintf("n%d: the master is objectively down", n.number)
-		case !at.IsZero() && m.Address != at:
-			return fmt.Sprintf("n%d has master %s, another %s", n.number, m.Address, at)
-		}
-		at = m.Address
-	}
-	for _, in := range g.instances {
-		s := in.State()
-		switch {
-		case in.Addr() == at && !s.TakesWrites:
-			return fmt.Sprintf("committed master %s does not accept writes: %+v", at, s)
-		case s.Running && in.Addr() != at && (s.Master || s.Follows != at || !s.LinkUp):
-			return fmt.Sprintf("%s does not replicate from %s: %+v", in.Addr(), at, s)
-		}
-	}
-	for _, n := range w.alive() {
-		if got, err := w.lookupOf(n, g.name); err != nil || got != at {
-			return fmt.Sprintf("n%d returns %v %v, but the master is %s", n.number, got, err, at)
-		}
-	}
-	return ""
-}
-
-// converge waits until every group has converged. If limit is 0, they must have converged already.
-func (w *harness) converge(limit time.Duration) {
-	w.t.Helper()
-	w.poll(wait.Poller{Limit: max(limit, time.Nanosecond), Interval: 20 * time.Millisecond},
-		"convergence", func() error {
-			w.checkInvariants()
-			if missing := w.convergenceProblem(); missing != "" {
-				return errors.New(missing)
-			}
-			return nil
-		})
-}
-
 // controlCommands returns the commands that changed or could have changed a role, starting at index
 // from of the Redis command log.
 func (w *harness) controlCommands(from int) (out []fakeredis.Command) {
@@ -588,18 +478,6 @@ func (w *harness) describe() string {
 // logf adds a line with the prefix "sim" to the nodes' logs.
 func (w *harness) logf(format string, args ...any) {
 	fmt.Fprintf(w.log, "sim %s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
-}
-
-// untilTransient waits for a short-lived condition. It polls at an interval shorter than the
-// network latency, and does not check the invariants.
-func (w *harness) untilTransient(what string, limit time.Duration, cond func() bool) {
-	w.t.Helper()
-	w.poll(wait.Poller{Limit: limit, Interval: 50 * time.Microsecond}, what, func() error {
-		if !cond() {
-			return errNotYet
-		}
-		return nil
-	})
 }
 
 // killAll crashes all nodes at the same moment.
