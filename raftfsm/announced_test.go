@@ -51,7 +51,7 @@ func TestConfigureValidatesAndStoresSettings(t *testing.T) {
 		t.Fatalf("initial settings: %+v; want %v", got, raftfsm.Settings{BrakePercent: 50})
 	}
 	if v, given := l.state.Setting("announce-hostnames"); v != "no" || given {
-		t.Fatalf("initial setting: %q %t; want no, not given", v, given)
+		t.Fatalf("initial setting: %q %t; want the default, no", v, given)
 	}
 	for _, bad := range []*raftlogv1.Command{
 		configure("no-such", "yes"), configure("announce-hostnames", ""), configure("announce-hostnames", "true"),

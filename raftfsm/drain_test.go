@@ -91,7 +91,7 @@ func TestRemoveDeadNodesAfterIsValidatedAndStored(t *testing.T) {
 	const name = "remove-dead-nodes-after"
 	l := level4(t)
 	if v, given := l.state.Setting(name); v != "0" || given || l.state.Settings().RemoveDeadAfter != 0 {
-		t.Fatalf("initial setting: %q %t; want 0, not given", v, given)
+		t.Fatalf("initial setting: %q %t; want the default, 0", v, given)
 	}
 	for _, bad := range []string{"", "no", "-1", "1", "59", "31536001", "60s"} {
 		l.refused(raftfsm.InvalidArgument, configure(name, bad))

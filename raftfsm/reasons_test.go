@@ -42,7 +42,13 @@ func TestReasonTextsOfAnOlderReleaseAreRecognised(t *testing.T) {
 	}
 	f := releasedMaster(t, "replaced-twice").Failover
 	if got, want := f.OriginalReason(), "objectively down: 3 votes, quorum 2"; got != want || f.FoundNoData() {
-		t.Errorf("%q: got original reason %q, no data %t; want %q, false", f.Reason, got, f.FoundNoData(), want)
+		t.Errorf(
+			"%q: got original reason %q, no data %t; want %q, with data found",
+			f.Reason,
+			got,
+			f.FoundNoData(),
+			want,
+		)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestMasterFoundAtAnotherAddressEmitsASwitch(t *testing.T) {
 	m := l.master("m")
 	if m.Unverified || m.Address != raftfsm.AddrOf(addr(2)) || len(m.Instances) != 1 || len(m.Votes) != 0 ||
 		m.Pause != nil {
-		t.Errorf("got %+v; want port 2 alone, no votes, no pause", m)
+		t.Errorf("got %+v; want only the instance at port 2, without votes or a pause", m)
 	}
 	if got := l.kinds(before); !slices.Equal(got, []string{raftfsm.EventSwitch}) {
 		t.Errorf("got events %v; want one switch", got)

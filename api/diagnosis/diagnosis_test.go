@@ -130,8 +130,8 @@ func TestDiagnoseUsesLocalStateWithoutLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !d.GetLocal() || d.GetAgeMs() != 9000 || !strings.HasPrefix(codesOf(d), "cluster no_leader, ") {
-		t.Errorf("got local %v, age %d ms, findings %s; want true, 9000 ms, no_leader first", d.GetLocal(),
-			d.GetAgeMs(), codesOf(d))
+		t.Errorf("got local %v, age %d ms, findings %s; want a local diagnosis, 9 s old, with no_leader first",
+			d.GetLocal(), d.GetAgeMs(), codesOf(d))
 	}
 }
 

@@ -128,7 +128,11 @@ func TestConnectionErrorIsReportedBeforeSDown(t *testing.T) {
 		r.at(master).Crash()
 		time.Sleep(300 * time.Millisecond)
 		if o := r.observe(master); o.Down || o.Fault != "connection refused" {
-			t.Errorf("got down %v, fault %q; want false, %q", o.Down, o.Fault, "connection refused")
+			t.Errorf(
+				"got down %v, fault %q; want a refused connection that does not count as down yet",
+				o.Down,
+				o.Fault,
+			)
 		}
 		r.at(master).Restart(false)
 		time.Sleep(2 * time.Second)

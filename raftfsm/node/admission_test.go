@@ -294,7 +294,7 @@ func TestObserverVotesOnlyOnceConfiguredAsAVoter(t *testing.T) {
 		for range 2 {
 			time.Sleep(time.Minute)
 			if got := m.Status().Role; l.State().IsVoter(string(m.server.self)) || got != "observer" {
-				t.Errorf("votes: %v, role %s; want no vote, role observer",
+				t.Errorf("votes: %v, role %s; want an observer without a vote",
 					l.State().IsVoter(string(m.server.self)), got)
 			}
 			if got := l.Joining(); len(got) != 0 {

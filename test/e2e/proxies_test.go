@@ -210,7 +210,7 @@ func TestProxyAddWithDownNodeAndPortConflict(t *testing.T) {
 		l.eventually("proxy add is refused because of the port", waitLimit, func(context.Context) error {
 			if out := l.ctl(asked, 4, "proxy", "add", "m", taken); !strings.Contains(out, want) {
 				// The feature level may not allow the command yet.
-				return fmt.Errorf("got %q, want %q in it", out, want)
+				return fmt.Errorf("got %q, want it to contain %q", out, want)
 			}
 			return nil
 		})

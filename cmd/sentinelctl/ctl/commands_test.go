@@ -86,7 +86,7 @@ func TestSettingsCommandValidatesUpdatesAndListsSettings(t *testing.T) {
 		"failover-brake           30\n", "resolve-hostnames        yes\n", "announce-hostnames       no\n",
 	} {
 		if !strings.Contains(r.stdout, want) {
-			t.Errorf("got\n%swant %q in it", r.stdout, want)
+			t.Errorf("got\n%swant it to contain %q", r.stdout, want)
 		}
 	}
 	for _, wrong := range []string{"failover-brake=101", "failover-brake", "port=1", "resolve-hostnames=perhaps"} {

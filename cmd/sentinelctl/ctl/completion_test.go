@@ -31,7 +31,14 @@ func TestShellCompletionSuggestsArgumentsFromCluster(t *testing.T) {
 	} {
 		r := ctl(t.Context(), t, endpoint, nil, c.args...)
 		if r.status != exit.OK || !strings.Contains(r.stdout, c.want) {
-			t.Errorf("%v: got exit %d, %q; want %d, containing %q", c.args, r.status, r.stdout, exit.OK, c.want)
+			t.Errorf(
+				"%v: got exit %d, %q; want exit %d and output that contains %q",
+				c.args,
+				r.status,
+				r.stdout,
+				exit.OK,
+				c.want,
+			)
 		}
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {

@@ -160,7 +160,13 @@ func TestUndrainWaitTimesOutIfAReplicaIsDisconnected(t *testing.T) {
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "undrain", "10.0.0.2", "--wait", "--max-wait", "1ms")
 	if want := "still not replicating from the master after 1ms: 10.0.0.2:6379"; r.status != exit.CheckFailed ||
 		!strings.Contains(r.stderr, want) {
-		t.Errorf("got exit %d, %q; want %d, containing %q", r.status, r.stderr, exit.CheckFailed, want)
+		t.Errorf(
+			"got exit %d, %q; want exit %d and output that contains %q",
+			r.status,
+			r.stderr,
+			exit.CheckFailed,
+			want,
+		)
 	}
 }
 

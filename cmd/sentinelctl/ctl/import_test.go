@@ -341,8 +341,14 @@ func TestImportRequiresValidArgumentsAndAllSentinels(t *testing.T) {
 			k := newStatefulNode()
 			r := ctl(t.Context(), t, serveNode(t, k), nil, append([]string{"import"}, c.args...)...)
 			if r.status != c.status || !strings.Contains(r.stderr, c.says) || len(k.asked) > 0 {
-				t.Errorf("got exit %d, %s; asked %d; want %d, containing %q", r.status, r.stderr, len(k.asked),
-					c.status, c.says)
+				t.Errorf(
+					"got exit %d, %s; asked %d; want exit %d and output that contains %q",
+					r.status,
+					r.stderr,
+					len(k.asked),
+					c.status,
+					c.says,
+				)
 			}
 			if strings.Contains(r.stderr, "geheim") || strings.Contains(r.stderr, "falsch") ||
 				strings.Contains(r.stderr, "sesame") {

@@ -117,7 +117,7 @@ func TestSettingsFromFlagsEnvironmentAndConfigFile(t *testing.T) {
 	}
 	put("endpoints " + endpoint + "\ncolour red\n")
 	if code, _, text := do("masters"); code != 2 || !strings.Contains(text, config+`:2: unknown setting "colour"`) {
-		t.Errorf("unknown name: got exit %d, %q; want %d, containing %q", code, text, 2,
+		t.Errorf("unknown name: got exit %d, %q; want exit %d and output that contains %q", code, text, 2,
 			config+`:2: unknown setting "colour"`)
 	}
 	put("\ufeffendpoints " + endpoint + "\r\noutput json\r\n")
@@ -126,6 +126,6 @@ func TestSettingsFromFlagsEnvironmentAndConfigFile(t *testing.T) {
 	}
 	put("timeout soon\n")
 	if code, _, text := do("masters"); code != 2 || !strings.Contains(text, config+":1") {
-		t.Errorf("bad value: got exit %d, %q; want %d, containing %q", code, text, 2, config+":1")
+		t.Errorf("bad value: got exit %d, %q; want exit %d and output that contains %q", code, text, 2, config+":1")
 	}
 }

@@ -103,7 +103,13 @@ func TestNoNodeReachableSuggestsNextSteps(t *testing.T) {
 	r := ctl(t.Context(), t, "127.0.0.1:1", nil, "status")
 	for _, want := range []string{"no node reachable: 127.0.0.1:1", "--endpoints", "systemctl status sentineld"} {
 		if r.status != exit.Unreachable || !strings.Contains(r.stderr, want) {
-			t.Errorf("got exit %d, %q; want %d, containing %q", r.status, r.stderr, exit.Unreachable, want)
+			t.Errorf(
+				"got exit %d, %q; want exit %d and output that contains %q",
+				r.status,
+				r.stderr,
+				exit.Unreachable,
+				want,
+			)
 		}
 	}
 }

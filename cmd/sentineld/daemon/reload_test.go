@@ -360,7 +360,7 @@ func TestSlowReloadDoesNotRestoreARemovedUser(t *testing.T) {
 				}
 				r.file.mu.Unlock()
 				if done, back := slow(r), r.access.Users().Defines("ada"); !done || back {
-					t.Errorf("done: %v, ada may log in: %v; want true, false", done, back)
+					t.Errorf("done: %v, ada may log in: %v; want it done, and ada to stay deleted", done, back)
 				}
 				r.stopAndCheck()
 			})

@@ -330,7 +330,8 @@ func TestSeedIsServedBeforeItsInstanceResponds(t *testing.T) {
 				began = time.Now()
 				if m := n.verifiedMaster(); m.Address != c.at || m.Pause != nil || m.Options.ParallelSyncs != 3 ||
 					time.Since(began) > 6*time.Second {
-					t.Errorf("after %v: master %s, pause %+v, parallel-syncs %d; want %v within 6s, no pause, 3",
+					t.Errorf("after %v: master %s, pause %+v, parallel-syncs %d; "+
+						"want %v within 6s, unpaused and with 3 parallel syncs",
 						time.Since(began), m.Address, m.Pause, m.Options.ParallelSyncs, c.at)
 				}
 			})
@@ -359,8 +360,8 @@ func TestMasterIsChosenIfAllInstancesAreReplicas(t *testing.T) {
 				defer n.stopAndCheck()
 				m := n.verifiedMaster()
 				if got := a.State(); m.Address != first || !got.Master {
-					t.Errorf("the master is %s, the first instance is a master: %v; want %s, true", m.Address,
-						got.Master, first)
+					t.Errorf("the master is %s, the first instance is a master: %v; want %s to stay the master",
+						m.Address, got.Master, first)
 				}
 				w.waitUntil("the second instance is a replica in sync", func() bool {
 					in, known := n.master().Instance(second)
