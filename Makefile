@@ -19,7 +19,7 @@ FORMATS  ?= deb rpm
 all: build
 
 .PHONY: build
-build: ## bin/sentineld and bin/sentinelctl
+build: ## builds bin/sentineld and bin/sentinelctl
 	@test -e bin/sentineld || echo "Building bin/sentineld and bin/sentinelctl: some minutes the first time, while modules are fetched and compiled."
 	$(GO) build -tags $(TAGS) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/sentineld ./cmd/sentinelctl
 
@@ -58,7 +58,7 @@ clients: ## fetches real client libraries, HAProxy and redis_exporter for test-c
 	@scripts/get-clients.sh
 
 .PHONY: demo
-demo: redis build ## a whole cluster with real Redis on this machine, a crash, a switchover and a partition
+demo: redis build ## runs a cluster with real Redis, and shows a crash, a switchover and a partition
 	bin/sentinelctl demo
 
 # The test runner is go test with progress and a summary of the failures.
@@ -80,13 +80,13 @@ SLOW_RACE := $(if $(TEST_LONG),,./test/sim)
 
 .PHONY: test
 # The two runs are separate because some end-to-end tests need the machine to themselves.
-test: test-units ## unit tests, scenarios, the simulation and one real-process test per feature; needs only Go and Redis
+test: test-units ## runs the unit tests, the simulation and the basic end-to-end tests
 	@$(RUN) -timeout 20m ./test/e2e
 
 .PHONY: test-units
 # Several packages mostly wait for real servers, so one more package runs than there are cores.
 # GOGC saves CPU time in the compiler, the linker and the simulations, whose small heaps are otherwise collected constantly.
-test-units: redis $(if $(TEST_LONG),tmux) runner ## the first part of make test: everything but test/e2e
+test-units: redis $(if $(TEST_LONG),tmux) runner ## runs make test without the end-to-end tests
 	@$(RUN) GOGC=300 -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout $(if $(TEST_LONG),60m,5m) $(UNITS)
 
 .PHONY: test-race
@@ -96,7 +96,7 @@ test-race: redis cc tmux runner ## the tests of all concurrent code, with the ra
 	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 30m $(filter-out $(PURE) $(SLOW_RACE),$(UNITS))
 
 .PHONY: e2e
-e2e: redis nft runner ## all end-to-end tests; those with network partitions need root
+e2e: redis nft runner ## runs all end-to-end tests; those with network partitions need root
 	@$(RUN) TEST_EXTENDED=1 -timeout 20m ./test/e2e
 
 .PHONY: test-clients
@@ -157,7 +157,7 @@ test-browser: redis runner ## the dashboard in a real Chromium, with real nodes 
 	$(RUN) -timeout 5m ./test/browser -args -modules $(CURDIR)/bin/browser/node_modules -pictures '$(PICTURES)'
 
 .PHONY: docs
-docs: ## the documentation site in bin/site; needs micromamba
+docs: ## builds the documentation site in bin/site; needs micromamba
 	@scripts/get-conda-tools.sh mkdocs mkdocs-material=9.7
 	PYTHONDONTWRITEBYTECODE=1 NO_MKDOCS_2_WARNING=1 bin/mkdocs/bin/mkdocs build
 
@@ -256,14 +256,36 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; needs root,
 	test/kube/lab.sh get
 	test/kube/lab.sh test $(if $(USUAL),-usual -test.run Usual,-test.skip Usual)
 
+# only-tests turns a list of tests and subtests into the -run pattern that selects exactly those.
+empty :=
+space := $(empty) $(empty)
+only-tests = $(subst $(space),|,$(foreach test,$(1),^$(subst /,$$/^,$(test))$$))
+
+# The end-to-end tests in which server versions behave differently.
+SERVER_TESTS := \
+	TestMasterFailureCausesExactlyOneFailover/sigkill \
+	TestMasterFailureCausesExactlyOneFailover/shutdown \
+	TestOtherReplicaIsPromotedIfCandidateDies \
+	TestGoRedisLeavesOldMasterAfterForcedFailover \
+	TestSwitchoverLosesNoAcknowledgedWrite \
+	TestReplicaTakesOverFromAOFAfterPowerLoss \
+	TestRolesAreRestoredIfAllInstancesRestartAsMasters \
+	TestReplicaTakesOverIfMasterRestartsEmpty \
+	TestEmptyRestartIsDetectedDespiteEqualKeyCounts \
+	TestLostWritesAreSavedToAFile \
+	TestWritesJustBeforeDemotionAreSaved \
+	TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk \
+	TestDeadlineOfWaitForMasterSurvivesLeaderChanges \
+	TestEmptyInstanceBecomesMasterIfNoInstanceHasData \
+	TestGroupWithoutAMasterRecoversOrIsExplained \
+	TestStatusReportsClientErrors \
+	TestZoneLabels
+
 .PHONY: test-servers
-# The tests in which server versions behave differently: crashes and recoveries, lost writes,
-# restarts of all servers, empty restarts, a forced failover, switchovers under writes, and zones.
-HEART = ^TestMasterFailureCausesExactlyOneFailover$$/^(sigkill|shutdown)$$|^TestOtherReplicaIsPromotedIfCandidateDies$$|^TestGoRedisLeavesOldMasterAfterForcedFailover$$|^TestSwitchoverLosesNoAcknowledgedWrite$$|^TestReplicaTakesOverFromAOFAfterPowerLoss$$|^TestRolesAreRestoredIfAllInstancesRestartAsMasters$$|^TestReplicaTakesOverIfMasterRestartsEmpty$$|^TestEmptyRestartIsDetectedDespiteEqualKeyCounts$$|^TestLostWritesAreSavedToAFile$$|^TestWritesJustBeforeDemotionAreSaved$$|^TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk$$|^TestDeadlineOfWaitForMasterSurvivesLeaderChanges$$|^TestEmptyInstanceBecomesMasterIfNoInstanceHasData$$|^TestGroupWithoutAMasterRecoversOrIsExplained$$|^TestStatusReportsClientErrors$$|^TestZoneLabels$$
 test-servers: redis nft runner ## the core of e2e with six Redis and Valkey versions, which are fetched into bin/servers; needs micromamba
 	@set -e; servers=$$(scripts/get-servers.sh --all); for dir in $$servers; do \
 		$$dir/redis-server --version; \
-		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(HEART)' ./test/e2e; \
+		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(call only-tests,$(SERVER_TESTS))' ./test/e2e; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^TestData(Backup|Restore)' ./test/e2e; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^TestRotatePassword' ./test/e2e; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^Test(SwitchoversWithIOThreads|BlockedOldMaster|StuckFailover)' ./test/e2e; \
@@ -335,12 +357,12 @@ fuzz: ## each fuzz target for FUZZTIME
 	done
 
 .PHONY: fmt
-fmt:
+fmt: ## formats the Go and protobuf code
 	$(LINT) fmt ./...
 	$(BUF) format -w
 
 .PHONY: lint
-lint: ## Go, protobuf, shell and systemd units
+lint: ## runs the linters for Go, protobuf, shell and systemd units
 	$(LINT) run ./...
 	$(LINT) fmt --diff ./...
 	$(BUF) lint
@@ -380,12 +402,21 @@ tidy-check: ## fails if go.mod or go.sum is not tidy
 	$(GO) mod tidy -diff
 
 .PHONY: check
-check: test lint proto-check tidy-check ## tests, linters and generated code; .ci/run has the rest
+check: test lint proto-check tidy-check ## runs make test and make lint, and checks the generated code and go.mod
 
 .PHONY: clean
-clean:
+clean: ## removes bin/ and dist/
 	rm -rf bin dist
 
+# describe prints the targets that match a pattern, each with the text after its "##".
+describe = sed -nE 's/^($(1)):.*\#\# /\1\t/p' Makefile | expand -t 22
+EVERYDAY := build demo test test-units e2e fmt lint check proto docs
+
 .PHONY: help
-help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 20
+help: ## lists the everyday targets
+	@for target in $(EVERYDAY); do $(call describe,'$$target'); done
+	@printf '\n"make help-all" lists all targets.\n'
+
+.PHONY: help-all
+help-all: ## lists all targets
+	@$(call describe,[a-z0-9-]+)
