@@ -43,11 +43,13 @@ func copyOf(t *testing.T, path string) string {
 func TestPublishScaleKeepsTargetsAndEarlierBuildsOffThePageForUsers(t *testing.T) {
 	const (
 		intro    = "One run.\n\n"
-		headings = "| Measurement | Unit | sentineld | v0.5.0 | redis-sentinel | Target | Result |\n|---|---|---|---|---|---|---|\n"
+		headings = "| Measurement | Unit | sentineld | v0.5.0 | redis-sentinel | Target | Result |\n" +
+			"|---|---|---|---|---|---|---|\n"
 		memory   = "| Memory | MiB | **60** | **39** | **34** | ≤ 50 | **missed** |\n"
 		events   = "| Events |  | **0** |  |  | 0 in every run | met |\n"
-		compared = "| Measurement | Unit | sentineld | redis-sentinel |\n|---|---|---|---|\n| Memory | MiB | **60** | **34** |\n"
-		others   = "| Measurement | Unit | sentineld |\n|---|---|---|\n| Events |  | **0** |\n"
+		compared = "| Measurement | Unit | sentineld | redis-sentinel |\n|---|---|---|---|\n" +
+			"| Memory | MiB | **60** | **34** |\n"
+		others = "| Measurement | Unit | sentineld |\n|---|---|---|\n| Events |  | **0** |\n"
 	)
 	for name, tt := range map[string]struct{ rows, want string }{
 		"the comparison comes first": {events + memory, compared + "\n" + others},
@@ -77,7 +79,7 @@ func TestBothPagesShowTheSameScaleRun(t *testing.T) {
 }
 
 func TestPageForUsersHasMarkersForEveryBenchmark(t *testing.T) {
-	for _, name := range []string{"bench-failover", "bench-crash", "bench-protocol", "bench-proxy", "bench-switchover"} {
-		section(t, usersPage, name)
+	for _, name := range []string{"failover", "crash", "protocol", "proxy", "switchover"} {
+		section(t, usersPage, "bench-"+name)
 	}
 }

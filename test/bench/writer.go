@@ -24,9 +24,9 @@ const (
 // applicationCount is the number of clients that write during a switchover.
 const applicationCount = 3
 
-// applications are the clients that write during a switchover. The first two use the watch stream: one has the defaults
-// of goredis.New, and the other has go-redis's own backoff before it retries a command. The third is go-redis's Sentinel
-// client with its default options.
+// applications are the clients that write during a switchover. The first two use the watch stream: one has the
+// defaults of goredis.New, and the other has go-redis's own backoff before it retries a command. The third is
+// go-redis's Sentinel client with its default options.
 type applications struct {
 	clients [applicationCount]redis.UniversalClient
 	writers [applicationCount]*writer.Writer
