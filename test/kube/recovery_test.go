@@ -14,6 +14,7 @@ const sharedGuide = "kubernetes-shared-nodes.md"
 func TestSharedNodesRecover(t *testing.T) {
 	nodes := newLongRelease(t, "common", "chart")
 	nodes.helm("redis.enabled=false")
+	nodes.waitReady()
 	cart := sharedGroup(t, nodes, "cart", 7001, "masterOptions.parallel-syncs=2")
 	gone := sharedGroup(t, nodes, "gone", 7002, "redis.replicas=2")
 	cart.startServiceWriter()
@@ -110,6 +111,7 @@ func TestNodesOutlastAMistypedOption(t *testing.T) {
 func TestReinstalledGroupUsesItsNewestVolume(t *testing.T) {
 	nodes := newLongRelease(t, "hub", "chart")
 	nodes.helm("redis.enabled=false")
+	nodes.waitReady()
 	r := sharedGroup(t, nodes, "till", 7001, "redis.replicas=3")
 	r.startServiceWriter()
 	r.runFaults(installed)
