@@ -91,7 +91,11 @@ func (a *Applier) readOverrides(sentinels []applyplan.Sentinel, with string) ([]
 
 // querySentinels queries all Sentinels concurrently. It fails unless all of them respond, because
 // an unresponsive Sentinel may know a different master.
-func (a *Applier) querySentinels(ctx context.Context, at []string, access sentinelAccess) ([]applyplan.Sentinel, error) {
+func (a *Applier) querySentinels(
+	ctx context.Context,
+	at []string,
+	access sentinelAccess,
+) ([]applyplan.Sentinel, error) {
 	redislogin.SilenceClientLog()
 	out, errs := make([]applyplan.Sentinel, len(at)), make([]error, len(at))
 	var wg sync.WaitGroup

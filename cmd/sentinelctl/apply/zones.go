@@ -33,7 +33,10 @@ func (a *Applier) applyZones(
 	if err := zones.CheckStoredHomeZones(masters, stored); err != nil {
 		return nil, refuseFile(err)
 	}
-	pending := slices.DeleteFunc(slices.Clone(zones.Changes), func(c *applyplan.Change) bool { return c.Request == nil })
+	pending := slices.DeleteFunc(
+		slices.Clone(zones.Changes),
+		func(c *applyplan.Change) bool { return c.Request == nil },
+	)
 	switch {
 	case len(pending) == 0:
 	case !a.validateZones(ctx, zones, pending, dryRun):
@@ -53,7 +56,12 @@ func (a *Applier) applyZones(
 
 // validateZones reports whether the cluster accepts all pending changes. If it refuses one, the others
 // are skipped, because a partial map could put instances into the wrong zone.
-func (a *Applier) validateZones(ctx context.Context, zones *applyplan.Zones, pending []*applyplan.Change, dryRun bool) bool {
+func (a *Applier) validateZones(
+	ctx context.Context,
+	zones *applyplan.Zones,
+	pending []*applyplan.Change,
+	dryRun bool,
+) bool {
 	for _, c := range pending {
 		if _, err := a.send(ctx, c, zones.ValidationRequest(c), true); err != nil {
 			for _, other := range pending {
