@@ -243,8 +243,9 @@ type server struct{ plain, tls string }
 func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 	t.Helper()
 	port := freePort(t, s)
-	r, err := s.Redis(launcher.RedisOptions{Config: append(config, "tls-port "+port, "tls-cert-file "+p.file("node.crt"),
-		"tls-key-file "+p.file("node.key"), "tls-ca-cert-file "+p.file("ca.crt"))})
+	config = append(config, "tls-port "+port, "tls-cert-file "+p.file("node.crt"),
+		"tls-key-file "+p.file("node.key"), "tls-ca-cert-file "+p.file("ca.crt"))
+	r, err := s.Redis(launcher.RedisOptions{Config: config})
 	if err == nil {
 		err = r.Start(t.Context())
 	}

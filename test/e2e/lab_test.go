@@ -58,8 +58,9 @@ func newLabOn(t *testing.T, hosts []string, config ...string) *testLab {
 	t.Helper()
 	l := newEmptyLab(t)
 	var err error
-	l.Cluster, err = l.stage.NewCluster(3,
-		launcher.ClusterOptions{Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts})
+	l.Cluster, err = l.stage.NewCluster(3, launcher.ClusterOptions{
+		Binary: paths.node, Config: append([]string{"loglevel debug"}, config...), Hosts: hosts,
+	})
 	l.must(err)
 	l.must(l.Start(t.Context()))
 	l.waitFormed()

@@ -78,7 +78,8 @@ func prepare(ctx context.Context, o Options, of subject, n size, config ...strin
 		w.Watcher, err = s.NewRedisSentinel()
 	} else {
 		var cluster *lab.Cluster
-		cluster, err = s.NewCluster(n.nodes, launcher.ClusterOptions{Binary: o.program(of, "sentineld"), Config: config})
+		cluster, err = s.NewCluster(n.nodes,
+			launcher.ClusterOptions{Binary: o.program(of, "sentineld"), Config: config})
 		w.Watcher = &lab.Sentineld{Cluster: cluster}
 	}
 	if err != nil {
