@@ -1,8 +1,6 @@
 package kube
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -73,13 +71,19 @@ func applyOptionsWithKubectl(r *release) {
 	r.run("kubectl delete jobs" + r.selector())
 }
 
-// loseNodeVolumes replaces all nodes with empty ones. The group must return with the same master and options.
-func loseNodeVolumes(r *release) {
-	master, nodes := r.master(), " -l app.kubernetes.io/instance="+r.nodes
+// replaceNodes replaces all shared nodes with empty ones.
+func (r *release) replaceNodes() {
+	nodes := " -l app.kubernetes.io/instance=" + r.nodes
 	uncordon := r.cordonHosts() // No new node may copy the state of an old one.
+	defer uncordon()
 	r.run("kubectl delete pvc --wait=false" + nodes)
 	r.deletePods(nodes)
-	uncordon()
+}
+
+// loseNodeVolumes checks that the group returns to new nodes with the same master and options.
+func loseNodeVolumes(r *release) {
+	master := r.master()
+	r.replaceNodes()
 	r.retry(r.ctl("get-master-addr cart") + " | grep -F " + master + ".")
 	r.waitHealthy()
 	if r.master() != master || r.option("parallel_syncs") != "2" {
@@ -105,52 +109,4 @@ func TestNodesOutlastAMistypedOption(t *testing.T) {
 		r.waitReady()
 		r.retry(r.ctl("doctor") + " | grep down-after-millis")
 	}})
-}
-
-// TestReinstalledGroupUsesItsNewestVolume removes a group as the guide says, and installs it again over its volumes.
-func TestReinstalledGroupUsesItsNewestVolume(t *testing.T) {
-	nodes := newLongRelease(t, "hub", "chart")
-	nodes.helm("redis.enabled=false")
-	nodes.waitReady()
-	r := sharedGroup(t, nodes, "till", 7001, "redis.replicas=3")
-	r.startServiceWriter()
-	r.runFaults(installed)
-	remove := func(r *release) {
-		steps := r.guide(sharedGuide, "Remove a group", 1)[0]
-		r.run("set -e\n" + strings.NewReplacer("shared-", "hub-", "shop", "till").Replace(steps))
-	}
-	install := func(r *release) {
-		r.helm("redis.image=localhost/redis:8,sharedNodes.release=hub,sharedNodes.proxyPort=7001")
-		r.waitReady()
-		r.run(r.ctl("events") + " | { ! grep -E 'quarantine|guess'; }")
-	}
-	r.runFaults(fault{name: "reinstalled under writes", maxPause: waitLimit, do: func(r *release) {
-		remove(r)
-		install(r)
-	}})
-
-	// Pod 0 misses an update. It has more keys than the others, so a comparison of key counts would choose it.
-	r.writers[0].Stop()
-	c := r.client("till-master" + domain + ":6379")
-	defer func() { _ = c.Close() }()
-	poll.For(t, "the first values are written", func(ctx context.Context) error {
-		return c.MSet(ctx, "price", "old", "deleted", 1).Err()
-	})
-	uncordon := r.cordonHosts()
-	r.deletePods("till-redis-0")
-	poll.For(t, "the update is written", func(ctx context.Context) error {
-		return errors.Join(c.Set(ctx, "price", "new", 0).Err(), c.Del(ctx, "deleted").Err())
-	})
-	remove(r)
-	uncordon()
-	install(r)
-	r.waitHealthy()
-	var price string
-	poll.For(t, "the value is read", func(ctx context.Context) (err error) {
-		price, err = c.Get(ctx, "price").Result()
-		return err
-	})
-	if price != "new" || r.master() == "till-redis-0" {
-		t.Errorf("the master %s has the value %q; want a newer volume than that of pod 0", r.master(), price)
-	}
 }

@@ -17,13 +17,20 @@ func TestChooseInstances(t *testing.T) {
 	master, down := sibling{info: &detector.Info{Role: raftfsm.RoleMaster}}, sibling{}
 	empty, unknown := sibling{info: &detector.Info{Role: raftfsm.RoleReplica}}, replicaOf("")
 	loading := sibling{info: &detector.Info{Role: raftfsm.RoleReplica, Loading: true}}
+	quarantined := replicaOf(raftfsm.QuarantineAddr.Host)
+	quarantined.info.MasterPort = int(raftfsm.QuarantineAddr.Port)
 	at := func(p position) sibling { return sibling{info: unknown.info, position: &p} }
 	stopped := func(replID string, offset int64, seen ...promotion) sibling {
 		return at(position{ReplID: replID, Offset: offset, Exact: true, Promotions: seen})
 	}
 	crashedMaster := func(offset int64) sibling { return at(position{ReplID: "a", Offset: offset, Master: true}) }
 	crashedReplica := func(offset int64) sibling { return at(position{ReplID: "a", Offset: offset}) }
-	aToB, bToC := promotion{ReplID: "b", Parent: "a", Offset: 100}, promotion{ReplID: "c", Parent: "b", Offset: 200}
+	promoted := func(parent, replID string, offset int64) promotion {
+		return promotion{ReplID: replID, Parent: parent, Start: offset, ParentOffset: offset}
+	}
+	aToB, bToC, aToC := promoted("a", "b", 100), promoted("b", "c", 200), promoted("a", "c", 100)
+	missedAToB := promotion{ReplID: "b", Parent: "a", Start: 50, ParentOffset: 200}
+	reloaded := promotion{ReplID: "b", Parent: "a", Start: -1, ParentOffset: 100}
 
 	for _, c := range []struct {
 		name string
@@ -35,6 +42,7 @@ func TestChooseInstances(t *testing.T) {
 		{"running group", []sibling{stopped("a", 9), replicaOf("p2"), master}, []string{"p2", "p0", "p1"}},
 		{"replica not repointed", []sibling{down, master, replicaOf("p0")}, []string{"p1", "p0", "p2"}},
 		{"master is down", []sibling{replicaOf("p1"), down, unknown}, []string{"p1", "p0", "p2"}},
+		{"quarantined pod", []sibling{quarantined, replicaOf("p2"), master}, []string{"p2", "p1"}},
 		{"no records", []sibling{unknown, unknown}, []string{"p0", "p1"}},
 
 		{"orderly stop", []sibling{stopped("a", 90), stopped("a", 95), stopped("a", 95)}, []string{"p1"}},
@@ -46,17 +54,22 @@ func TestChooseInstances(t *testing.T) {
 			[]sibling{stopped("a", 90), stopped("c", 300, bToC), stopped("b", 200, aToB)},
 			[]string{"p1"},
 		},
+		{"restart from an AOF", []sibling{stopped("a", 90), stopped("b", 5, reloaded)}, []string{"p1"}},
+		{"unused successor", []sibling{stopped("b", 100, aToB), stopped("c", 150, aToC)}, []string{"p1"}},
 		{"added pod", []sibling{empty, stopped("a", 90)}, []string{"p1"}},
 
 		{"partitioned master", []sibling{crashedMaster(5000), stopped("b", 900, aToB)}, []string{"p1", "p0"}},
 		{"one unreplicated byte", []sibling{stopped("a", 101), stopped("b", 900, aToB)}, []string{"p1", "p0"}},
 		{
 			"the true offset of a promotion wins",
-			[]sibling{
-				stopped("a", 150), stopped("b", 200, promotion{ReplID: "b", Parent: "a", Offset: 200}),
-				stopped("b", 190, aToB),
-			},
+			[]sibling{stopped("a", 150), stopped("b", 200, missedAToB), stopped("b", 190, aToB)},
 			[]string{"p1", "p0"},
+		},
+		{"two used successors", []sibling{stopped("b", 110, aToB), stopped("c", 150, aToC)}, []string{"p0", "p1"}},
+		{
+			"a missed promotion may hide writes",
+			[]sibling{stopped("c", 400, promoted("a", "c", 300)), stopped("b", 200, missedAToB)},
+			[]string{"p0", "p1"},
 		},
 		{"master crashed last", []sibling{crashedMaster(80), stopped("a", 90)}, []string{"p1", "p0"}},
 		{"all crashed", []sibling{crashedReplica(80), crashedMaster(90)}, []string{"p1", "p0"}},
@@ -78,6 +91,28 @@ func TestChooseInstances(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v; want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestRegistrationWaitsForEveryPod(t *testing.T) {
+	missing := sibling{addr: &sentinelv1.Address{Host: "p0"}, err: errNotPublished}
+	loading := sibling{addr: missing.addr, info: &detector.Info{Loading: true}, err: errNotPublished}
+	started := sibling{addr: &sentinelv1.Address{Host: "p1"}, info: &detector.Info{}}
+	waited := sibling{addr: started.addr, info: &detector.Info{Uptime: siblingWait}}
+	master := sibling{addr: started.addr, info: &detector.Info{Role: raftfsm.RoleMaster}}
+	for name, c := range map[string]struct {
+		pods  []sibling
+		waits bool
+	}{
+		"all have started":         {[]sibling{started, started}, false},
+		"one is missing":           {[]sibling{missing, started}, true},
+		"one is missing for long":  {[]sibling{missing, waited}, false},
+		"one is loading for long":  {[]sibling{loading, waited}, true},
+		"the group has its master": {[]sibling{missing, master}, false},
+	} {
+		if err := checkAllStarted(c.pods); (err != nil) != c.waits {
+			t.Errorf("%s: got %v; want to wait: %t", name, err, c.waits)
 		}
 	}
 }

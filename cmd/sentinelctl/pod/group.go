@@ -63,6 +63,16 @@ func (g Group) read() (f groupFile, err error) {
 	return f, err
 }
 
+func (f groupFile) addresses() (all []*sentinelv1.Address, err error) {
+	all = make([]*sentinelv1.Address, len(f.Instances))
+	for i, instance := range f.Instances {
+		if all[i], err = session.ParseAddress(instance); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
 // CheckGroup fails unless the named master belongs to the release of the pod at addr. A Job of the chart
 // runs it before it changes the master.
 func (h *Hooks) CheckGroup(ctx context.Context, name, addr string) error {
@@ -132,8 +142,12 @@ func (h *Hooks) register(ctx context.Context, self *sentinelv1.Address) error {
 
 // monitor adds the master that f describes.
 func (h *Hooks) monitor(ctx context.Context, f groupFile) (*sentinelv1.Master, error) {
-	pods, err := h.readSiblings(ctx, f.Instances)
+	addrs, err := f.addresses()
 	if err != nil {
+		return nil, err
+	}
+	pods := h.readSiblings(ctx, addrs)
+	if err := checkAllStarted(pods); err != nil {
 		return nil, err
 	}
 	// The pods may have no role yet, and the proxy can be added only afterwards.

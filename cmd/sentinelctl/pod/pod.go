@@ -59,6 +59,8 @@ type API interface {
 		...grpc.CallOption) (*sentinelv1.UpdateMasterResponse, error)
 	ListMasters(context.Context, *sentinelv1.ListMastersRequest,
 		...grpc.CallOption) (*sentinelv1.ListMastersResponse, error)
+	StartMaintenance(context.Context, *sentinelv1.StartMaintenanceRequest,
+		...grpc.CallOption) (*sentinelv1.StartMaintenanceResponse, error)
 	AddProxy(context.Context, *sentinelv1.AddProxyRequest, ...grpc.CallOption) (*sentinelv1.AddProxyResponse, error)
 }
 
@@ -93,6 +95,7 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	}
 	defer func() { _ = own.Close() }()
 	if h.Group.File != "" {
+		h.tryRecordPosition(ctx, addr)
 		if err := h.register(ctx, self); err != nil {
 			return err
 		}
@@ -114,6 +117,11 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	known := render.InstanceAt(m, self)
 	if known.GetQuarantine() != nil {
 		return nil
+	}
+	if known.GetUnconfirmed() {
+		if err := h.preventPromotionIfReplaced(ctx, m, known); err != nil {
+			return err
+		}
 	}
 	hasJoined := known != nil || replicatesFrom(info, m.GetAddress())
 	if !hasJoined && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
@@ -205,14 +213,17 @@ func (h *Hooks) committedMaster(ctx context.Context, name string) (*sentinelv1.M
 // If the drain is refused only because the replicas have other credentials, Stop switches over anyway.
 // That is the normal state at the end of an upgrade that removes an ACL user.
 //
-// Stop succeeds without draining if the cluster does not know the pod, or if the pod is the last
-// promotable replica.
+// Stop succeeds without draining if the cluster does not know the pod, if the pod is the last promotable replica, or if
+// its group is being removed from shared nodes.
 func (h *Hooks) Stop(ctx context.Context, name, addr string) error {
 	self, err := session.ParseAddress(addr)
 	if err != nil {
 		return err
 	}
 	defer h.tryRecordPosition(ctx, addr)
+	if h.Group.File != "" && isUninstalled(ctx, self.GetHost()) {
+		return nil
+	}
 	m, err := h.committedMaster(ctx, name)
 	if err != nil || render.InstanceAt(m, self) == nil {
 		return err

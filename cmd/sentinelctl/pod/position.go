@@ -2,13 +2,11 @@ package pod
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -33,20 +31,20 @@ type position struct {
 	Promotions []promotion `json:"promotions"`
 }
 
-// promotion is the start of the replication history ReplID, which shares the writes up to Offset with its Parent.
+// promotion is the start of the replication history ReplID from the data of the history Parent.
 type promotion struct {
 	ReplID string `json:"repl_id"`
 	Parent string `json:"parent"`
-	Offset int64  `json:"offset"`
+	// ParentOffset is the offset of that data in Parent, and an upper limit if the pod has missed the promotion. The offsets
+	// after Start are writes of the new history. Start is -1 if offsets cannot show whether there are any.
+	Start        int64 `json:"start"`
+	ParentOffset int64 `json:"parent_offset"`
 }
 
 const (
 	maxPromotions = 16
-	// recordTimeout limits the time that a probe or the stop hook spends on reading the position.
+	// recordTimeout limits the time that a probe or the stop hook spends on the position.
 	recordTimeout = time.Second
-	// positionSetting is the Redis setting through which a pod shows its position to the other pods. Every
-	// version has it, and it has no effect in a container.
-	positionSetting = "syslog-ident"
 )
 
 // addPromotion remembers a promotion, unless the start of that history is already known.
@@ -57,46 +55,54 @@ func (p *position) addPromotion(next promotion) {
 	}
 }
 
-// tryRecordPosition only warns if the position of the pod at addr cannot be recorded. A record that falls behind
-// the AOF is ignored later.
+// tryRecordPosition records and publishes the position of the pod at addr. It only warns if it fails, because a record
+// that falls behind the AOF is ignored later.
 func (h *Hooks) tryRecordPosition(ctx context.Context, addr string) {
 	if h.Group.File == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	if err := h.recordPosition(ctx, addr); err != nil {
-		h.Console.Noticef("warning: could not record the replication offset on the volume: %v", err)
-	}
-}
-
-func (h *Hooks) recordPosition(ctx context.Context, addr string) error {
 	own, err := h.dialRedis(addr)
-	if err != nil {
-		return err
+	if err == nil {
+		defer func() { _ = own.Close() }()
+		err = dataFilesOf(redisConf()).recordPosition(ctx, own)
 	}
-	defer func() { _ = own.Close() }()
-	info, err := readInfo(ctx, own)
 	if err != nil {
-		return err
+		h.Console.Noticef("warning: could not record the replication offset of the volume: %v", err)
 	}
-	return dataFilesOf(redisConf()).recordPosition(info)
 }
 
-// recordPosition stores the position that info reports, if it describes the data in the AOF.
-func (f dataFiles) recordPosition(info *detector.Info) error {
-	isMaster := info.Role == raftfsm.RoleMaster
-	if !info.AOFComplete || !isMaster && !info.InSync() {
-		return nil
+func (f dataFiles) recordPosition(ctx context.Context, own *redis.Client) error {
+	info, err := readInfo(ctx, own)
+	if err != nil || info.Loading {
+		return err
 	}
-	next := position{ReplID: info.ReplID, Offset: info.Offset, Master: isMaster}
-	if previous := f.readPosition(); previous != nil {
+	p := f.readPosition()
+	if info.AOFComplete && (info.Role == raftfsm.RoleMaster || info.InSync()) {
+		p = nextPosition(p, info)
+		err = f.writePosition(p)
+	}
+	return errors.Join(err, publishPosition(ctx, own, p))
+}
+
+// nextPosition returns the position that info reports, with the promotions of the previous record, which may be nil.
+func nextPosition(previous *position, info *detector.Info) *position {
+	next := &position{ReplID: info.ReplID, Offset: info.Offset, Master: info.Role == raftfsm.RoleMaster}
+	if previous != nil {
 		next.Promotions = previous.Promotions
 	}
-	if info.History().PromotedFrom(info.ReplID2) {
-		next.addPromotion(promotion{ReplID: info.ReplID, Parent: info.ReplID2, Offset: info.SecondOffset - 1})
+	// Redis names the true parent only if it has a backlog, which is lost in a restart and expires without replicas.
+	switch namesParent := info.BacklogFrom > 0 && info.History().PromotedFrom(info.ReplID2); {
+	case namesParent:
+		at := info.SecondOffset - 1
+		next.addPromotion(promotion{ReplID: info.ReplID, Parent: info.ReplID2, Start: at, ParentOffset: at})
+	case next.Master && previous != nil && previous.ReplID != info.ReplID:
+		next.addPromotion(
+			promotion{ReplID: info.ReplID, Parent: previous.ReplID, Start: -1, ParentOffset: previous.Offset},
+		)
 	}
-	return f.writePosition(&next)
+	return next
 }
 
 // readPosition returns the recorded position, or nil if there is no readable record.
@@ -123,12 +129,11 @@ func parsePosition(content []byte) *position {
 	return &p
 }
 
-// positionAtStart returns the position of the data that Redis is about to load, or nil if it is unknown. It also
-// updates the record, because Redis may replace the RDB file before it gets a role.
-func (f dataFiles) positionAtStart() (*position, error) {
+// checkPosition corrects the record before Redis starts, or deletes it if it does not describe the AOF.
+func (f dataFiles) checkPosition() error {
 	p, recordedAt, writtenAt := f.readPosition(), modifiedAt(f.position), f.aofModifiedAt()
 	if p == nil || !f.appendOnly || writtenAt.IsZero() || writtenAt.Sub(recordedAt) > discard.LongestTail {
-		return nil, os.RemoveAll(f.position)
+		return os.RemoveAll(f.position)
 	}
 	p.Exact = p.Exact && !writtenAt.After(recordedAt)
 
@@ -137,15 +142,14 @@ func (f dataFiles) positionAtStart() (*position, error) {
 	saved, err := rdbfile.ReadHeader(f.rdb)
 	isFinal := !savedAt.Before(recordedAt) && !savedAt.Before(writtenAt) && saved.ReplOffset >= p.Offset
 	if err == nil && isFinal && saved.ReplID != "" {
-		if saved.ReplID != p.ReplID { // A switchover came after the last probe, at or before the final offset.
-			p.addPromotion(promotion{ReplID: saved.ReplID, Parent: p.ReplID, Offset: saved.ReplOffset})
+		if saved.ReplID != p.ReplID { // A switchover came after the last probe.
+			p.addPromotion(promotion{
+				ReplID: saved.ReplID, Parent: p.ReplID, Start: p.Offset, ParentOffset: saved.ReplOffset,
+			})
 		}
 		p.ReplID, p.Offset, p.Exact = saved.ReplID, saved.ReplOffset, true
 	}
-	if !p.Exact {
-		return p, nil // Rewriting the record would hide how far it is behind the AOF.
-	}
-	return p, f.writePosition(p)
+	return f.writePosition(p)
 }
 
 // aofModifiedAt returns the time of the last write to the AOF, or the zero time if there is no AOF.
@@ -167,36 +171,4 @@ func modifiedAt(path string) time.Time {
 		return time.Time{}
 	}
 	return info.ModTime()
-}
-
-// positionDirective returns the line of redis.conf that publishes the volume's position, or "" if that is unknown.
-func (h *Hooks) positionDirective(f dataFiles) string {
-	if h.Group.File == "" {
-		return ""
-	}
-	p, writeErr := f.positionAtStart()
-	content, err := json.Marshal(p)
-	if err := errors.Join(writeErr, err); err != nil {
-		h.Console.Noticef("warning: ignoring the replication offset on the volume: %v", err)
-		return ""
-	}
-	if p == nil {
-		return ""
-	}
-	return positionSetting + " " + base64.StdEncoding.EncodeToString(content) + "\n"
-}
-
-// publishedPosition returns the position that a pod had at its start. It returns nil if that is unknown, or if the pod
-// has been given a role since, which may have changed its data.
-func publishedPosition(ctx context.Context, c *redis.Client) (*position, error) {
-	settings, err := c.ConfigGet(ctx, positionSetting).Result()
-	if err != nil {
-		return nil, err
-	}
-	commands, err := c.Info(ctx, "commandstats").Result()
-	if err != nil || strings.Contains(commands, "cmdstat_replicaof:") || strings.Contains(commands, "cmdstat_slaveof:") {
-		return nil, err
-	}
-	content, _ := base64.StdEncoding.DecodeString(settings[positionSetting]) // Any other value is not a position.
-	return parsePosition(content), nil
 }

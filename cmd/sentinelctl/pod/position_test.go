@@ -2,8 +2,10 @@ package pod
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,7 +42,7 @@ func newVolume(t *testing.T) *volume {
 		v.recorded = v.info()
 		return v.recorded.InSync() && v.recorded.AOFComplete
 	})
-	v.must(v.files.recordPosition(v.recorded))
+	v.must(v.files.recordPosition(t.Context(), v.client))
 	v.must(writer.Set(t.Context(), "key", 1, 0).Err())
 	wait.For(t, "the write arrives", func(ctx context.Context) error { return v.client.Get(ctx, "key").Err() })
 	return v
@@ -72,9 +74,8 @@ func (v *volume) info() *detector.Info {
 
 func (v *volume) positionAtStart() *position {
 	v.Helper()
-	p, err := v.files.positionAtStart()
-	v.must(err)
-	return p
+	v.must(v.files.checkPosition())
+	return v.files.readPosition()
 }
 
 func TestPositionIsExactAfterAShutdown(t *testing.T) {
@@ -87,7 +88,7 @@ func TestPositionIsExactAfterAShutdown(t *testing.T) {
 		if p == nil || !p.Exact || p.ReplID != final.ReplID || p.Offset != final.Offset {
 			t.Fatalf("%s: got %+v; want exactly offset %d of %s", start, p, final.Offset, final.ReplID)
 		}
-		if _, ok := lineageOf([]sibling{{position: p}}).sharedOffset(p, v.recorded.ReplID); !ok {
+		if !lineageOf([]sibling{{position: p}}).hasReplaced(p, &position{ReplID: v.recorded.ReplID}) {
 			t.Errorf("%s: %+v does not descend from the recorded history", start, p)
 		}
 		v.must(os.RemoveAll(v.files.rdb))
@@ -105,8 +106,8 @@ func TestPositionIsInexactAfterACrash(t *testing.T) {
 		return fmt.Errorf("not yet, after %v", v.client.Incr(ctx, "key"))
 	})
 	v.must(v.server.Kill())
-	if p := v.positionAtStart(); p == nil || p.Exact || p.Offset != v.recorded.Offset {
-		t.Errorf("got %+v; want at least the recorded offset %d", p, v.recorded.Offset)
+	if p := v.positionAtStart(); p == nil || p.Exact || p.ReplID != v.recorded.ReplID {
+		t.Errorf("got %+v; want an inexact position in the recorded history %s", p, v.recorded.ReplID)
 	}
 }
 
@@ -135,17 +136,34 @@ func TestPositionOfOtherDataIsIgnored(t *testing.T) {
 	}
 }
 
-func TestPositionIsPublishedUntilThePodGetsARole(t *testing.T) {
+func TestPositionContinuesAfterAPromotionFromTheAOF(t *testing.T) {
 	v := newVolume(t)
+	v.must(v.client.ReplicaOf(t.Context(), "127.0.0.1", "1").Err())
+	v.must(v.client.ConfigSet(t.Context(), positionSetting, "ARM64-COW-BUG").Err())
+	v.must(v.client.ConfigRewrite(t.Context()).Err())
 	v.must(v.server.Stop())
-	directive := (&Hooks{Group: Group{File: "group.json"}}).positionDirective(v.files)
-	_, c := v.start(launcher.RedisOptions{ReplicaOf: "127.0.0.1:1", Config: []string{directive}})
-	if p, err := publishedPosition(t.Context(), c); p == nil || p.ReplID != v.recorded.ReplID {
-		t.Errorf("after the start: got %+v, %v; want the history %s", p, err, v.recorded.ReplID)
+	stopped := v.positionAtStart()
+	v.must(v.server.Start(t.Context()))
+	if _, err := publishedPosition(t.Context(), v.client); !errors.Is(err, errNotPublished) {
+		t.Errorf("before the first probe: got %v; want %v", err, errNotPublished)
 	}
-	v.must(c.ReplicaOf(t.Context(), "NO", "ONE").Err())
-	v.must(c.ReplicaOf(t.Context(), "127.0.0.1", "1").Err())
-	if p, err := publishedPosition(t.Context(), c); p != nil || err != nil {
-		t.Errorf("after a promotion and a quarantine: got %+v, %v; want no position", p, err)
+	wait.True(t, "the AOF is loaded", func() bool { return !v.info().Loading })
+	v.must(v.files.recordPosition(t.Context(), v.client))
+	v.must(v.client.ReplicaOf(t.Context(), "NO", "ONE").Err())
+	v.must(v.files.recordPosition(t.Context(), v.client))
+	promoted := v.info()
+	v.start(launcher.RedisOptions{ReplicaOf: v.server.Addr()})
+	wait.True(t, "the first replica changes the replication ID", func() bool { return v.info().ReplID != promoted.ReplID })
+	v.must(v.files.recordPosition(t.Context(), v.client))
+
+	p, err := publishedPosition(t.Context(), v.client)
+	v.must(err)
+	l, further := lineageOf([]sibling{{position: p}}), &position{ReplID: stopped.ReplID, Offset: stopped.Offset + 1}
+	if !l.hasReplaced(p, stopped) || l.compare(stopped, p) != contained || l.compare(further, p) != ahead {
+		t.Errorf("got %+v; want a history that continues exactly from %+v", p, stopped)
+	}
+	setting := v.client.ConfigGet(t.Context(), positionSetting).Val()[positionSetting]
+	if words := strings.Fields(setting); len(words) != 2 || words[0] != "ARM64-COW-BUG" {
+		t.Errorf("%s is %q; want the operator's word and one position", positionSetting, setting)
 	}
 }

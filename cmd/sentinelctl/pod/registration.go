@@ -2,17 +2,18 @@ package pod
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -20,10 +21,6 @@ import (
 // registrationTimeout limits [Hooks.keepRegistered], because the readiness probe must not time out if the nodes are
 // down.
 const registrationTimeout = 5 * time.Second
-
-// siblingTimeout is how long a registration waits for the replies of the pods, and siblingWait is how long it is
-// postponed for a pod that has not started.
-const siblingTimeout, siblingWait = time.Second, 2 * time.Minute
 
 // groupRemoved replaces the cluster ID in the registration file once an operator has removed the group.
 const groupRemoved = "removed"
@@ -79,6 +76,35 @@ func (h *Hooks) keepRegistered(ctx context.Context, addr string) error {
 	return h.register(ctx, self)
 }
 
+// checkNotDetached fails if the pod at addr has no role, and the nodes do not know it. That remains of a quarantine
+// after the nodes have lost their state. Other errors are ignored, because no probe may depend on the nodes.
+func (h *Hooks) checkNotDetached(ctx context.Context, addr string, own *redis.Client) error {
+	if h.Group.File == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if master := h.masterIfDetached(ctx, addr, own); master != nil {
+		return exit.Checkf("%s was quarantined before the nodes lost their state, and may have the only copy of some "+
+			"data. Copy the data that you need before the pod restarts. %s", addr, howToDiscard(master))
+	}
+	return nil
+}
+
+func (h *Hooks) masterIfDetached(ctx context.Context, addr string, own *redis.Client) *sentinelv1.Address {
+	info, infoErr := readInfo(ctx, own)
+	f, fileErr := h.Group.read()
+	self, addrErr := session.ParseAddress(addr)
+	if errors.Join(infoErr, fileErr, addrErr) != nil || !info.ReplicatesFromUnusedAddr() {
+		return nil
+	}
+	m, err := h.committedMaster(ctx, f.Master)
+	if err != nil || render.InstanceAt(m, self) != nil {
+		return nil
+	}
+	return m.GetAddress()
+}
+
 // lookUpGroup returns the ID of the cluster, and whether it monitors the named master.
 func (h *Hooks) lookUpGroup(ctx context.Context, name string) (clusterID string, monitored bool, err error) {
 	const linearizable = sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
@@ -89,48 +115,4 @@ func (h *Hooks) lookUpGroup(ctx context.Context, name string) (clusterID string,
 	// Another pod may add the master between the two requests, but then the cluster ID is a new one anyway.
 	list, err := h.API.ListMasters(ctx, &sentinelv1.ListMastersRequest{PageSize: 1, Consistency: linearizable})
 	return list.GetClusterId(), false, err
-}
-
-// readSiblings reads all pods of the group. If none has a role, it fails while one is missing, because that pod may
-// have the newest volume. After [siblingWait], the group is registered anyway, so that an operator can forget the pod.
-func (h *Hooks) readSiblings(ctx context.Context, instances []string) ([]sibling, error) {
-	pods := make([]sibling, len(instances))
-	for i, instance := range instances {
-		var err error
-		if pods[i].addr, err = session.ParseAddress(instance); err != nil {
-			return nil, err
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, siblingTimeout)
-	defer cancel()
-	errs := make([]error, len(pods))
-	var all sync.WaitGroup
-	for i := range pods {
-		all.Go(func() { pods[i], errs[i] = h.readSibling(ctx, pods[i].addr) })
-	}
-	all.Wait()
-
-	missing := slices.IndexFunc(errs, func(err error) bool { return err != nil })
-	hasWaited := func(p sibling) bool { return p.info != nil && p.info.Uptime >= siblingWait }
-	if missing >= 0 && assignedMaster(pods) < 0 && !slices.ContainsFunc(pods, hasWaited) {
-		return nil, exit.Checkf("waiting up to %v for %s, whose volume may have the newest data: %v",
-			siblingWait, instances[missing], errs[missing])
-	}
-	return pods, nil
-}
-
-func (h *Hooks) readSibling(ctx context.Context, addr *sentinelv1.Address) (sibling, error) {
-	pod := sibling{addr: addr}
-	c, err := h.dialPod(addr)
-	if err != nil {
-		return pod, err
-	}
-	defer func() { _ = c.Close() }()
-	if pod.info, err = readInfo(ctx, c); err != nil {
-		return pod, err
-	}
-	if pod.position, err = publishedPosition(ctx, c); !isReply(err) { // CONFIG may be disabled.
-		return pod, err
-	}
-	return pod, nil
 }

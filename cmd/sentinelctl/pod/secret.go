@@ -37,8 +37,8 @@ func (h *Hooks) saveInitialSecret() error {
 }
 
 // Sync is the readiness probe of the pod at addr. It applies any change of the Secret or the certificate
-// to Redis, and succeeds if Redis has the Secret's passwords and responds. On shared nodes, it also keeps the
-// group registered.
+// to Redis, and succeeds if Redis has the Secret's passwords and responds. On shared nodes, it also records the
+// volume's position, keeps the group registered, and fails if the nodes have forgotten the pod's quarantine.
 func (h *Hooks) Sync(ctx context.Context, addr string) error {
 	h.saveServiceAddress(ctx)
 	own, err := h.dialUpToDateRedis(ctx, addr)
@@ -52,7 +52,7 @@ func (h *Hooks) Sync(ctx context.Context, addr string) error {
 	if err := own.Ping(ctx).Err(); !isReply(err) || redis.IsAuthError(err) {
 		return err
 	}
-	return nil
+	return h.checkNotDetached(ctx, addr, own)
 }
 
 // applySecret gives Redis the passwords of the Secret, if they have changed. Open connections stay

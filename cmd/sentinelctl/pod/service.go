@@ -2,6 +2,7 @@ package pod
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -27,6 +28,17 @@ func (h *Hooks) saveServiceAddress(ctx context.Context) {
 	if ips, err := net.DefaultResolver.LookupHost(ctx, host); err == nil {
 		_ = writeFile(h.serviceFile(), strings.NewReader(ips[0]))
 	}
+}
+
+// isUninstalled reports whether the headless Service of the pod with the given host name no longer exists. Helm deletes
+// it before the pods. No replica could then connect to a new master, so a switchover would only fork the data.
+func isUninstalled(ctx context.Context, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, service, _ := strings.Cut(host, ".")
+	_, err := net.DefaultResolver.LookupHost(ctx, service+".")
+	failure, ok := errors.AsType[*net.DNSError](err)
+	return ok && failure.IsNotFound
 }
 
 // DialNode connects to one of the endpoints. If DNS fails, it uses the saved address of the Service.

@@ -34,13 +34,15 @@ func (h *Hooks) Start(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
+	if err := os.WriteFile(file, []byte(redisConf()+"\nreplicaof 127.0.0.1 1\n"), 0o600); err != nil {
+		return err
+	}
 	files := dataFilesOf(redisConf())
 	if err := files.restoreStaged(ctx, h.Console, filepath.Dir(file)); err != nil {
 		return err
 	}
-	config := redisConf() + "\nreplicaof 127.0.0.1 1\n" + h.positionDirective(files)
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		return err
+	if err := files.checkPosition(); err != nil {
+		h.Console.Noticef("warning: could not update the replication offset of the volume: %v", err)
 	}
 	if err := files.ensureAOF(h.Console); err != nil {
 		return err

@@ -3,8 +3,10 @@ package pod
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/redis/go-redis/v9"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
@@ -30,6 +32,9 @@ func (h *Hooks) join(
 	}
 	master := &detector.Info{}
 	if info.HasData() {
+		if err := h.checkNotAhead(ctx, m, addr); err != nil {
+			return err
+		}
 		var err error
 		if master, err = h.readPod(ctx, at); err != nil {
 			return fmt.Errorf("cannot compare the data of %s with the master %s: %w", addr, client.HostPort(at), err)
@@ -61,8 +66,65 @@ func (h *Hooks) join(
 		why = exit.Message(err)
 	}
 	return exit.Checkf("%s has %s, and the master %s has %s. The pod is not resynced automatically, and cannot be "+
-		"quarantined (%s). To discard its data, delete its volume, or run REPLICAOF %s %d on it",
-		addr, describeData(info), client.HostPort(at), describeData(master), why, at.GetHost(), at.GetPort())
+		"quarantined (%s). %s", addr, describeData(info), client.HostPort(at), describeData(master), why, howToDiscard(at))
+}
+
+// checkNotAhead fails if the position of the volume shows that the pod at addr has writes that the master never had. That
+// happens if a group was installed again without its newest volume. The nodes cannot quarantine such a pod, because they
+// would see no difference in the key counts.
+func (h *Hooks) checkNotAhead(ctx context.Context, m *sentinelv1.Master, addr string) error {
+	own, master, l := h.readPositions(ctx, m)
+	if master.err != nil {
+		return fmt.Errorf("cannot compare the data of %s with the master %s: %w",
+			addr, client.HostPort(master.addr), master.err)
+	}
+	if master.position == nil || l.compare(own, master.position) != ahead {
+		return nil
+	}
+	return exit.Checkf("%s may have writes that the master %s never received, according to the replication offset on "+
+		"its volume. The pod is not resynced automatically. Copy the data that you need from it. %s",
+		addr, client.HostPort(master.addr), howToDiscard(master.addr))
+}
+
+// choiceTime is how long the nodes may need to choose the first master of a group.
+const choiceTime = 20 * time.Second
+
+// preventPromotionIfReplaced puts a pod into maintenance mode while the nodes choose the first master of m, if a failover
+// has replaced the data on its volume. They then quarantine the pod, even if it has the most keys.
+func (h *Hooks) preventPromotionIfReplaced(ctx context.Context, m *sentinelv1.Master, pod *sentinelv1.Instance) error {
+	if p := pod.GetMaintenance(); p != nil && (p.GetUntil() == nil || time.Until(p.GetUntil().AsTime()) > choiceTime/2) {
+		return nil
+	}
+	own, master, l := h.readPositions(ctx, m)
+	if master.position == nil || master.info.Role == raftfsm.RoleMaster || !l.hasReplaced(master.position, own) {
+		return nil
+	}
+	_, err := h.API.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
+		Instance: pod.GetAddress(), Reason: "its volume is older than the master's",
+		DurationMs: choiceTime.Milliseconds(), Force: true,
+	})
+	return err
+}
+
+// readPositions returns the position of this pod, the master of m, and the lineage that the pods know. All results are
+// zero if this pod has no position.
+func (h *Hooks) readPositions(ctx context.Context, m *sentinelv1.Master) (own *position, master sibling, l lineage) {
+	if own = dataFilesOf(redisConf()).readPosition(); own == nil {
+		return nil, sibling{}, nil
+	}
+	addrs := []*sentinelv1.Address{m.GetAddress()}
+	for _, in := range m.GetInstances() {
+		if !proto.Equal(in.GetAddress(), m.GetAddress()) {
+			addrs = append(addrs, in.GetAddress())
+		}
+	}
+	pods := h.readSiblings(ctx, addrs)
+	return own, pods[0], lineageOf(append(pods, sibling{position: own}))
+}
+
+func howToDiscard(master *sentinelv1.Address) string {
+	return fmt.Sprintf("To discard its data, delete its volume, or run REPLICAOF %s %d on it",
+		master.GetHost(), master.GetPort())
 }
 
 // dialPod returns a client for another pod of the group.
