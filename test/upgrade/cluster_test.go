@@ -276,7 +276,7 @@ func (c *cluster) waitHealthy(level uint32) (leader string) {
 		c.t.Errorf("healthy, but the members are %v, %v; want %v", ids, err, c.ids)
 	}
 	for _, n := range c.nodes {
-		s, err := n.Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})
+		s, err := getStatus(c.t.Context(), n)
 		if err != nil || s.GetFeatureLevel() != level {
 			c.t.Errorf("%s is at level %d, %v; want %d", n.Name(), s.GetFeatureLevel(), err, level)
 		}
@@ -313,7 +313,7 @@ func (c *cluster) waitLevel(level uint32) {
 	c.t.Helper()
 	lab.Poll.For(c.t, fmt.Sprintf("level %d", level), func(ctx context.Context) error {
 		for _, n := range c.nodes {
-			s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
+			s, err := getStatus(ctx, n)
 			if err != nil || s.GetFeatureLevel() != level {
 				return fmt.Errorf("%s is at level %d, %w", n.Name(), s.GetFeatureLevel(), err)
 			}
@@ -335,13 +335,27 @@ func (c *cluster) waitCommonLevel() (level uint32) {
 		for _, n := range r.GetNodes() {
 			level = min(level, n.GetFeatureLevel())
 		}
-		s, err := c.nodes[0].Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
+		s, err := getStatus(ctx, c.nodes[0])
 		if err == nil && s.GetFeatureLevel() != level {
 			err = fmt.Errorf("the level is %d, want %d", s.GetFeatureLevel(), level)
 		}
 		return err
 	})
 	return level
+}
+
+// waitStatesCompared waits until a comparison has confirmed the state of each given node since its last start.
+func (c *cluster) waitStatesCompared(nodes ...*node) {
+	c.t.Helper()
+	for _, n := range nodes {
+		lab.Poll.For(c.t, "the state of "+n.Name()+" matches that of the majority", func(ctx context.Context) error {
+			s, err := getStatus(ctx, n)
+			if err == nil && s.LastVerifiedMs == nil {
+				err = errors.New("it has not been compared")
+			}
+			return err
+		})
+	}
 }
 
 // waitSnapshot waits until a node has written a snapshot since its last start, so that another

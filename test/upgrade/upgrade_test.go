@@ -72,7 +72,7 @@ func TestRollingUpgradeFromOldestRelease(t *testing.T) {
 }
 
 // TestRollingUpgradeFromNewestRelease upgrades a cluster of the latest release to this build, and
-// downgrades one node on the way.
+// downgrades one node on the way, or two in the long tier. One group uses synchronous mode and replicated users.
 func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	c := newCluster(t)
 	versions := must(released())(t)
@@ -84,6 +84,7 @@ func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	for _, n := range made.Nodes {
 		c.nodes = append(c.nodes, &node{Node: n, version: old})
 	}
+	proxies := c.addProxies("a")
 	if err := made.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -91,13 +92,21 @@ func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	c.startGroups("a", "b", "c", "d")
 	level := c.waitCommonLevel()
 	c.waitHealthy(level)
+	synchronous := c.makeSynchronous(c.groups[0], proxies)
+	c.waitHealthy(level)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	c.rollNode(n3, present, level)
 	c.failOverUnder(n3, level)
+	if tier.Long() {
+		c.rollNode(n1, present, level)
+		c.waitStatesCompared(n1, n3)
+		c.rollNode(n1, old, level)
+	}
 	c.rollNode(n3, old, level)
 	c.rollNode(n3, present, level)
 	c.rollNode(n1, present, level)
 	c.upgradeLast(n2, level)
+	c.checkNothingLost(synchronous)
 }
 
 // upgradeLast upgrades the last node. If that raises the feature level, it checks that a downgrade
@@ -106,6 +115,7 @@ func (c *cluster) upgradeLast(n *node, before uint32) {
 	c.t.Helper()
 	old := n.version
 	c.rollNode(n, present, raftfsm.Level)
+	c.waitStatesCompared(c.nodes...)
 	c.verify()
 	if before == raftfsm.Level {
 		c.t.Logf("%s supports this feature level, so a downgrade is possible", old)
@@ -168,7 +178,7 @@ func (c *cluster) checkDowngradeRefused(n *node, old string) {
 // name returns the cluster's name.
 func (c *cluster) name() string {
 	c.t.Helper()
-	s, err := c.nodes[0].Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})
+	s, err := getStatus(c.t.Context(), c.nodes[0])
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -17,7 +17,8 @@ const (
 )
 
 // witness continuously asks every node for the master of each group, and records contradictions. An
-// epoch must have a single master, and linearizable reads must never return an older epoch.
+// epoch must have a single master, and linearizable reads must never return an older epoch. No node may
+// report that its state is diverged or damaged.
 type witness struct {
 	mu     sync.Mutex
 	agreed map[string]map[uint64]string // the master, by group and epoch
@@ -34,6 +35,10 @@ func (w *witness) watch(ctx context.Context, n *node, groups []*group) {
 			if m, err := getMaster(ctx, n, s.Name, local); err == nil {
 				w.record(n, m)
 			}
+		}
+		if s, err := getStatus(ctx, n); err == nil && (s.GetDiverged() || s.GetDamaged()) {
+			w.fault("%s reports that its state is diverged or damaged: %v", n.Name(), s.GetProblems())
+			return
 		}
 		wait.Sleep(ctx, 20*time.Millisecond)
 	}
@@ -88,4 +93,11 @@ func getMaster(ctx context.Context, n *node, name string, c sentinelv1.Consisten
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
 	}
 	return r.GetMaster(), nil
+}
+
+// getStatus returns a node's own view of its status.
+func getStatus(ctx context.Context, n *node) (*sentinelv1.GetStatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
 }
