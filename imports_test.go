@@ -36,7 +36,7 @@ var dependencyRules = []struct {
 	},
 	{
 		packages:   []string{"api", "proxy", "doctor", "failover", "detector", "config", "proto", "internal"},
-		mustNotUse: []string{raftLibrary},
+		mustNotUse: []string{raftLibrary, raftLibrary + "-boltdb"},
 		because:    "only raftfsm/node runs Raft, and other packages reach it through interfaces",
 	},
 	{
