@@ -29,7 +29,9 @@ If the file exceeds a limit, such as 1,024 zone patterns, nothing is changed.
 After the first 1,000 changes, the command makes 50 changes per second, so that the nodes keep up.
 If the cluster loses its leader between changes to masters, the command waits up to 30 seconds.
 
-With --dry-run, the command only prints the differences, and exits with code 5 if there are any.`,
+With --dry-run, the command only prints the differences, and exits with code 5 if there are any.
+Without --dry-run, code 5 means that a difference remains which the command may not change. After
+code 1, some of the changes may have been made.`,
 		Example: `  # Preview the changes
   sentinelctl apply /etc/redis/sentinel.conf --dry-run
 

@@ -37,8 +37,8 @@ with the file's tls-port, it uses TLS and the file's certificates.
 
 The import updates a master that already exists in sentineld only if that master is paused. If the
 master is not paused, the command only reports how the imported configuration differs from the
-current one. With --dry-run, nothing is changed, and the command exits with code 5 if there are
-changes to make.
+current one, and exits with code 5. With --dry-run, nothing is changed, and the command exits with
+code 5 if there are changes to make. After code 1, some of the changes may have been made.
 
 After the first 1,000 changes, the command makes 50 changes per second. If the cluster loses its
 leader between two changes, the command waits up to 30 seconds.`,
