@@ -40,9 +40,10 @@ func (pr *prober) limits() detector.Limits {
 	return l
 }
 
-// replacedDuringCrash reports whether the instance crashed as the master, and was replaced before
-// this node considered it down. Its crash timer then keeps running, and needs no confirmation
-// because no failover depends on it. The caller holds mu.
+// replacedDuringCrash reports whether the instance crashed as the master, and the other nodes failed
+// it over before this node considered it down. This node then still reports it down after
+// crash-after-milliseconds, as it would a master. The replicas need not confirm that crash, because
+// no failover depends on it. The caller holds mu.
 func (pr *prober) replacedDuringCrash() bool {
 	since, gone := pr.track.RefusingSince()
 	return gone && !pr.track.Down() && !pr.plan.isMaster && since.Before(pr.replacedAt)

@@ -99,6 +99,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		// A master that restarts as a replica takes the members' replication ID from its RDB file.
 		return RejectSyncing, "it resynced from the master after the master lost its data in a restart"
 	case lineage.StillHasLostData(v, in, i):
+		// It is eligible, because the resync has not replaced its copy yet.
 	case i.SyncInProgress && in.SyncedReplID == "":
 		return RejectSyncing, "its first full resync is in progress"
 	case i.SyncInProgress:
