@@ -153,7 +153,9 @@ func TestPositionContinuesAfterAPromotionFromTheAOF(t *testing.T) {
 	v.must(v.files.recordPosition(t.Context(), v.client))
 	promoted := v.info()
 	v.start(launcher.RedisOptions{ReplicaOf: v.server.Addr()})
-	wait.True(t, "the first replica changes the replication ID", func() bool { return v.info().ReplID != promoted.ReplID })
+	wait.True(t, "the first replica changes the replication ID", func() bool {
+		return v.info().ReplID != promoted.ReplID
+	})
 	v.must(v.files.recordPosition(t.Context(), v.client))
 
 	p, err := publishedPosition(t.Context(), v.client)

@@ -74,7 +74,9 @@ func (h *Hooks) readSibling(ctx context.Context, addr *sentinelv1.Address) sibli
 // registered and an operator can forget the pod.
 func checkAllStarted(pods []sibling) error {
 	missing := slices.IndexFunc(pods, func(p sibling) bool { return p.err != nil })
-	hasWaited := slices.ContainsFunc(pods, func(p sibling) bool { return p.info != nil && p.info.Uptime >= siblingWait })
+	hasWaited := slices.ContainsFunc(pods, func(p sibling) bool {
+		return p.info != nil && p.info.Uptime >= siblingWait
+	})
 	isLoading := slices.ContainsFunc(pods, func(p sibling) bool { return p.info != nil && p.info.Loading })
 	if missing < 0 || assignedMaster(pods) >= 0 || hasWaited && !isLoading {
 		return nil

@@ -92,7 +92,8 @@ const choiceTime = 20 * time.Second
 // preventPromotionIfReplaced puts a pod into maintenance mode while the nodes choose the first master of m, if a failover
 // has replaced the data on its volume. They then quarantine the pod, even if it has the most keys.
 func (h *Hooks) preventPromotionIfReplaced(ctx context.Context, m *sentinelv1.Master, pod *sentinelv1.Instance) error {
-	if p := pod.GetMaintenance(); p != nil && (p.GetUntil() == nil || time.Until(p.GetUntil().AsTime()) > choiceTime/2) {
+	p := pod.GetMaintenance()
+	if p != nil && (p.GetUntil() == nil || time.Until(p.GetUntil().AsTime()) > choiceTime/2) {
 		return nil
 	}
 	own, master, l := h.readPositions(ctx, m)
