@@ -234,7 +234,8 @@ func (p *parser) checkWebhooks() {
 // configured master that is outside scripts-dir or fails [Input.CheckScript]. Redis Sentinel also
 // checks its scripts at startup. No script is run.
 func (p *parser) checkScripts(in Input) {
-	for _, s := range p.config.Seeds {
+	for i, s := range p.config.Seeds {
+		before := len(p.faults)
 		for _, named := range s.ExplicitOptions {
 			script := map[string]string{
 				"notification-script":    s.Options.NotificationScript,
@@ -252,6 +253,7 @@ func (p *parser) checkScripts(in Input) {
 				p.addFault(named.Location, "sentinel %s %s: %v", named.Name, s.Name, err)
 			}
 		}
+		p.deferFaults(&p.config.Seeds[i], before)
 	}
 }
 

@@ -160,13 +160,17 @@ func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	}
 	before := len(p.faults)
 	p.parseOptionLine(drafts, name, l)
-	if p.deferOptionFaults && len(l.words) > 2 && drafts[l.words[2]] != nil {
-		p.deferFaults(drafts[l.words[2]], before)
+	if len(l.words) > 2 && drafts[l.words[2]] != nil {
+		p.deferFaults(&drafts[l.words[2]].Seed, before)
 	}
 }
 
-// deferFaults moves the faults from the given index on to the master d, and reports them as warnings.
-func (p *parser) deferFaults(d *seedDraft, from int) {
+// deferFaults moves the faults from the given index on to the master d, and reports them as warnings. It does nothing
+// without [Input.DeferOptionFaults].
+func (p *parser) deferFaults(d *Seed, from int) {
+	if !p.deferOptionFaults {
+		return
+	}
 	for _, f := range p.faults[from:] {
 		d.Faults = append(d.Faults, f)
 		p.warn(f.Location, "%s. If master %s already exists, this line is skipped", f.Text, d.Name)

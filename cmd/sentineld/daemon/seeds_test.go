@@ -479,7 +479,11 @@ func TestConflictingSeedsPauseTheMaster(t *testing.T) {
 
 func TestBadOptionInAPodStopsTheNodeOnlyForANewMaster(t *testing.T) {
 	const monitor = "sentinel monitor m 10.9.0.1 6379 1"
-	for _, bad := range []string{"sentinel down-after-millis m 3000", "sentinel parallel-syncs m many"} {
+	for _, bad := range []string{
+		"sentinel down-after-millis m 3000",
+		"sentinel parallel-syncs m many",
+		"scripts-dir /usr/lib/scripts\nsentinel notification-script m /elsewhere.sh",
+	} {
 		simulate(t, func(t *testing.T, w *harness) {
 			w.inPod = true
 			w.redis.Add(first.String())
