@@ -15,7 +15,7 @@ import (
 // sampleValues are valid for some options, and invalid for others.
 var sampleValues = []string{
 	"", "0", "1", "99", "100", "999", "1000", "2147483648", "-1", "5s", "yes", "OFF", "strict", "manual", "lb:6400",
-	"lb:0", "CONFIG other", "-zone",
+	"lb:0", "lb:65535", "lb:65536", "CONFIG other", "-zone",
 }
 
 // The chart has its own copy of the rules. One rendering checks all valid values of an option, but each invalid value
@@ -58,6 +58,10 @@ func TestChartAcceptsTheSameOptionsAsTheNodes(t *testing.T) {
 			t.Errorf("the nodes reject the configuration for %q: %v", values, err)
 		}
 	}
+	for _, value := range []string{`auth-pass="abc`, `auth-pass='abc`, `rename-command=CONFIG "other`} {
+		wantRejected(t, chartDir, "masterOptions."+value, "unbalanced quotes")
+	}
+	render(t, chartDir, `masterOptions.auth-pass="a 'b",masterOptions.rename-command=CONFIG ""`)
 	wantRejected(t, chartDir, "masterOptions.down-after-millis=3000", "is not an option")
 	wantRejected(t, chartDir, onSharedNodes+"masterOptions.down-after-millis=3000", "is not an option")
 }

@@ -27,7 +27,7 @@ failback-after-milliseconds: [1000, 0]
 {{- end }}
 rename-command: ['\S+ +\S+', 'COMMAND NEWNAME']
 sync-replication: ['yes|no|on|off|strict', 'off, on or strict']
-announce-proxy: ['yes|no|on|off|([-._a-z0-9]+|\[[:.%a-z0-9]+\]):[1-9][0-9]{0,4}', 'yes, no or HOST:PORT']
+announce-proxy: ['yes|no|on|off|([-._a-z0-9]+|\[[:.%a-z0-9]+\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])', 'yes, no or HOST:PORT']
 home-zone: ['([a-z0-9][-._a-z0-9]{0,63})?', 'the name of a zone']
 cross-zone-failover: ['auto|manual', 'auto or manual']
 tls: ['(yes|no|on|off)?', 'yes or no']

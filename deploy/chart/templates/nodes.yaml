@@ -108,6 +108,9 @@ sentinel known-replica {{ $.Values.masterName }} {{ $redis }}-{{ $i }}.{{ $redis
 {{- end }}
 {{- range $option, $value := omit $options "quorum" }}
 {{- $needsQuotes := and (ne $option "rename-command") (regexMatch `^$|^[^"'].*[\s"']` $value) }}
+{{- if and (not $needsQuotes) (not (regexMatch `^(([^\s"']+|"([^"\\]|\\.)*"|'(\\'|[^'])*')?(\s+|$))+$` $value)) }}
+{{- fail (printf "masterOptions.%s has unbalanced quotes; put the value in double quotes, and escape any double quote in it with a backslash" $option) }}
+{{- end }}
 sentinel {{ $option }} {{ $.Values.masterName }} {{ $needsQuotes | ternary (quote $value) $value }}
 {{- end }}
 {{- end }}
