@@ -22,6 +22,7 @@ func TestReinstalledGroupUsesItsNewestVolume(t *testing.T) {
 	reinstallWithOutdatedPod(r)
 	r.run(r.ctl("events") + " | { ! grep -E 'quarantine|guess'; }")
 	reinstallWithoutNewestVolume(r)
+	loseNodesWithTwoMasters(r)
 	reinstallWithReplacedMaster(r)
 }
 
@@ -52,26 +53,44 @@ func reinstallWithoutNewestVolume(r *release) {
 	r.installGroup(2)
 	r.helm("redis.replicas=3")
 	r.retry("kubectl events --for pod/till-redis-2 | grep -F 'never received'")
+	r.deletePods(r.master()) // The pod must keep its data after a change of master too.
+	r.retry("kubectl wait --for condition=Ready pod/till-redis-0 pod/till-redis-1")
 	r.expectPrice("till-redis-2.till-redis", "newest")
 	r.send("till-redis-2.till-redis", "REPLICAOF", r.host(r.master()), 6379)
+	r.waitHealthy()
+}
+
+// replaceMasterUnnoticed promotes pod 1, while pod 0 remains a master as it would in a partition. It returns pod 0.
+func replaceMasterUnnoticed(r *release) (old string) {
+	old, next := "till-redis-0", "till-redis-1"
+	if r.master() != old {
+		r.retry(r.ctl("switchover till --to " + r.host(old) + ":6379"))
+		r.waitHealthy()
+	}
+	r.run(r.ctl("pause till --reason test"))
+	r.send(next+".till-redis", "REPLICAOF", "NO", "ONE")
+	r.send(next+".till-redis", "SET", "price", "current")
+	r.send("till-redis-2.till-redis", "REPLICAOF", r.host(next), 6379)
+	return old
+}
+
+// loseNodesWithTwoMasters checks that new nodes use the later of two masters, and that the other keeps its data.
+func loseNodesWithTwoMasters(r *release) {
+	old := replaceMasterUnnoticed(r)
+	r.send(old+".till-redis", "SET", "price", "stray")
+	r.replaceNodes()
+	r.retry("kubectl events --for pod/" + old + " | grep -F 'was a second master'")
+	r.expectPrice("till-master", "current")
+	r.expectPrice(old+".till-redis", "stray")
+	r.send(old+".till-redis", "REPLICAOF", r.host(r.master()), 6379)
+	r.waitReady()
 	r.waitHealthy()
 }
 
 // reinstallWithReplacedMaster gives the master more keys after it has been replaced, as a partition would. Its pod must be
 // quarantined, and keep its data even if the nodes then lose their state.
 func reinstallWithReplacedMaster(r *release) {
-	old, next := r.master(), "till-redis-1"
-	if old == next {
-		next = "till-redis-0"
-	}
-	r.run(r.ctl("pause till --reason test"))
-	r.send(next+".till-redis", "REPLICAOF", "NO", "ONE")
-	r.send(next+".till-redis", "SET", "price", "current")
-	for _, pod := range []string{"till-redis-0", "till-redis-1", "till-redis-2"} {
-		if pod != old && pod != next {
-			r.send(pod+".till-redis", "REPLICAOF", r.host(next), 6379)
-		}
-	}
+	old := replaceMasterUnnoticed(r)
 	r.send(old+".till-redis", "MSET", "price", "stray", "extra", 1)
 	r.removeGroup()
 	r.installGroup(3)

@@ -5,20 +5,34 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // assignedMaster returns the index of the pod that has the master role, or else of the pod that a replica is configured
-// with. It returns -1 if no pod has been assigned a role. If the pods disagree, the nodes hold the group.
+// with. It returns -1 if no pod has been assigned a role.
 func assignedMaster(pods []sibling) int {
-	isMaster := func(p sibling) bool { return p.info != nil && p.info.Role == raftfsm.RoleMaster }
-	if master := slices.IndexFunc(pods, isMaster); master >= 0 {
+	if master := latestMaster(pods); master >= 0 {
 		return master
 	}
 	return slices.IndexFunc(pods, func(master sibling) bool {
 		isItsReplica := func(p sibling) bool { return p.info != nil && replicatesFrom(p.info, master.addr) }
 		return slices.ContainsFunc(pods, isItsReplica)
 	})
+}
+
+// latestMaster returns the index of the pod with the master role, or -1 if there is none. If several pods have that role,
+// it prefers a master that has replaced the others, and then the master with the most replicas.
+func latestMaster(pods []sibling) int {
+	l, latest := lineageOf(pods), -1
+	hasReplaced := func(a, b sibling) bool { return l.hasReplaced(a.currentPosition(), b.currentPosition()) }
+	isBetter := func(a, b sibling) bool {
+		return hasReplaced(a, b) || !hasReplaced(b, a) && len(a.info.Replicas) > len(b.info.Replicas)
+	}
+	for i, p := range pods {
+		if p.isMaster() && (latest < 0 || isBetter(p, pods[latest])) {
+			latest = i
+		}
+	}
+	return latest
 }
 
 // replicatesFrom reports whether a pod is configured as a replica of master, even if its link is down.
@@ -28,10 +42,10 @@ func replicatesFrom(pod *detector.Info, master *sentinelv1.Address) bool {
 
 // chooseInstances returns the master and the replicas with which a group is registered.
 func chooseInstances(pods []sibling) (master *sentinelv1.Address, replicas []*sentinelv1.Address) {
-	// A pod without a role is left out of a running group, because it may be quarantined, and the nodes would resync it.
-	// If it has just started, it will [Hooks.join] the group.
+	// The nodes would resync every listed pod of a running group. A second master may have the only copy of some writes,
+	// and so may a pod without a role, if it is quarantined. If that pod has just started, it will [Hooks.join] the group.
 	chosen, isLeftOut := assignedMaster(pods), func(p sibling) bool {
-		return p.info != nil && p.info.ReplicatesFromUnusedAddr()
+		return p.isMaster() || p.info != nil && p.info.ReplicatesFromUnusedAddr()
 	}
 	if chosen < 0 {
 		// The nodes compare the replicas with the master by key count, and quarantine the losers. A pod that has

@@ -32,6 +32,13 @@ func TestChooseInstances(t *testing.T) {
 	missedAToB := promotion{ReplID: "b", Parent: "a", Start: 50, ParentOffset: 200}
 	reloaded := promotion{ReplID: "b", Parent: "a", Start: -1, ParentOffset: 100}
 
+	running := func(replID, parent string, replicas int, recorded *position) sibling {
+		return sibling{position: recorded, info: &detector.Info{
+			Role: raftfsm.RoleMaster, ReplID: replID, ReplID2: parent, SecondOffset: 101, BacklogFrom: 1,
+			Replicas: make([]detector.ReplicaLine, replicas),
+		}}
+	}
+
 	for _, c := range []struct {
 		name string
 		pods []sibling
@@ -43,6 +50,18 @@ func TestChooseInstances(t *testing.T) {
 		{"replica not repointed", []sibling{down, master, replicaOf("p0")}, []string{"p1", "p0", "p2"}},
 		{"master is down", []sibling{replicaOf("p1"), down, unknown}, []string{"p1", "p0", "p2"}},
 		{"quarantined pod", []sibling{quarantined, replicaOf("p2"), master}, []string{"p2", "p1"}},
+		{"replaced master", []sibling{running("a", "", 1, nil), running("b", "a", 0, nil)}, []string{"p1"}},
+		{"replaced master is last", []sibling{running("b", "a", 0, nil), running("a", "", 1, nil)}, []string{"p0"}},
+		{
+			"master replaced twice",
+			[]sibling{running("a", "", 0, nil), running("c", "b", 0, stopped("b", 200, aToB).position)},
+			[]string{"p1"},
+		},
+		{
+			"unrelated masters",
+			[]sibling{running("x", "", 0, nil), running("a", "", 1, nil), replicaOf("p1")},
+			[]string{"p1", "p2"},
+		},
 		{"no records", []sibling{unknown, unknown}, []string{"p0", "p1"}},
 
 		{"orderly stop", []sibling{stopped("a", 90), stopped("a", 95), stopped("a", 95)}, []string{"p1"}},

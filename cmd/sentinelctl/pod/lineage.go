@@ -8,10 +8,11 @@ type lineage map[string]promotion
 func lineageOf(pods []sibling) lineage {
 	l := lineage{}
 	for _, p := range pods {
-		if p.position == nil {
+		at := p.currentPosition()
+		if at == nil {
 			continue
 		}
-		for _, seen := range p.position.Promotions {
+		for _, seen := range at.Promotions {
 			// A pod that missed a promotion knows only an upper limit for its offset.
 			if known, ok := l[seen.ReplID]; !ok || seen.ParentOffset < known.ParentOffset {
 				l[seen.ReplID] = seen

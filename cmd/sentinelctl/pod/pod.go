@@ -96,7 +96,7 @@ func (h *Hooks) Ready(ctx context.Context, name, addr string) error {
 	defer func() { _ = own.Close() }()
 	if h.Group.File != "" {
 		h.tryRecordPosition(ctx, addr)
-		if err := h.register(ctx, self); err != nil {
+		if _, err := h.keepRegistered(ctx, self); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rdbfile"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/discard"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -27,7 +28,10 @@ type position struct {
 	// Exact is set if the volume has no writes beyond Offset. Otherwise it may have those of up to
 	// [discard.LongestTail].
 	Exact bool `json:"exact"`
-	// Promotions lists the last promotions that the pod has seen, oldest first.
+	// Ahead is set once a comparison has shown that the volume has writes that the master never received. Later
+	// comparisons could miss that, because the pods remember only their last promotions.
+	Ahead bool `json:"ahead,omitempty"`
+	// Promotions lists the last promotions that the pod or its masters have seen, oldest first.
 	Promotions []promotion `json:"promotions"`
 }
 
@@ -46,6 +50,16 @@ const (
 	// recordTimeout limits the time that a probe or the stop hook spends on the position.
 	recordTimeout = time.Second
 )
+
+// addPromotionsOf remembers the promotions of other, which may be nil.
+func (p *position) addPromotionsOf(other *position) {
+	if other == nil {
+		return
+	}
+	for _, seen := range other.Promotions {
+		p.addPromotion(seen)
+	}
+}
 
 // addPromotion remembers a promotion, unless the start of that history is already known.
 func (p *position) addPromotion(next promotion) {
@@ -66,32 +80,47 @@ func (h *Hooks) tryRecordPosition(ctx context.Context, addr string) {
 	own, err := h.dialRedis(addr)
 	if err == nil {
 		defer func() { _ = own.Close() }()
-		err = dataFilesOf(redisConf()).recordPosition(ctx, own)
+		err = dataFilesOf(redisConf()).recordPosition(ctx, own, h.readSibling)
 	}
 	if err != nil {
 		h.Console.Noticef("warning: could not record the replication offset of the volume: %v", err)
 	}
 }
 
-func (f dataFiles) recordPosition(ctx context.Context, own *redis.Client) error {
+// podReader reads another pod of the group.
+type podReader func(context.Context, *sentinelv1.Address) sibling
+
+// recordPosition records and publishes the position of the Redis at own.
+func (f dataFiles) recordPosition(ctx context.Context, own *redis.Client, readPod podReader) error {
 	info, err := readInfo(ctx, own)
 	if err != nil || info.Loading {
 		return err
 	}
-	p := f.readPosition()
 	if info.AOFComplete && (info.Role == raftfsm.RoleMaster || info.InSync()) {
-		p = nextPosition(p, info)
-		err = f.writePosition(p)
+		err = f.advancePosition(ctx, info, readPod)
 	}
-	return errors.Join(err, publishPosition(ctx, own, p))
+	return errors.Join(err, publishPosition(ctx, own, f.readPosition()))
+}
+
+// advancePosition records the position that info reports. After a change of history, a replica also copies the promotions
+// that its master has seen, because the master's volume may be unavailable when they are needed.
+func (f dataFiles) advancePosition(ctx context.Context, info *detector.Info, readPod podReader) error {
+	previous := f.readPosition()
+	next := nextPosition(previous, info)
+	if !next.Master && (previous == nil || previous.ReplID != next.ReplID) {
+		master := readPod(ctx, &sentinelv1.Address{Host: info.MasterHost, Port: uint32(info.MasterPort)})
+		if master.err != nil {
+			return master.err
+		}
+		next.addPromotionsOf(master.currentPosition())
+	}
+	return f.writePosition(next)
 }
 
 // nextPosition returns the position that info reports, with the promotions of the previous record, which may be nil.
 func nextPosition(previous *position, info *detector.Info) *position {
 	next := &position{ReplID: info.ReplID, Offset: info.Offset, Master: info.Role == raftfsm.RoleMaster}
-	if previous != nil {
-		next.Promotions = previous.Promotions
-	}
+	next.addPromotionsOf(previous)
 	// Redis names the true parent only if it has a backlog, which is lost in a restart and expires without replicas.
 	switch namesParent := info.BacklogFrom > 0 && info.History().PromotedFrom(info.ReplID2); {
 	case namesParent:

@@ -2,6 +2,7 @@ package pod
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -42,7 +43,7 @@ func newVolume(t *testing.T) *volume {
 		v.recorded = v.info()
 		return v.recorded.InSync() && v.recorded.AOFComplete
 	})
-	v.must(v.files.recordPosition(t.Context(), v.client))
+	v.record()
 	v.must(writer.Set(t.Context(), "key", 1, 0).Err())
 	wait.For(t, "the write arrives", func(ctx context.Context) error { return v.client.Get(ctx, "key").Err() })
 	return v
@@ -70,6 +71,12 @@ func (v *volume) info() *detector.Info {
 	info, err := readInfo(v.Context(), v.client)
 	v.must(err)
 	return info
+}
+
+func (v *volume) record() {
+	v.Helper()
+	hooks := &Hooks{TLSConfig: func(string) (*tls.Config, error) { return nil, nil }}
+	v.must(v.files.recordPosition(v.Context(), v.client, hooks.readSibling))
 }
 
 func (v *volume) positionAtStart() *position {
@@ -148,15 +155,15 @@ func TestPositionContinuesAfterAPromotionFromTheAOF(t *testing.T) {
 		t.Errorf("before the first probe: got %v; want %v", err, errNotPublished)
 	}
 	wait.True(t, "the AOF is loaded", func() bool { return !v.info().Loading })
-	v.must(v.files.recordPosition(t.Context(), v.client))
+	v.record()
 	v.must(v.client.ReplicaOf(t.Context(), "NO", "ONE").Err())
-	v.must(v.files.recordPosition(t.Context(), v.client))
+	v.record()
 	promoted := v.info()
 	v.start(launcher.RedisOptions{ReplicaOf: v.server.Addr()})
 	wait.True(t, "the first replica changes the replication ID", func() bool {
 		return v.info().ReplID != promoted.ReplID
 	})
-	v.must(v.files.recordPosition(t.Context(), v.client))
+	v.record()
 
 	p, err := publishedPosition(t.Context(), v.client)
 	v.must(err)
@@ -167,5 +174,20 @@ func TestPositionContinuesAfterAPromotionFromTheAOF(t *testing.T) {
 	setting := v.client.ConfigGet(t.Context(), positionSetting).Val()[positionSetting]
 	if words := strings.Fields(setting); len(words) != 2 || words[0] != "ARM64-COW-BUG" {
 		t.Errorf("%s is %q; want the operator's word and one position", positionSetting, setting)
+	}
+}
+
+func TestReplicaLearnsThePromotionsOfItsMaster(t *testing.T) {
+	v := newVolume(t)
+	master := redis.NewClient(&redis.Options{Addr: fmt.Sprintf("%s:%d", v.recorded.MasterHost, v.recorded.MasterPort)})
+	defer func() { _ = master.Close() }()
+	reinstalled := promotion{ReplID: v.recorded.ReplID, Parent: "old", Start: -1, ParentOffset: 70}
+	published := &position{ReplID: v.recorded.ReplID, Promotions: []promotion{reinstalled}}
+	v.must(publishPosition(t.Context(), master, published))
+	v.must(os.Remove(v.files.position))
+	v.record()
+	p, leftOut := v.files.readPosition(), &position{ReplID: "old", Offset: 129}
+	if got := lineageOf([]sibling{{position: p}}).compare(leftOut, p); got != ahead {
+		t.Errorf("without its master, %+v does not show that %+v is ahead", p, leftOut)
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // registrationTimeout limits [Hooks.keepRegistered], because the readiness probe must not time out if the nodes are
@@ -35,84 +36,80 @@ func (h *Hooks) recordRegistration(clusterID string) error {
 	return writeFile(h.registrationFile(), strings.NewReader(clusterID))
 }
 
-// tryKeepRegistered only warns if [Hooks.keepRegistered] fails, because no probe may depend on the nodes.
-func (h *Hooks) tryKeepRegistered(ctx context.Context, addr string) {
+// tryKeepRegistered only warns if [Hooks.keepRegistered] fails, because no probe of a started pod may depend on the nodes.
+func (h *Hooks) tryKeepRegistered(ctx context.Context, self *sentinelv1.Address) *sentinelv1.Master {
 	if h.Group.File == "" {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
-	if err := h.keepRegistered(ctx, addr); err != nil {
+	m, err := h.keepRegistered(ctx, self)
+	if err != nil {
 		h.Console.Noticef("warning: could not check that the nodes monitor this group: %s", exit.Message(err))
 	}
+	return m
 }
 
-// keepRegistered registers the group of the pod at addr again if the shared nodes have lost their state. They then
-// have a new cluster ID. If the group is missing from the same cluster, an operator has removed it, and it stays removed.
-func (h *Hooks) keepRegistered(ctx context.Context, addr string) error {
+// keepRegistered registers the group of the pod at self when the pod starts, and again if the shared nodes have lost their
+// state. They then have a new cluster ID. If the group is missing from the same cluster, an operator has removed it, and it
+// stays removed. The result is the group's master if it was already registered, and otherwise nil.
+func (h *Hooks) keepRegistered(ctx context.Context, self *sentinelv1.Address) (*sentinelv1.Master, error) {
 	recorded, err := os.ReadFile(h.registrationFile())
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, h.register(ctx, self)
+	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	f, err := h.Group.read()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	clusterID, monitored, err := h.lookUpGroup(ctx, f.Master)
+	clusterID, m, err := h.lookUpGroup(ctx, f.Master)
 	sameCluster := clusterID == string(recorded)
 	switch {
 	case err != nil:
-		return err
-	case sameCluster && monitored, string(recorded) == groupRemoved && !monitored:
-		return nil
+		return nil, err
+	case sameCluster && m != nil, string(recorded) == groupRemoved && m == nil:
+		return m, nil
 	case sameCluster:
-		return h.recordRegistration(groupRemoved)
+		return nil, h.recordRegistration(groupRemoved)
 	}
 	// Another pod may have added the master already, but not the proxy.
-	self, err := session.ParseAddress(addr)
+	return nil, h.register(ctx, self)
+}
+
+// checkNotLeftOut fails if the nodes do not know the pod at self, and will not discover it as a replica of m. That remains
+// of a quarantine, or of a master that had been replaced, after the nodes have lost their state.
+func (h *Hooks) checkNotLeftOut(
+	ctx context.Context, m *sentinelv1.Master, self *sentinelv1.Address, own *redis.Client,
+) error {
+	if m == nil || render.InstanceAt(m, self) != nil || h.checkOwnGroup(m, self) != nil {
+		return nil
+	}
+	info, err := readInfo(ctx, own)
 	if err != nil {
 		return err
 	}
-	return h.register(ctx, self)
-}
-
-// checkNotDetached fails if the pod at addr has no role, and the nodes do not know it. That remains of a quarantine
-// after the nodes have lost their state. Other errors are ignored, because no probe may depend on the nodes.
-func (h *Hooks) checkNotDetached(ctx context.Context, addr string, own *redis.Client) error {
-	if h.Group.File == "" {
+	was := "quarantined"
+	if info.Role == raftfsm.RoleMaster {
+		was = "a second master"
+	} else if !info.ReplicatesFromUnusedAddr() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if master := h.masterIfDetached(ctx, addr, own); master != nil {
-		return exit.Checkf("%s was quarantined before the nodes lost their state, and may have the only copy of some "+
-			"data. Copy the data that you need before the pod restarts. %s", addr, howToDiscard(master))
-	}
-	return nil
+	return exit.Checkf("%s is not monitored, because it was %s before the nodes registered its group again. It may have "+
+		"the only copy of some data. Copy the data that you need before the pod restarts. %s",
+		client.HostPort(self), was, howToDiscard(m.GetAddress()))
 }
 
-func (h *Hooks) masterIfDetached(ctx context.Context, addr string, own *redis.Client) *sentinelv1.Address {
-	info, infoErr := readInfo(ctx, own)
-	f, fileErr := h.Group.read()
-	self, addrErr := session.ParseAddress(addr)
-	if errors.Join(infoErr, fileErr, addrErr) != nil || !info.ReplicatesFromUnusedAddr() {
-		return nil
-	}
-	m, err := h.committedMaster(ctx, f.Master)
-	if err != nil || render.InstanceAt(m, self) != nil {
-		return nil
-	}
-	return m.GetAddress()
-}
-
-// lookUpGroup returns the ID of the cluster, and whether it monitors the named master.
-func (h *Hooks) lookUpGroup(ctx context.Context, name string) (clusterID string, monitored bool, err error) {
+// lookUpGroup returns the ID of the cluster and the named master, which is nil if the cluster does not monitor it.
+func (h *Hooks) lookUpGroup(ctx context.Context, name string) (clusterID string, m *sentinelv1.Master, err error) {
 	const linearizable = sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE
 	resp, err := h.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: linearizable})
 	if status.Code(err) != codes.NotFound {
-		return resp.GetClusterId(), err == nil, err
+		return resp.GetClusterId(), resp.GetMaster(), err
 	}
 	// Another pod may add the master between the two requests, but then the cluster ID is a new one anyway.
 	list, err := h.API.ListMasters(ctx, &sentinelv1.ListMastersRequest{PageSize: 1, Consistency: linearizable})
-	return list.GetClusterId(), false, err
+	return list.GetClusterId(), nil, err
 }

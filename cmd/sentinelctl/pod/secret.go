@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 )
 
@@ -38,8 +39,12 @@ func (h *Hooks) saveInitialSecret() error {
 
 // Sync is the readiness probe of the pod at addr. It applies any change of the Secret or the certificate
 // to Redis, and succeeds if Redis has the Secret's passwords and responds. On shared nodes, it also records the
-// volume's position, keeps the group registered, and fails if the nodes have forgotten the pod's quarantine.
+// volume's position, keeps the group registered, and fails if the pod was left out of a new registration.
 func (h *Hooks) Sync(ctx context.Context, addr string) error {
+	self, err := session.ParseAddress(addr)
+	if err != nil {
+		return err
+	}
 	h.saveServiceAddress(ctx)
 	own, err := h.dialUpToDateRedis(ctx, addr)
 	if err != nil {
@@ -47,12 +52,12 @@ func (h *Hooks) Sync(ctx context.Context, addr string) error {
 	}
 	defer func() { _ = own.Close() }()
 	h.tryRecordPosition(ctx, addr)
-	h.tryKeepRegistered(ctx, addr)
+	m := h.tryKeepRegistered(ctx, self)
 	h.tryAnnouncePassword(ctx)
 	if err := own.Ping(ctx).Err(); !isReply(err) || redis.IsAuthError(err) {
 		return err
 	}
-	return h.checkNotDetached(ctx, addr, own)
+	return h.checkNotLeftOut(ctx, m, self, own)
 }
 
 // applySecret gives Redis the passwords of the Secret, if they have changed. Open connections stay

@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/detector"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // siblingTimeout is how long a probe waits for the replies of the other pods, and siblingWait is how long a
@@ -36,6 +37,17 @@ type sibling struct {
 	position *position
 	// err is why one of them could not be read.
 	err error
+}
+
+func (p sibling) isMaster() bool { return p.info != nil && p.info.Role == raftfsm.RoleMaster }
+
+// currentPosition returns the position of a master as its INFO reports it, which a pod without an AOF does not record. For
+// any other pod, it returns the recorded position.
+func (p sibling) currentPosition() *position {
+	if p.isMaster() {
+		return nextPosition(p.position, p.info)
+	}
+	return p.position
 }
 
 // readSiblings reads the pods at the given addresses.

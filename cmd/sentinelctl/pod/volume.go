@@ -74,12 +74,18 @@ func (h *Hooks) join(
 // would see no difference in the key counts.
 func (h *Hooks) checkNotAhead(ctx context.Context, m *sentinelv1.Master, addr string) error {
 	own, master, l := h.readPositions(ctx, m)
-	if master.err != nil {
-		return fmt.Errorf("cannot compare the data of %s with the master %s: %w",
-			addr, client.HostPort(master.addr), master.err)
-	}
-	if master.position == nil || l.compare(own, master.position) != ahead {
-		return nil
+	if own == nil || !own.Ahead {
+		if master.err != nil {
+			return fmt.Errorf("cannot compare the data of %s with the master %s: %w",
+				addr, client.HostPort(master.addr), master.err)
+		}
+		if master.position == nil || l.compare(own, master.position) != ahead {
+			return nil
+		}
+		own.Ahead = true
+		if err := dataFilesOf(redisConf()).writePosition(own); err != nil {
+			return err
+		}
 	}
 	return exit.Checkf("%s may have writes that the master %s never received, according to the replication offset on "+
 		"its volume. The pod is not resynced automatically. Copy the data that you need from it. %s",
@@ -97,7 +103,7 @@ func (h *Hooks) preventPromotionIfReplaced(ctx context.Context, m *sentinelv1.Ma
 		return nil
 	}
 	own, master, l := h.readPositions(ctx, m)
-	if master.position == nil || master.info.Role == raftfsm.RoleMaster || !l.hasReplaced(master.position, own) {
+	if master.position == nil || master.isMaster() || !l.hasReplaced(master.position, own) {
 		return nil
 	}
 	_, err := h.API.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
