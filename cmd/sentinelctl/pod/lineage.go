@@ -83,5 +83,9 @@ func (l lineage) hasReplaced(p, old *position) bool {
 
 // isNewer reports whether a has replaced b, or else has all of b's writes and more.
 func (l lineage) isNewer(a, b *position) bool {
+	// A master has all writes of its history, even if a replica recorded its offset later.
+	if a.ReplID == b.ReplID && a.isCrashedMaster() != b.isCrashedMaster() {
+		return a.isCrashedMaster()
+	}
 	return l.hasReplaced(a, b) || !l.hasReplaced(b, a) && l.compare(a, b) == ahead && l.compare(b, a) == contained
 }

@@ -51,6 +51,8 @@ const (
 	recordTimeout = time.Second
 )
 
+func (p *position) isCrashedMaster() bool { return p.Master && !p.Exact }
+
 // addPromotionsOf remembers the promotions of other, which may be nil.
 func (p *position) addPromotionsOf(other *position) {
 	if other == nil {
