@@ -173,7 +173,7 @@ func (p *parser) deferFaults(d *Seed, from int) {
 	}
 	for _, f := range p.faults[from:] {
 		d.Faults = append(d.Faults, f)
-		p.warn(f.Location, "%s. If master %s already exists, this line is skipped", f.Text, d.Name)
+		p.warn(f.Location, "this line is skipped if master %s already exists: %s", d.Name, f.Text)
 	}
 	p.faults = p.faults[:from]
 }
