@@ -82,7 +82,7 @@ func loseNodesWithTwoMasters(r *release) {
 	r.retry("kubectl events --for pod/" + old + " | grep -F 'was a second master'")
 	r.expectPrice("till-master", "current")
 	r.expectPrice(old+".till-redis", "stray")
-	r.send(old+".till-redis", "REPLICAOF", r.host(r.master()), 6379)
+	r.send(old+".till-redis", "REPLICAOF", r.host("till-redis-1"), 6379)
 	r.waitReady()
 	r.waitHealthy()
 }
