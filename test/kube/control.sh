@@ -68,8 +68,8 @@ metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-clas
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 Y
-# Disks, 24 per node. A claim that is deleted leaves its disk used up.
-for disk in {1..3}-{1..24}; do
+# Each node has 40 disks. A deleted claim does not free its disk.
+for disk in {1..3}-{1..40}; do
 	mkdir -m 777 "volumes/$disk"
 	cat <<-Y
 		---
