@@ -7,26 +7,31 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// assignedMaster returns the index of the pod that has the master role, or else of the pod that a replica is configured
-// with. It returns -1 if no pod has been assigned a role.
+// assignedMaster returns the index of the master of a running group, or -1 if no pod has been assigned a role. A pod with
+// the master role is preferred, unless a replica shows that the pod has been replaced. The result is then the pod that the
+// replica is configured with, even if that pod is down.
 func assignedMaster(pods []sibling) int {
-	if master := latestMaster(pods); master >= 0 {
-		return master
+	l := lineageOf(pods)
+	master := latestMaster(l, pods)
+	for i, named := range pods {
+		if slices.ContainsFunc(pods, func(p sibling) bool {
+			return p.info != nil && replicatesFrom(p.info, named.addr) &&
+				(master < 0 || l.hasReplaced(p.currentPosition(), pods[master].currentPosition()))
+		}) {
+			return i
+		}
 	}
-	return slices.IndexFunc(pods, func(master sibling) bool {
-		isItsReplica := func(p sibling) bool { return p.info != nil && replicatesFrom(p.info, master.addr) }
-		return slices.ContainsFunc(pods, isItsReplica)
-	})
+	return master
 }
 
 // latestMaster returns the index of the pod with the master role, or -1 if there is none. If several pods have that role,
 // it prefers a master that has replaced the others, and then the master with the most replicas.
-func latestMaster(pods []sibling) int {
-	l, latest := lineageOf(pods), -1
+func latestMaster(l lineage, pods []sibling) int {
 	hasReplaced := func(a, b sibling) bool { return l.hasReplaced(a.currentPosition(), b.currentPosition()) }
 	isBetter := func(a, b sibling) bool {
 		return hasReplaced(a, b) || !hasReplaced(b, a) && len(a.info.Replicas) > len(b.info.Replicas)
 	}
+	latest := -1
 	for i, p := range pods {
 		if p.isMaster() && (latest < 0 || isBetter(p, pods[latest])) {
 			latest = i

@@ -19,7 +19,7 @@ func TestChooseInstances(t *testing.T) {
 	loading := sibling{info: &detector.Info{Role: raftfsm.RoleReplica, Loading: true}}
 	quarantined := replicaOf(raftfsm.QuarantineAddr.Host)
 	quarantined.info.MasterPort = int(raftfsm.QuarantineAddr.Port)
-	at := func(p position) sibling { return sibling{info: unknown.info, position: &p} }
+	at := func(p position) sibling { return sibling{info: quarantined.info, position: &p} }
 	stopped := func(replID string, offset int64, seen ...promotion) sibling {
 		return at(position{ReplID: replID, Offset: offset, Exact: true, Promotions: seen})
 	}
@@ -39,6 +39,11 @@ func TestChooseInstances(t *testing.T) {
 		}}
 	}
 
+	inHistory := func(p sibling, replID, parent string) sibling {
+		p.info.ReplID, p.info.ReplID2, p.info.SecondOffset, p.info.BacklogFrom = replID, parent, 101, 1
+		return p
+	}
+
 	for _, c := range []struct {
 		name string
 		pods []sibling
@@ -46,7 +51,7 @@ func TestChooseInstances(t *testing.T) {
 		want []string
 	}{
 		{"new group", []sibling{down, empty, empty}, []string{"p0", "p1", "p2"}},
-		{"running group", []sibling{stopped("a", 9), replicaOf("p2"), master}, []string{"p2", "p0", "p1"}},
+		{"running group", []sibling{replicaOf("p2"), replicaOf("p2"), master}, []string{"p2", "p0", "p1"}},
 		{"replica not repointed", []sibling{down, master, replicaOf("p0")}, []string{"p1", "p0", "p2"}},
 		{"master is down", []sibling{replicaOf("p1"), down, unknown}, []string{"p1", "p0", "p2"}},
 		{"quarantined pod", []sibling{quarantined, replicaOf("p2"), master}, []string{"p2", "p1"}},
@@ -61,6 +66,21 @@ func TestChooseInstances(t *testing.T) {
 			"unrelated masters",
 			[]sibling{running("x", "", 0, nil), running("a", "", 1, nil), replicaOf("p1")},
 			[]string{"p1", "p2"},
+		},
+		{
+			"the successor of a running master is down",
+			[]sibling{running("a", "", 0, nil), down, inHistory(replicaOf("p1"), "b", "a")},
+			[]string{"p1", "p2"},
+		},
+		{
+			"a replica still names the replaced master",
+			[]sibling{down, running("b", "a", 0, nil), inHistory(replicaOf("p0"), "a", "")},
+			[]string{"p1", "p0", "p2"},
+		},
+		{
+			"a quarantined pod was once promoted",
+			[]sibling{running("a", "", 0, nil), stopped("b", 200, aToB)},
+			[]string{"p0"},
 		},
 		{"no records", []sibling{unknown, unknown}, []string{"p0", "p1"}},
 

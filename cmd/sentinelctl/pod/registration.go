@@ -80,7 +80,7 @@ func (h *Hooks) keepRegistered(ctx context.Context, self *sentinelv1.Address) (*
 }
 
 // checkNotLeftOut fails if the nodes do not know the pod at self, and will not discover it as a replica of m. That remains
-// of a quarantine, or of a master that had been replaced, after the nodes have lost their state.
+// of a quarantine, or of a split-brain, after the nodes have lost their state.
 func (h *Hooks) checkNotLeftOut(
 	ctx context.Context, m *sentinelv1.Master, self *sentinelv1.Address, own *redis.Client,
 ) error {
@@ -91,10 +91,13 @@ func (h *Hooks) checkNotLeftOut(
 	if err != nil {
 		return err
 	}
-	was := "quarantined"
-	if info.Role == raftfsm.RoleMaster {
+	was := "a replica of another pod"
+	switch {
+	case info.Role == raftfsm.RoleMaster:
 		was = "a second master"
-	} else if !info.ReplicatesFromUnusedAddr() {
+	case info.ReplicatesFromUnusedAddr():
+		was = "quarantined"
+	case replicatesFrom(info, m.GetAddress()):
 		return nil
 	}
 	return exit.Checkf("%s is not monitored, because it was %s before the nodes registered its group again. It may have "+

@@ -41,10 +41,10 @@ type sibling struct {
 
 func (p sibling) isMaster() bool { return p.info != nil && p.info.Role == raftfsm.RoleMaster }
 
-// currentPosition returns the position of a master as its INFO reports it, which a pod without an AOF does not record. For
-// any other pod, it returns the recorded position.
+// currentPosition returns the position of a pod that has a role as its INFO reports it, because a pod without an AOF
+// records none. For any other pod, it returns the recorded position.
 func (p sibling) currentPosition() *position {
-	if p.isMaster() {
+	if p.info != nil && !p.info.ReplicatesFromUnusedAddr() {
 		return nextPosition(p.position, p.info)
 	}
 	return p.position
