@@ -111,8 +111,8 @@ func (r *release) removeGroup() {
 }
 
 func (r *release) installGroup(replicas int) {
-	r.helm(fmt.Sprintf("redis.image=localhost/redis:8,redis.replicas=%d,sharedNodes.release=%s,sharedNodes.proxyPort=7001",
-		replicas, r.nodes))
+	const values = "redis.image=localhost/redis:8,redis.replicas=%d,sharedNodes.release=%s,sharedNodes.proxyPort=7001"
+	r.helm(fmt.Sprintf(values, replicas, r.nodes))
 	r.waitReady()
 }
 

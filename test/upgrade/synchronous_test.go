@@ -41,8 +41,8 @@ func (c *cluster) makeSynchronous(g *group, proxies []string) *synchronousGroup 
 	if code, out, errs := c.ctl("set", g.Name, "sync-replication=strict", "replicate-users=yes", "--yes"); code != 0 {
 		c.t.Fatalf("set exited with %d; want 0\n%s%s", code, out, errs)
 	}
-	err := g.master().Client.ACLSetUser(ctx, redisUser, "on", ">"+password, "~*", "+@read", "+@write", "+@connection").Err()
-	if err != nil {
+	rules := []string{"on", ">" + password, "~*", "+@read", "+@write", "+@connection"}
+	if err := g.master().Client.ACLSetUser(ctx, redisUser, rules...).Err(); err != nil {
 		c.t.Fatal(err)
 	}
 	s := &synchronousGroup{group: g}

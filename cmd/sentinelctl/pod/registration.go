@@ -100,8 +100,8 @@ func (h *Hooks) checkNotLeftOut(
 	case replicatesFrom(info, m.GetAddress()):
 		return nil
 	}
-	return exit.Checkf("%s is not monitored, because it was %s before the nodes registered its group again. It may have "+
-		"the only copy of some data. Copy the data that you need before the pod restarts. %s",
+	return exit.Checkf("%s is not monitored, because it was %s before the nodes registered its group again. "+
+		"It may have the only copy of some data. Copy the data that you need before the pod restarts. %s",
 		client.HostPort(self), was, howToDiscard(m.GetAddress()))
 }
 
