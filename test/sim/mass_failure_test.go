@@ -29,9 +29,8 @@ const minStalledFailovers = 5
 const (
 	// massFailureSteps is the number of log entries for a failover's start, its steps, the switch and its end.
 	massFailureSteps = 6
-	// massFailureFacts allows one entry with the new replication ID of each replica. The two share an entry, unless
-	// the leader reads the new master before it has repointed the other replica.
-	massFailureFacts = 2
+	// massFailureFacts is the number of log entries with the new replication ID of the repointed replica.
+	massFailureFacts = 1
 	// massFailureReports limits the entries with down reports in the whole cluster, because nodes send them in batches.
 	massFailureReports = 60
 	// massFailureConnections allows one control connection to each replica.
