@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -142,14 +143,26 @@ func (f dataFiles) readPosition() *position {
 	return parsePosition(content)
 }
 
-// writePosition does not sync the file, because a busy disk would delay the probe. A record that a power failure
-// damages or leaves outdated is ignored.
+// writePosition replaces the record atomically, because a probe may be killed or may overlap with the stop hook. It
+// syncs only a record that protects the volume, because a busy disk would otherwise delay every probe. A record that a
+// power failure damages or leaves outdated is ignored.
 func (f dataFiles) writePosition(p *position) error {
 	content, err := json.Marshal(p)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(f.position, content, 0o600)
+	if p.Ahead {
+		return writeFile(f.position, bytes.NewReader(content))
+	}
+	tmp, err := os.CreateTemp(filepath.Dir(f.position), filepath.Base(f.position)+".*")
+	if err != nil {
+		return err
+	}
+	_, err = tmp.Write(content)
+	if err = errors.Join(err, tmp.Close()); err != nil {
+		return errors.Join(err, os.Remove(tmp.Name()))
+	}
+	return os.Rename(tmp.Name(), f.position)
 }
 
 func parsePosition(content []byte) *position {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -189,5 +191,31 @@ func TestReplicaLearnsThePromotionsOfItsMaster(t *testing.T) {
 	p, leftOut := v.files.readPosition(), &position{ReplID: "old", Offset: 129}
 	if got := lineageOf([]sibling{{position: p}}).compare(leftOut, p); got != ahead {
 		t.Errorf("without its master, %+v does not show that %+v is ahead", p, leftOut)
+	}
+}
+
+// A probe that found no record would forget the promotions in it.
+func TestPositionIsReadableWhileItIsReplaced(t *testing.T) {
+	files := dataFiles{position: filepath.Join(t.TempDir(), "position.json")}
+	write := func(offset int64) {
+		if err := files.writePosition(&position{ReplID: "a", Offset: offset}); err != nil {
+			t.Error(err)
+		}
+	}
+	write(0)
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	const writes = 200
+	writer.Go(func() {
+		for offset := range int64(writes) {
+			write(offset + 1)
+		}
+	})
+	for offset := int64(0); offset < writes && !t.Failed(); {
+		p := files.readPosition()
+		if p == nil {
+			t.Fatalf("the record was unreadable after offset %d", offset)
+		}
+		offset = p.Offset
 	}
 }
