@@ -117,9 +117,6 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 		due := since.Add(turn << t.backoffDoublings(name, now))
 		switch {
 		case facts == nil:
-		case !leading && t.f.InMassFailure() && onlyReplicationIDsOfReplicas(s, facts):
-			// Each failover causes such a change. The leader is busy, and a duplicate would add to its backlog.
-			sooner(turn)
 		case due.After(now):
 			sooner(due.Sub(now))
 		case held.After(now):
@@ -142,20 +139,6 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 		sooner(time.Millisecond)
 	}
 	return next
-}
-
-// onlyReplicationIDsOfReplicas reports whether facts show nothing but replicas that have taken over their master's
-// replication ID. A restart, a change of role or a change of membership is more than that.
-func onlyReplicationIDsOfReplicas(s *raftfsm.State, facts *raftlogv1.StateFacts) bool {
-	m, _ := s.Master(facts.GetMaster())
-	for _, f := range facts.GetInstances() {
-		in := m.InstanceRef(raftfsm.AddrOf(f.GetAddress()))
-		sameReplica := in != nil && in.RunID == f.GetRunId() && in.Role == raftfsm.RoleReplica && f.GetRole() == in.Role
-		if !sameReplica || !m.IsMasterReplID(f.GetReplId()) || f.ZeroPriority != nil || f.ReportedZone != nil {
-			return false
-		}
-	}
-	return len(facts.GetGone()) == 0 && facts.GetBranch() == nil
 }
 
 // trackDifference records whether a group differs from the state, which it does if facts is not

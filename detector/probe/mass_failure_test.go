@@ -6,9 +6,6 @@ import (
 	"testing"
 	"time"
 
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
-
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
@@ -194,45 +191,6 @@ func TestLeaderDoesNotReadAheadForABacklog(t *testing.T) {
 			}
 		})
 	}
-}
-
-// During a mass failure, a follower leaves the new replication IDs of replicas to the leader. It still reports a
-// restart, which may endanger data.
-func TestFollowerPostponesOnlyRoutineFactsInAMassFailure(t *testing.T) {
-	withGroup(t, func(r *harness) {
-		recorded := func() raftfsm.Instance {
-			return must(must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)))
-		}
-		beginMassFailure := func() {
-			for range massFailureSize {
-				r.fleet.downMasters.add(time.Now())
-			}
-		}
-		r.fakeCluster.set(false, nil)
-		beginMassFailure()
-		r.at(replica).Restart(false)
-		time.Sleep(massFailureWindow / 2)
-		if recorded().RunID != r.at(replica).State().RunID {
-			t.Fatal("the follower has not reported a restart during the mass failure")
-		}
-
-		time.Sleep(massFailureWindow)
-		beginMassFailure()
-		outdated := recorded()
-		outdated.ReplID = "outdated"
-		r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-			Master: "m", Generation: must(r.fakeCluster.State().Master("m")).Generation,
-			Instances: []*raftlogv1.InstanceFacts{factsProto(outdated)},
-		}}})
-		time.Sleep(massFailureWindow - time.Second)
-		if got := recorded().ReplID; got != outdated.ReplID {
-			t.Fatalf("the follower has proposed the replication ID %s during the mass failure", got)
-		}
-		time.Sleep(3 * time.Second)
-		if got, want := recorded().ReplID, r.at(master).State().ReplID; got != want {
-			t.Errorf("got the replication ID %s after the mass failure; want %s", got, want)
-		}
-	})
 }
 
 func TestProbeDeferralIsLimitedByPeriodAndDownAfter(t *testing.T) {
