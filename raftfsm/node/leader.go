@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/protobuf/proto"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -27,6 +28,8 @@ type leadership struct {
 	quorum readIndexBatcher
 
 	absences absences
+	// pendingFacts is keyed by the encoded facts; see [leadership.commitFactsOnce].
+	pendingFacts singleflight.Group
 
 	mu      sync.Mutex
 	renewed map[string]Renewal
@@ -324,6 +327,9 @@ func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command,
 		return raftfsm.Result{}, ErrNotLeader
 	}
 	defer lr.slot.tasks.done()
+	if isObservedFacts(c) {
+		return l.commitFactsOnce(ctx, lr.server, r, c, data)
+	}
 	res, err := lr.server.commit(ctx, r, data)
 	if err != nil {
 		return res, err
