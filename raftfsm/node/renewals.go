@@ -133,12 +133,28 @@ func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
 		})
 }
 
+// reportTimes holds the time at which each node's latest report appeared in the state, by Raft ID. A slow leader
+// records the renewal for a report after the report's votes are visible, or never if the call has timed out.
+type reportTimes map[string]Renewal
+
+// update returns that time for a node, or the zero time if its report is from before the first call.
+func (r reportTimes) update(node *raftfsm.Node) time.Time {
+	last, known := r[node.RaftID]
+	if known && last.Base != node.ReportBase {
+		last.At = time.Now()
+	}
+	last.Base = node.ReportBase
+	r[node.RaftID] = last
+	return last.At
+}
+
 // expireReports runs on the leader, and removes the reports of nodes that have down votes and have
-// not renewed them within reportTTL. The time counts from the last renewal, or from the start of l
-// if there was none. It returns when ctx is done, the leadership ends, or a proposal fails.
+// not renewed them within reportTTL. The time counts from the last renewal or report, or from the start
+// of l if there was none. It returns when ctx is done, the leadership ends, or a proposal fails.
 func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 	tick := time.NewTicker(expiryCheckInterval)
 	defer tick.Stop()
+	reports := reportTimes{}
 	for {
 		select {
 		case <-ctx.Done():
@@ -157,6 +173,9 @@ func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 			since := l.since
 			if r, ok := renewed[node.RaftID]; ok {
 				since = r.At
+			}
+			if reported := reports.update(node); reported.After(since) {
+				since = reported
 			}
 			if time.Since(since) <= reportTTL || !hasVotes(s, node.RaftID) {
 				continue

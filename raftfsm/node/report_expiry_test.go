@@ -65,6 +65,33 @@ func TestReportsExpireUnlessRenewed(t *testing.T) {
 	})
 }
 
+// If the leader is slow, a report can be committed after the call that proposed it has timed out.
+func TestReportThatIsCommittedLateGetsItsFullLifetime(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		h.mustPropose(l, monitor("m", 100))
+		h.converge()
+		time.Sleep(2 * reportTTL)
+		follower := h.others(l)[0]
+		_, data, err := follower.server.encode(report(follower, 0, "m"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.isolate(follower, true)
+		if _, err := l.server.commit(t.Context(), l.server.raft.Load(), data); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(reportTTL - expiryCheckInterval)
+		if n := votes(l, "m"); n != 1 {
+			t.Errorf("got %d votes before the end of their lifetime; want 1", n)
+		}
+		time.Sleep(4 * expiryCheckInterval)
+		if n := votes(l, "m"); n != 0 {
+			t.Errorf("got %d votes of a silent node after their lifetime; want 0", n)
+		}
+	})
+}
+
 // expiredIn returns the term that the last expiry of reports is bound to; 0 for none.
 func expiredIn(t *testing.T, m *member) (term uint64) {
 	t.Helper()
