@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -17,15 +16,14 @@ func isObservedFacts(c *raftlogv1.Command) bool {
 	return c.GetStateFacts() != nil && c.GetHeader().GetTerm() == 0
 }
 
-// commitFactsOnce commits the facts in c, which is encoded as data, unless the state already has them. If the same
-// facts are being committed, it waits for that result instead.
+// commitFactsOnce commits the facts in c, which is encoded as data. If the same facts are being committed, it waits
+// for that result instead. The commit continues after ctx is done, so that a retry can share it too.
 //
 // Every node proposes a fact that is not recorded soon. A busy leader would therefore get each fact from all nodes,
 // and the duplicates would add to its backlog.
-func (l *leadership) commitFactsOnce(
+func (lr *leaderRole) commitFactsOnce(
 	ctx context.Context,
-	server *raftServer,
-	r *raft.Raft,
+	l *leadership,
 	c *raftlogv1.Command,
 	data []byte,
 ) (raftfsm.Result, error) {
@@ -33,12 +31,23 @@ func (l *leadership) commitFactsOnce(
 	if err != nil {
 		return raftfsm.Result{}, fmt.Errorf("propose: %w", err)
 	}
-	res, err, _ := l.pendingFacts.Do(string(key), func() (any, error) {
-		s := server.state()
-		if trial := raftfsm.NewBatch(s).Apply(s.Index()+1, c); trial.Code == raftfsm.OK && !trial.Changed {
-			return raftfsm.Result{Index: s.Index(), Term: l.term}, nil
-		}
-		return server.commit(ctx, r, data)
-	})
-	return res.(raftfsm.Result), err
+	done := l.pendingFacts.DoChan(string(key), func() (any, error) { return lr.commitIfNew(l, c, data) })
+	select {
+	case shared := <-done:
+		res, _ := shared.Val.(raftfsm.Result)
+		return res, shared.Err
+	case <-ctx.Done():
+		return raftfsm.Result{}, notCommittedInTime(ctx)
+	}
+}
+
+// commitIfNew commits c, unless it would leave the current state unchanged.
+func (lr *leaderRole) commitIfNew(l *leadership, c *raftlogv1.Command, data []byte) (raftfsm.Result, error) {
+	s := lr.server.state()
+	if trial := raftfsm.NewBatch(s).Apply(s.Index()+1, c); trial.Code == raftfsm.OK && !trial.Changed {
+		return raftfsm.Result{Index: s.Index(), Term: l.term}, nil
+	}
+	ctx, cancel := context.WithTimeout(l.ctx, defaultCallTimeout)
+	defer cancel()
+	return lr.commitIn(ctx, l, data)
 }

@@ -28,7 +28,7 @@ type leadership struct {
 	quorum readIndexBatcher
 
 	absences absences
-	// pendingFacts is keyed by the encoded facts; see [leadership.commitFactsOnce].
+	// pendingFacts is keyed by the encoded facts; see [leaderRole.commitFactsOnce].
 	pendingFacts singleflight.Group
 
 	mu      sync.Mutex
@@ -322,15 +322,10 @@ func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command,
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
-	r := lr.server.raft.Load()
-	if r == nil || !lr.slot.enter(l) {
-		return raftfsm.Result{}, ErrNotLeader
-	}
-	defer lr.slot.tasks.done()
 	if isObservedFacts(c) {
-		return l.commitFactsOnce(ctx, lr.server, r, c, data)
+		return lr.commitFactsOnce(ctx, l, c, data)
 	}
-	res, err := lr.server.commit(ctx, r, data)
+	res, err := lr.commitIn(ctx, l, data)
 	if err != nil {
 		return res, err
 	}
@@ -338,6 +333,16 @@ func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command,
 		l.recordRenewal(rep.GetNode(), res.Index)
 	}
 	return res, nil
+}
+
+// commitIn commits an encoded command as a task of l. It returns ErrNotLeader if l has ended.
+func (lr *leaderRole) commitIn(ctx context.Context, l *leadership, data []byte) (raftfsm.Result, error) {
+	r := lr.server.raft.Load()
+	if r == nil || !lr.slot.enter(l) {
+		return raftfsm.Result{}, ErrNotLeader
+	}
+	defer lr.slot.tasks.done()
+	return lr.server.commit(ctx, r, data)
 }
 
 // readIndexAsLeader confirms the leadership with a majority, waits until the commit index is

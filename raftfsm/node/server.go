@@ -303,8 +303,13 @@ func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (ra
 		}
 		return raftfsm.Result{}, fmt.Errorf("%w: raft returned %T", ErrUnknownOutcome, a.response)
 	case <-ctx.Done():
-		return raftfsm.Result{}, fmt.Errorf("%w: not committed in time: %w", ErrUnknownOutcome, context.Cause(ctx))
+		return raftfsm.Result{}, notCommittedInTime(ctx)
 	}
+}
+
+// notCommittedInTime returns the error for a command whose context is done before its result is known.
+func notCommittedInTime(ctx context.Context) error {
+	return fmt.Errorf("%w: not committed in time: %w", ErrUnknownOutcome, context.Cause(ctx))
 }
 
 // classifyRaftError wraps an error from Raft in ErrNotLeader if nothing was appended, and in
