@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -30,10 +32,12 @@ type factReporter struct {
 	corrections map[string]correction
 }
 
-// correction records how often and when this node last proposed facts about a group as a follower.
-// Each further proposal waits twice as long. Otherwise, two nodes that reach different processes at
-// one address would overwrite each other's facts forever.
+// correction records the facts about a group that this node last proposed as a follower, and how often
+// in a row. Each repetition waits twice as long. Otherwise, two nodes that reach different processes at
+// one address would overwrite each other's facts forever. New facts do not wait longer, because a
+// failover may depend on them.
 type correction struct {
+	facts *raftlogv1.StateFacts
 	times int
 	last  time.Time
 }
@@ -114,7 +118,7 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 		}
 		facts := t.changedFacts(s, name)
 		since, held := t.trackDifference(name, facts, now)
-		due := since.Add(turn << t.backoffDoublings(name, now))
+		due := since.Add(turn << min(t.repetitions(name, facts, now), maxBackoffDoublings))
 		switch {
 		case facts == nil:
 		case due.After(now):
@@ -124,7 +128,7 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 		default:
 			todo = append(todo, facts)
 			if !leading {
-				t.recordCorrection(name, now)
+				t.recordCorrection(name, facts, now)
 			}
 		}
 	}
@@ -163,9 +167,9 @@ func (t *factReporter) trackDifference(
 	return t.differsSince[name], t.retryAt[name]
 }
 
-// backoffDoublings returns how many times the delay before this node's next proposal for the group
-// is doubled: once per recent proposal as a follower. It also deletes an expired [correction].
-func (t *factReporter) backoffDoublings(name string, now time.Time) int {
+// repetitions returns how many times in a row this node has recently proposed the same facts as a
+// follower. It also deletes an expired [correction].
+func (t *factReporter) repetitions(name string, facts *raftlogv1.StateFacts, now time.Time) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.corrections[name]
@@ -173,15 +177,18 @@ func (t *factReporter) backoffDoublings(name string, now time.Time) int {
 		delete(t.corrections, name)
 		return 0
 	}
-	return min(c.times, maxBackoffDoublings)
+	if !proto.Equal(c.facts, facts) {
+		return 0
+	}
+	return c.times
 }
 
-// recordCorrection counts a proposal that this node makes about the group as a follower. Each one
-// doubles the delay before the next, up to a limit; see [correction].
-func (t *factReporter) recordCorrection(name string, now time.Time) {
+// recordCorrection counts a proposal that this node makes about the group as a follower.
+func (t *factReporter) recordCorrection(name string, facts *raftlogv1.StateFacts, now time.Time) {
+	times := t.repetitions(name, facts, now) + 1
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.corrections[name] = correction{times: t.corrections[name].times + 1, last: now}
+	t.corrections[name] = correction{facts: facts, times: times, last: now}
 }
 
 // delayAsFollower returns how long this node, as a follower, waits for other nodes to propose a

@@ -331,6 +331,22 @@ func TestFollowerProposesFactsOnlyAfterADelay(t *testing.T) {
 	})
 }
 
+// A follower backs off only if it repeats itself. A failover may depend on a new fact that only followers see.
+func TestFollowerReportsEveryRestartAfterTheSameDelay(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		r.fakeCluster.set(false, nil)
+		for restart := range 6 {
+			r.at(replica).Restart(false)
+			r.fleet.Refresh(addrOf(replica))
+			time.Sleep(2 * followerDelay)
+			in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica))
+			if in.RunID != r.at(replica).State().RunID {
+				t.Fatalf("restart %d is not recorded after %v", restart+1, 2*followerDelay)
+			}
+		}
+	})
+}
+
 // Two nodes may reach different processes at one address. The follower yields and backs off.
 func TestNodesThatDisagreeAboutAnAddressDoNotFloodTheLog(t *testing.T) {
 	withGroup(t, func(r *harness) {
