@@ -189,6 +189,7 @@ func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 			if res.Code == raftfsm.OK {
 				rp.log.Info("reports expired", "node", node.NodeID, "silent_for", time.Since(since))
 			}
+			break // The commit may have taken so long that the other nodes' renewals must be read again.
 		}
 	}
 }
