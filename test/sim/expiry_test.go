@@ -20,7 +20,11 @@ func TestSlowExpiryOfOneNodeKeepsTheVotesOfTheOthers(t *testing.T) {
 				leader := w.leader()
 				crashed, slow := w.others(leader)[first], w.others(leader)[1-first]
 				w.instances[0].Crash()
-				w.until("all nodes vote", downAfter+3*time.Second, func() bool { return len(w.master(leader).Votes) == 3 })
+				w.until(
+					"all nodes vote",
+					downAfter+3*time.Second,
+					func() bool { return len(w.master(leader).Votes) == 3 },
+				)
 
 				crashed.crash()
 				repairDisk := breakDisk(slow, &diskFault{before: 3500 * time.Millisecond})
