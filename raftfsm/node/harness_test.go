@@ -204,7 +204,8 @@ func (m *member) transport() raftTransport {
 	return boundTransport{trans, m.h}
 }
 
-// boundTransport reaches a member only at its own address, as link.Transport does.
+// boundTransport reaches a member only at its own address, as link.Transport does. Each member also gets its
+// own copy of a vote request, as over a network, because [raftServer.admitCandidate] modifies it.
 type boundTransport struct {
 	raftTransport
 	h *harness
@@ -239,7 +240,7 @@ func (t boundTransport) RequestVote(
 	if err := t.find(id, at); err != nil {
 		return err
 	}
-	return t.raftTransport.RequestVote(id, at, req, resp)
+	return t.raftTransport.RequestVote(id, at, new(*req), resp)
 }
 
 func (t boundTransport) RequestPreVote(
@@ -248,7 +249,7 @@ func (t boundTransport) RequestPreVote(
 	if err := t.find(id, at); err != nil {
 		return err
 	}
-	return t.raftTransport.RequestPreVote(id, at, req, resp)
+	return t.raftTransport.RequestPreVote(id, at, new(*req), resp)
 }
 
 func (m *member) start() {
