@@ -37,7 +37,8 @@ type proposer struct {
 
 // Propose commits a command and returns after it has been applied on this node. A follower forwards
 // the command to the leader, and never resends a command that may have been appended. If there is
-// no leader, Propose retries for about a second.
+// no leader, Propose retries for about a second. Facts that the state already has are not appended
+// again; see [leaderRole.commitFactsOnce].
 //
 // ErrNoLeader, ErrNotLeader and ErrDiskFull mean that nothing was appended, and ErrUnknownOutcome
 // that the command may have been. A refusal by the state machine is reported in Result.Code, not as
