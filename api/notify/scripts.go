@@ -73,8 +73,9 @@ type Scripts struct {
 	droppedLoggedAt time.Time
 	// runs and failures are totals since startup.
 	runs, failures uint64
-	// stopping is true during shutdown. A process that starts after that is killed immediately.
-	stopping bool
+	// stopSignal is the last signal that the shutdown has sent to the scripts, or 0 before the
+	// shutdown. A process that starts later is sent the same signal.
+	stopSignal syscall.Signal
 }
 
 // NewScripts validates the options and loads the saved event position. It starts nothing. A corrupt
@@ -328,10 +329,10 @@ func (s *Scripts) runJob(j *job) {
 	}
 	s.mu.Lock()
 	j.process = p
-	s.mu.Unlock()
-	if s.isStopping() {
-		p.kill(syscall.SIGKILL)
+	if s.stopSignal != 0 {
+		p.kill(s.stopSignal)
 	}
+	s.mu.Unlock()
 	s.wakeDispatcher()
 	s.log.Debug("script started", "master", j.master, "argv", j.argv, "pid", p.pid)
 	e := p.wait()
@@ -345,7 +346,7 @@ func (s *Scripts) runJob(j *job) {
 func (s *Scripts) isStopping() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.stopping
+	return s.stopSignal != 0
 }
 
 // recordExit schedules a retry of the job or removes the job. Except during shutdown, it counts and
@@ -355,7 +356,7 @@ func (s *Scripts) recordExit(j *job, e exitStatus, err error) {
 	s.mu.Lock()
 	delay, again := s.queue.finishRun(j, e, time.Now(), s.retryDelay)
 	runs := j.runs
-	over := e == (exitStatus{}) || s.stopping
+	over := e == (exitStatus{}) || s.stopSignal != 0
 	if !over {
 		s.failures++
 	}
@@ -408,7 +409,7 @@ func (s *Scripts) terminateAll(runs *sync.WaitGroup) {
 	signal := func(sig syscall.Signal) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.stopping = true
+		s.stopSignal = sig
 		for _, j := range s.queue.jobs {
 			if j.process != nil {
 				j.process.kill(sig)

@@ -339,3 +339,51 @@ func TestRunReturnsEvenIfAScriptCannotBeKilled(t *testing.T) {
 		close(back)
 	})
 }
+
+// The node can begin to stop between the creation of a script's process and the moment at which
+// the process is recorded. That script must get the same grace period as the others.
+func TestScriptThatStartsDuringShutdownGetsTheGracePeriod(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		launchTime time.Duration
+		want       []string
+	}{
+		{"within the grace period", 100 * time.Millisecond, []string{"terminated after 100ms", "killed after 500ms"}},
+		{"after the grace period", 600 * time.Millisecond, []string{"killed after 600ms"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withScripts(t, func(t *testing.T, th *scriptHarness) {
+				th.node.monitorWithReplica("m", 1, "client-reconfig-script /s")
+				s, stop := th.open()
+				began := time.Now()
+				var signals []string
+				killed := make(chan struct{})
+				s.launch = func(string, []string, []string) (*process, error) {
+					time.Sleep(c.launchTime)
+					wait := func() exitStatus {
+						<-killed
+						return exitStatus{signal: int(syscall.SIGKILL)}
+					}
+					kill := func(sig syscall.Signal) {
+						select {
+						case <-killed:
+							return
+						default:
+						}
+						signals = append(signals, fmt.Sprintf("%s after %s", sig, time.Since(began)))
+						if sig == syscall.SIGKILL {
+							close(killed)
+						}
+					}
+					return &process{pid: 1, wait: wait, kill: kill}, nil
+				}
+				th.node.switchTo(self, "m", 2)
+				synctest.Wait()
+				stop()
+				if !slices.Equal(signals, c.want) {
+					t.Errorf("signals: got %q; want %q", signals, c.want)
+				}
+			})
+		})
+	}
+}
