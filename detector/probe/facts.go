@@ -12,6 +12,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/backoff"
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -55,10 +56,10 @@ const (
 	// maxConcurrentProposals limits concurrent proposals, for times when all groups have changed at
 	// once.
 	maxConcurrentProposals = 64
-	// correctionExpiry is how long a [correction] is remembered, and [maxBackoffDoublings] is how
-	// many times a follower's delay can double.
-	correctionExpiry    = time.Hour
-	maxBackoffDoublings = 9
+	// correctionExpiry is how long a [correction] is remembered, and [maxDelayFactor] limits how
+	// much its repetitions lengthen a follower's delay.
+	correctionExpiry = time.Hour
+	maxDelayFactor   = 512
 )
 
 // newFactReporter returns a reporter with no marked groups. It proposes nothing until
@@ -104,6 +105,8 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 	if !leading {
 		turn = t.delayAsFollower(s)
 	}
+	// The delays have no jitter, which would change the order in which the followers take turns.
+	delays := backoff.Policy{First: turn, Max: turn * maxDelayFactor}
 	var next time.Duration
 	sooner := func(d time.Duration) {
 		if next == 0 || d < next {
@@ -118,7 +121,7 @@ func (t *factReporter) proposeDue(ctx context.Context) time.Duration {
 		}
 		facts := t.changedFacts(s, name)
 		since, held := t.trackDifference(name, facts, now)
-		due := since.Add(turn << min(t.repetitions(name, facts, now), maxBackoffDoublings))
+		due := since.Add(delays.Delay(t.repetitions(name, facts, now) + 1))
 		switch {
 		case facts == nil:
 		case due.After(now):
