@@ -143,8 +143,15 @@ func awaitLoaded(ctx context.Context, socket string, exited <-chan struct{}) err
 	}
 }
 
+// kill sends SIGKILL to the server and, like a service manager, to its children. A child that saves or rewrites a
+// file would otherwise change the directory while the test copies it.
 func (in *instance) kill(context.Context) error {
 	in.frozen = false
+	if in.Running() {
+		if err := syscall.Kill(-in.PID(), syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return err
+		}
+	}
 	return in.Kill()
 }
 
