@@ -256,8 +256,11 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 		next.Parent = was.Dataset().Position
 	}
 	// Redis has made up the history of a file without a position, so the evidence from the restart still applies.
-	if (s.Estimated || s.IsOutdated()) && was.Offset <= 1 && next.Parent.ReplID == s.Loaded.ReplID {
+	switch madeUp := was.Offset <= 1 && next.Parent.ReplID == s.Loaded.ReplID; {
+	case madeUp && (s.Estimated || s.IsOutdated()):
 		next.Parent, next.Estimated = s.Parent, s.Estimated
+	case madeUp && s.Loaded.AOF && s.hasOnlyWaited(was):
+		next.Parent.Offset = 0 // Redis 8 continues at the offset of its AOF, but that offset belongs to no history.
 	}
 	return next
 }

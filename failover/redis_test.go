@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -164,7 +165,10 @@ func (r *redis) start(now time.Time) {
 	r.volatile, r.unread, r.expired, r.errorReplies = nil, true, 0, 0
 	switch {
 	case r.aof: // it has all data, and no history
-		r.offset, r.unplacedAt = 0, now
+		if !(release.Release{Redis: r.version}).IsAtLeast(8, 0) { // Redis 8 continues at the offset of its AOF.
+			r.offset = 0
+		}
+		r.unplacedAt = now
 		r.begin("", -1)
 	case r.rdb == nil:
 		r.forget()
