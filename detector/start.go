@@ -149,7 +149,11 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 		s.Keys = raftfsm.KeyCount{}
 	}
 	s.LeastKeys = s.leastKeys(i)
-	reportsPosition := !i.AOF && isValidReplID(i.ReplID2) || i.Role == raftfsm.RoleReplica && !i.HasNoPosition()
+	if s.turnedAOFOnAfterLoading(i) {
+		s.Source = SourceOffsets
+	}
+	namesParent := !i.AOF && isValidReplID(i.ReplID2) || s.Source == SourceOffsets
+	reportsPosition := namesParent || i.Role == raftfsm.RoleReplica && !i.HasNoPosition()
 	loadsReplID := IsRedis7OrLater(i.Version) || i.Role == raftfsm.RoleReplica
 	switch older := (raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}); {
 	case reportsPosition || !s.Witnessed():
@@ -169,6 +173,12 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 		s.Keys, s.LeastKeys = raftfsm.KeyCount{}, 0
 	}
 	return &s
+}
+
+// turnedAOFOnAfterLoading reports whether the first reading i shows an AOF, although the data came from an RDB file or
+// a resync. An instance that was promoted after loading an AOF also names a parent history, but has no backlog.
+func (s *Start) turnedAOFOnAfterLoading(i *Info) bool {
+	return i.AOF && s.Witnessed() && !s.Before.AOF && isValidReplID(i.ReplID2) && i.BacklogFrom > 0
 }
 
 // fileIsOutdated reports whether the process has loaded a file that its predecessor did not keep up to date, or

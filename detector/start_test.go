@@ -79,3 +79,33 @@ func TestKeysWrittenBeforeASaveDoNotCountAsLoaded(t *testing.T) {
 		}
 	}
 }
+
+// A script can turn the AOF on before any node has read the restarted master.
+func TestStartOfMasterWhoseAOFIsNewSinceTheLastReading(t *testing.T) {
+	before, madeUp := strings.Repeat("a", 40), strings.Repeat("b", 40)
+	tests := []struct {
+		name        string
+		replID2     string
+		backlogFrom int64
+		source      Source
+		parent      raftfsm.Position
+	}{
+		{"loaded an RDB file", before, 501, SourceOffsets, raftfsm.Position{ReplID: before, Offset: 500}},
+		{"loaded an old AOF", "", 0, SourceFile, raftfsm.Position{ReplID: before, Offset: -1}},
+		{"promoted from an old AOF", madeUp, 0, SourceFile, raftfsm.Position{ReplID: before, Offset: -1}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			at := time.Unix(1000, 0)
+			var o Observation
+			o = o.WithInfo(&Info{RunID: "old", Role: raftfsm.RoleMaster, ReplID: before, Offset: 500, Keys: 100}, at)
+			o = o.WithInfo(&Info{
+				RunID: "new", Role: raftfsm.RoleMaster, ReplID: strings.Repeat("c", 40), Offset: 500, Keys: 100,
+				ReplID2: tt.replID2, SecondOffset: 501, BacklogFrom: tt.backlogFrom, AOF: true,
+			}, at.Add(time.Second))
+			if s := o.Start; s.Source != tt.source || s.Parent != tt.parent {
+				t.Errorf("got source %v and parent %+v, want %v and %+v", s.Source, s.Parent, tt.source, tt.parent)
+			}
+		})
+	}
+}

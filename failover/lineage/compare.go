@@ -198,7 +198,7 @@ func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, 
 		return location{base: raftfsm.Position{ReplID: i.ReplID, Offset: -1}, precision: uncertain}
 	case l.includesID(i.ReplID):
 		return location{base: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset}, precision: exact}
-	case l.includesID(i.ReplID2) && (!i.AOF || s.Promoted || !s.Witnessed()):
+	case l.includesID(i.ReplID2) && (!i.AOF || s.Source == detector.SourceOffsets || !s.Witnessed()):
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 		return location{base: base, precision: exact, own: strayWritesIf(i.Offset > base.Offset), baseKeys: ownStart}
 	case l.includesID(s.Before.ReplID) && unsynced:

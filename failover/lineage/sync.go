@@ -112,7 +112,7 @@ func SyncMasterReloadedItsData(v observed.View) bool {
 		return false // An earlier restart may have lost the data.
 	case s.Witnessed() && s.Before.Keys == 0:
 		return true
-	case o.Info.AOF:
+	case o.Info.AOF && s.Source != detector.SourceOffsets:
 		return s.Source == detector.SourceFile && s.Keys.Total > 0 && !s.HasLessDataThan(s.Before)
 	}
 	includesLastReading := func(p raftfsm.Position) bool {
