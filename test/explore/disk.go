@@ -27,7 +27,7 @@ func (in *instance) snapshotDisk(ctx context.Context) error {
 }
 
 func (in *instance) rollBackDisk(context.Context) error {
-	in.filesOutdated = true
+	in.filesOutdated, in.rolledBackPastRestore = true, in.group.restored
 	in.fromFiles = false
 	return in.copyDir("snapshot", "data")
 }

@@ -39,7 +39,9 @@ func (g *group) inspect(ctx context.Context) {
 			found, err := in.readFiles(ctx)
 			g.excuseOldFiles(in, found)
 			in.contents, in.fromFiles, in.role, g.err = found, true, nil, cmp.Or(g.err, err)
-			in.hasReplacedData = g.ledger.hasReplaced(found) || in.hasReplacedData && len(found) == 0 && in.hasFiles()
+			allExpired := in.hasReplacedData && len(found) == 0 && in.hasFiles()
+			in.hasReplacedData = g.ledger.hasReplaced(found) || allExpired || in.rolledBackPastRestore && len(found) > 0
+			in.rolledBackPastRestore = false
 			g.logf("  %s is down, with %d values in its files", in.name, len(found))
 		} else if in.responds() {
 			in.readMemory(ctx)

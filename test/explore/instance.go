@@ -36,6 +36,9 @@ type instance struct {
 	filesOutdated bool
 	// hasReplacedData is set while it has the data that a restore replaced, even after all of those values have expired.
 	hasReplacedData bool
+	// rolledBackPastRestore is set from a rollback after a restore until the next reading. Those files have the replaced
+	// data, even if the backup has all of their values too.
+	rolledBackPastRestore bool
 	// role is nil until the current process has been read.
 	role *role
 	// differedAt is when it last had a change that the master was missing.
