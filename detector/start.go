@@ -275,15 +275,6 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 	return next
 }
 
-// LastWritable returns the last time at which this node saw a master able to accept writes. If the master has crashed
-// and has been a replica since its restart, as after a safe restart, the replies of the new process do not count.
-func (o *Observation) LastWritable() time.Time {
-	if s := o.Start; s != nil && s.Crashed && !s.Loaded.Master && o.Info.Role == raftfsm.RoleReplica {
-		return s.Exited
-	}
-	return o.LastPong
-}
-
 // LastPosition returns the replication position of a replica. If a restart from its AOF has erased that position, the
 // result is the last one that was read before, and restarted is true.
 func (o *Observation) LastPosition() (h History, restarted bool) {

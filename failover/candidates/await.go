@@ -21,7 +21,7 @@ import (
 const ToleratedLag = 10 * time.Second
 
 // MissingWrites returns the period of writes that a replica is missing: the time from the first
-// missing write until the master was last writable. It is 0 if nothing is missing. The result ok is false
+// missing write to the master's last reply. It is 0 if nothing is missing. The result ok is false
 // if this node has not observed enough to know. The replica's INFO must have been read.
 //
 // If a missing write is from before this node's first reading of the master, the period is a positive lower limit.
@@ -57,7 +57,7 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 	if mayBeOlder {
 		return atLeastSince(o, first)
 	}
-	return max(o.LastWritable().Sub(first), 0), true
+	return max(o.LastPong.Sub(first), 0), true
 }
 
 // atLeastSince is [MissingWrites] for a replica that is missing the master's write at the time first, and perhaps
@@ -66,7 +66,7 @@ func atLeastSince(master detector.Observation, first time.Time) (missing time.Du
 	if first.IsZero() {
 		return 0, false
 	}
-	missing = max(master.LastWritable().Sub(first), time.Millisecond)
+	missing = max(master.LastPong.Sub(first), time.Millisecond)
 	return missing, missing > ToleratedLag
 }
 
