@@ -69,14 +69,13 @@ func loadedOnlyExpiredKeys(master detector.Observation) bool {
 }
 
 // replacedWithOutsideData reports whether the successor of c is a replica that was promoted from a history outside
-// the group, as in a canceled data restore. Its key count does not show that it has any of the group's data.
+// the group, as in a canceled data restore, or from an AOF that no reading places. Its key count does not show that it
+// has the group's writes.
 func replacedWithOutsideData(v observed.View, c Comparison) bool {
 	master, _ := v.Observe(v.Master.Address)
 	s, b, l := master.Start, c.successor, masterBranches(v)
 	promoted := s != nil && s.Promoted && s.Parent == b.Parent && observed.IsKnownID(b.Parent.ReplID)
-	// The candidate of a failover may have loaded an AOF. Redis then makes up a history, which has no offset.
-	replaced := c.wasReplaced() && (!b.Failover || b.Parent.Offset > 1)
-	return promoted && replaced && !b.Estimated && !l[:l.index(b.ReplID, len(l))].includesID(b.Parent.ReplID)
+	return promoted && c.wasReplaced() && !b.Estimated && !l[:l.index(b.ReplID, len(l))].includesID(b.Parent.ReplID)
 }
 
 // WouldEmpty reports whether a resync from an empty master would erase keys that no client has
