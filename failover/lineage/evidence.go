@@ -15,7 +15,7 @@ import (
 func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
 	master, _ := v.Observe(v.Master.Address)
 	c := Compare(v, in, i)
-	if c.outcome == undetermined && replacedWithOutsideData(v, c) {
+	if c.outcome == undetermined && promotedFromUnknownHistory(v, c) {
 		c.outcome = diverged
 	}
 	e := discard.Evidence{
@@ -68,10 +68,10 @@ func loadedOnlyExpiredKeys(master detector.Observation) bool {
 		s.Loaded.HasSignificantlyMore(raftfsm.KeyCount{Total: i.Keys})
 }
 
-// replacedWithOutsideData reports whether the successor of c is a replica that was promoted from a history outside
-// the group, as in a canceled data restore, or from an AOF that no reading places. Its key count does not show that it
-// has the group's writes.
-func replacedWithOutsideData(v observed.View, c Comparison) bool {
+// promotedFromUnknownHistory reports whether the successor of c is a replica that was promoted from a history that
+// the group never had. That happens after a canceled data restore, and with an AOF whose position is unknown. The key
+// count of such a master does not show that it has the group's writes.
+func promotedFromUnknownHistory(v observed.View, c Comparison) bool {
 	master, _ := v.Observe(v.Master.Address)
 	s, b, l := master.Start, c.successor, masterBranches(v)
 	promoted := s != nil && s.Promoted && s.Parent == b.Parent && observed.IsKnownID(b.Parent.ReplID)
