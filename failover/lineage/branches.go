@@ -46,6 +46,11 @@ func (l branches) includesID(replID string) bool {
 	})
 }
 
+// hasUnknownParent reports whether the branch b, which follows l, continues a history that the group never had.
+func (l branches) hasUnknownParent(b raftfsm.Branch) bool {
+	return observed.IsKnownID(b.Parent.ReplID) && !b.Estimated && !l.includesID(b.Parent.ReplID)
+}
+
 // ancestry returns the indexes of the branches that lead to the master's current data, newest
 // first. The other branches were abandoned by a restart or a failover.
 func (l branches) ancestry() (branches []int) {
@@ -133,7 +138,18 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 		b.Dropped = raftfsm.Dropped{}
 	}
 	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
+	// A made-up parent would later pass for the result of a power failure, in which no node had read the old master.
+	replaced := v.Master.Lineage.Last().ReplID
+	if promoted.AOF && branches(v.Master.Lineage).hasUnknownParent(b) && wasReadInHistory(v, f.From, replaced) {
+		b.Parent = raftfsm.Position{ReplID: replaced, Offset: -1}
+	}
 	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
+}
+
+// wasReadInHistory reports whether this node has read the current or the previous process at a in the history replID.
+func wasReadInHistory(v observed.View, a raftfsm.Addr, replID string) bool {
+	o, _ := v.Observe(a)
+	return o.Info != nil && observed.IsKnownID(replID) && (o.Info.ReplID == replID || o.Start.Before.ReplID == replID)
 }
 
 // AdoptedBranch returns the branch that the instance at a began when it was promoted outside the cluster, with

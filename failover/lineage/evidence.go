@@ -74,8 +74,8 @@ func loadedOnlyExpiredKeys(master detector.Observation) bool {
 func promotedFromUnknownHistory(v observed.View, c Comparison) bool {
 	master, _ := v.Observe(v.Master.Address)
 	s, b, l := master.Start, c.successor, masterBranches(v)
-	promoted := s != nil && s.Promoted && s.Parent == b.Parent && observed.IsKnownID(b.Parent.ReplID)
-	return promoted && c.wasReplaced() && !b.Estimated && !l[:l.index(b.ReplID, len(l))].includesID(b.Parent.ReplID)
+	promoted := s != nil && s.Promoted && s.Parent == b.Parent
+	return promoted && c.wasReplaced() && l[:l.index(b.ReplID, len(l))].hasUnknownParent(b)
 }
 
 // WouldEmpty reports whether a resync from an empty master would erase keys that no client has
