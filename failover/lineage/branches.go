@@ -140,7 +140,8 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
 	// A made-up parent would later pass for the result of a power failure, in which no node had read the old master.
 	replaced := v.Master.Lineage.Last().ReplID
-	if promoted.AOF && branches(v.Master.Lineage).hasUnknownParent(b) && wasReadInHistory(v, f.From, replaced) {
+	mayHaveLaterWrites := f.LostRunID == "" && wasReadInHistory(v, f.From, replaced)
+	if mayHaveLaterWrites && promoted.AOF && branches(v.Master.Lineage).hasUnknownParent(b) {
 		b.Parent = raftfsm.Position{ReplID: replaced, Offset: -1}
 	}
 	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
