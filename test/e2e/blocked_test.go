@@ -57,6 +57,7 @@ func switchoverFromMasterThatCannotSave(l *testLab) {
 
 // breakSaving makes every save of a server fail, as a full disk does, until repair is called.
 func (s *group) breakSaving(v *server) (repair func()) {
+	s.waitInfo(v, waitLimit, "persistence", "rdb_bgsave_in_progress", "0") // The first sync may not be reaped yet.
 	s.configure(v, "save", "3600 1")
 	file := filepath.Join(v.Dir(), "dump.rdb")
 	s.must(os.RemoveAll(file))

@@ -56,7 +56,7 @@ func TestRestartEndsSuspensionOfMinimum(t *testing.T) {
 	tier.Extended(t)
 	s, _, master := newGroupWithSuspendedMinimum(t)
 	s.must(master.Client.ConfigRewrite(t.Context()).Err())
-	s.must(master.Client.Save(t.Context()).Err())
+	s.save(master)
 	s.must(master.Kill())
 	s.must(master.Restart(t.Context()))
 	s.waitMinReplicas(master, "1 4")

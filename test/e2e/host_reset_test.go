@@ -37,7 +37,7 @@ func TestReplicaKeepsItsDataAfterAResetOfTheMastersHost(t *testing.T) {
 			ctx, master, replica := t.Context(), s.Servers[0], s.Servers[1]
 			s.configure(replica, "replica-priority", "0")
 			if safe {
-				s.must(master.Client.Save(ctx).Err())
+				s.save(master)
 				s.appendToConfigFile(master, "replicaof 127.0.0.1 1")
 			}
 			s.writeKeys(master, "old:", quarantinedKeys-1, 0)

@@ -35,7 +35,7 @@ func TestStatusOfAnIncidentFitsOneScreen(t *testing.T) {
 func screenOfDeadMaster(l *testLab, replicas int, fail func(*server) error) {
 	s := l.newServers("orders", groupOptions{replicas: replicas, config: []string{"replica-priority 0", "save 3600 1"}})
 	ctx, master := l.t.Context(), s.Servers[0]
-	l.must(master.Client.Save(ctx).Err())
+	s.save(master)
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.waitSettled(master)
 	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())

@@ -233,7 +233,7 @@ func loadsSlowly(l *testLab) {
 		l.must(master.Client.Set(ctx, fmt.Sprint("key", n), strings.Repeat("x", 200), 0).Err())
 	}
 	s.sentinelctl("pause", s.Name)
-	l.must(master.Client.Save(ctx).Err())
+	s.save(master)
 	l.must(master.Kill())
 	l.must(master.Start(ctx))
 	s.waitReported(reportLimit, problem, "master_loading", "LOADING", "% done, about")

@@ -123,7 +123,7 @@ func deadWithDisk(l *testLab) {
 func deadWithOldRDB(l *testLab) {
 	s := l.newServers("old-rdb", groupOptions{replicas: 1, config: []string{"replica-priority 0", "save 3600 1"}})
 	ctx, master := l.t.Context(), s.Servers[0]
-	l.must(master.Client.Save(ctx).Err())
+	s.save(master)
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.waitSettled(master)
 	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
@@ -148,7 +148,7 @@ func deadWithOldRDB(l *testLab) {
 func (l *testLab) newDivergedGroup(name string, replicas int) *group {
 	s := l.newServers(name, groupOptions{replicas: replicas, config: []string{"replica-priority 0", "save 3600 1"}})
 	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
-	l.must(master.Client.Save(ctx).Err())
+	s.save(master)
 	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
 	s.monitor(l.Nodes[0], groupOptions{})
 	s.waitSettled(master)
