@@ -115,6 +115,8 @@ func (c *cluster) narrateReplicaOf(step steps.Step, a, to raftfsm.Addr) {
 			c.logf("%s is isolated again", a)
 		case m.Hold != nil:
 			c.logf("%s is detached until the hold ends", a)
+		case a == m.Address:
+			c.logf("%s is pointed at the unused address", a)
 		default:
 			c.logf("%s is detached from the failed master", a)
 		}

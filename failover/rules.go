@@ -106,8 +106,8 @@ var rules = []func(observed.View) steps.Step{
 	continueFailover,
 	// A quarantined or detached instance keeps its data whatever happens to the master.
 	topology.MaintainIsolation,
-	// A hold suspends the later rules, but not the resyncs that Redis begins automatically.
-	topology.ProtectHeldCopies,
+	// The later rules may wait for an operator or for the master, but the resyncs that Redis begins do not.
+	topology.ProtectCopies,
 	// No instance is reconfigured before the group's master is found.
 	findMaster,
 	// An instance that is back from maintenance counts in all later rules.

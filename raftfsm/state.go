@@ -216,8 +216,8 @@ type Instance struct {
 	// not resynced, gets no clients, and is promoted only manually. [State.MayPromoteQuarantined] has
 	// the exception.
 	Quarantine *Quarantine
-	// Detached is set while the replica is kept from resyncing from a failed master, or during a hold. Unlike a
-	// quarantined instance, it stays a candidate and returns automatically. An instance is never both.
+	// Detached is set while the replica is kept from resyncing from a failed or replaced master, or during a hold.
+	// Unlike a quarantined instance, it stays a candidate and returns automatically. An instance is never both.
 	Detached bool
 	// Compatibility shows whether the instance is suitable for synchronous mode.
 	Compatibility Compatibility

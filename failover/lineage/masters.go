@@ -132,6 +132,16 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
+// StartedAsReplicaOfReplaced reports whether the replica with the INFO i has just started, and may lose data in its
+// resync from source, an old master that a failover has replaced. That happens if configuration files still have the
+// roles from before a failover.
+func StartedAsReplicaOfReplaced(v observed.View, i *detector.Info, source raftfsm.Addr) bool {
+	s, _ := v.Info(source)
+	neverConnected := !i.MasterLinkUp && i.MasterLinkDown < 0
+	return neverConnected && i.HasData() && ReplacedAsMaster(v, source) && s.Role == raftfsm.RoleMaster &&
+		!s.History().HasAllOf(i.History())
+}
+
 // isStillMaster reports whether the old master of a failover is still a master with the data that it had
 // then, perhaps after a restart from its RDB file. [ReplacedAsMaster] needs this if the failover went back to an
 // earlier master that was never demoted, because the histories alone are then ambiguous.

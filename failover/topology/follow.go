@@ -174,8 +174,10 @@ func formerMaster(m *raftfsm.Master) raftfsm.Addr {
 func IsSuspended(m *raftfsm.Master) bool {
 	f := m.Failover
 	ordered := f != nil && f.Switched && f.Kind != raftfsm.KindAutomatic
-	return m.Hold != nil && !switchedDespiteHold(m) || m.Pause != nil && !ordered
+	return isSuspendedByHold(m) || m.Pause != nil && !ordered
 }
+
+func isSuspendedByHold(m *raftfsm.Master) bool { return m.Hold != nil && !switchedDespiteHold(m) }
 
 // switchedDespiteHold reports whether the open failover began during the current hold and has
 // switched the master.

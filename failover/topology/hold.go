@@ -10,31 +10,41 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A hold lets an operator choose between copies of the data, so those copies must last until then. They are
-// detached and not quarantined, because the operator's choice of a master also decides about them.
+// While a group is held or has no master, it is undecided which copy of the data will be used, so all copies must
+// last. They are detached and not quarantined, because the choice of a master also decides about them.
 
-// ProtectHeldCopies returns the step that isolates an instance of a held group before it loses data in a resync, or
-// nil if no instance needs that. The committed master cannot be recorded as detached, and needs no record: after the
-// hold it is promoted or repointed, as after a safe restart.
-func ProtectHeldCopies(v observed.View) steps.Step {
-	if v.Master.Hold == nil {
+// ProtectCopies returns the step that isolates an instance of such a group before it loses data in a resync, or
+// nil if no instance needs that. The committed master cannot be recorded as detached, and needs no record: it is
+// later promoted or repointed, as after a safe restart.
+func ProtectCopies(v observed.View) steps.Step {
+	if !isUndecided(v) {
 		return nil
 	}
 	for _, in := range v.Instances() {
 		a := in.Addr
-		if losesDataDuringHold(v, a) && lineage.ExpectsReply(v, a) && !v.Memory.Follow.InBackoff(a, v.Now) {
+		if losesDataWhileUndecided(v, a) && lineage.ExpectsReply(v, a) && !v.Memory.Follow.InBackoff(a, v.Now) {
 			return steps.Isolate{Instance: a, Detach: a != v.Master.Address}
 		}
 	}
 	return nil
 }
 
-// losesDataDuringHold reports whether the instance at a is about to resync from another instance of its held
-// group, which may be missing some of its data. It is false during a pause or a failover, and if quarantine is off.
-func losesDataDuringHold(v observed.View, a raftfsm.Addr) bool {
+// isUndecided reports whether the group is held or its master does not serve, so that replicas are not repointed. It is
+// false during a pause, and while a failover is about to switch the master.
+func isUndecided(v observed.View) bool {
 	m := v.Master
-	enabled := QuarantineEnabled(v) && v.State.FeatureLevel() >= raftfsm.DetachLevel
-	if m.Hold == nil || m.Pause != nil || m.Failover != nil || !enabled {
+	if m.Pause != nil || m.Failover != nil && !m.Failover.Switched {
+		return false
+	}
+	master, _ := v.Info(m.Address)
+	return isSuspendedByHold(m) || !isServing(master) || v.MasterInDoubt()
+}
+
+// losesDataWhileUndecided reports whether the instance at a is about to resync from another instance of its
+// undecided group, which may be missing some of its data. It is false if quarantine is off.
+func losesDataWhileUndecided(v observed.View, a raftfsm.Addr) bool {
+	m := v.Master
+	if !isUndecided(v) || !QuarantineEnabled(v) || v.State.FeatureLevel() < raftfsm.DetachLevel {
 		return false
 	}
 	in, _ := m.Instance(a)
@@ -46,6 +56,8 @@ func losesDataDuringHold(v observed.View, a raftfsm.Addr) bool {
 	switch {
 	case source == nil || in.Waiver == raftfsm.WaiverDiscarded:
 		return false
+	case !isSuspendedByHold(m): // Other rules protect the replicas of the committed master and of a promoted instance.
+		return from != m.Address && lineage.StartedAsReplicaOfReplaced(v, i, from)
 	case from == m.Address && isServing(source) && in.Quarantine == nil:
 		return dataToKeep(v, in, i, source) != nil
 	}

@@ -53,13 +53,13 @@ func MaintainIsolation(v observed.View) steps.Step {
 	return steps.Repoint{Actions: reattach}
 }
 
-// NeedsIsolation reports whether the instance at a is quarantined, detached or the master of a held group,
+// NeedsIsolation reports whether the instance at a is quarantined, detached or the master of an undecided group,
 // and must be sent the REPLICAOF now. The step calls it immediately before it sends the command.
 func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
 	if _, isDuplicate := v.DuplicateOf(a); isDuplicate {
 		return false
 	}
-	if losesDataDuringHold(v, a) {
+	if losesDataWhileUndecided(v, a) {
 		return a == v.Master.Address || v.Master.Isolated(a)
 	}
 	if !v.Master.Quarantined(a) {
