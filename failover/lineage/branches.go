@@ -51,6 +51,12 @@ func (l branches) hasUnknownParent(b raftfsm.Branch) bool {
 	return observed.IsKnownID(b.Parent.ReplID) && !b.Estimated && !l.includesID(b.Parent.ReplID)
 }
 
+// beganAfter reports whether the history replID began after the instance at a was last the master.
+func (l branches) beganAfter(a raftfsm.Addr, replID string) bool {
+	n := l.index(replID, len(l))
+	return n >= 0 && !slices.ContainsFunc(l[n:], func(b raftfsm.Branch) bool { return b.Master == a })
+}
+
 // ancestry returns the indexes of the branches that lead to the master's current data, newest
 // first. The other branches were abandoned by a restart or a failover.
 func (l branches) ancestry() (branches []int) {

@@ -132,14 +132,21 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// StartedAsReplicaOfReplaced reports whether the replica with the INFO i has just started, and may lose data in its
-// resync from source, an old master that a failover has replaced. That happens if configuration files still have the
-// roles from before a failover.
-func StartedAsReplicaOfReplaced(v observed.View, i *detector.Info, source raftfsm.Addr) bool {
+// StartedAsReplicaOfReplaced reports whether the instance in, with the INFO i, has just started, and is about to resync
+// from source, an old master that was replaced before the instance last had the group's data. That happens if
+// configuration files still have the roles from before a failover.
+func StartedAsReplicaOfReplaced(v observed.View, in raftfsm.Instance, i *detector.Info, source raftfsm.Addr) bool {
 	s, _ := v.Info(source)
 	neverConnected := !i.MasterLinkUp && i.MasterLinkDown < 0
-	return neverConnected && i.HasData() && ReplacedAsMaster(v, source) && s.Role == raftfsm.RoleMaster &&
-		!s.History().HasAllOf(i.History())
+	if !neverConnected || !ReplacedAsMaster(v, source) || s.Role != raftfsm.RoleMaster {
+		return false
+	}
+	history := i.ReplID
+	if i.HasNoPosition() {
+		history = in.SyncedReplID
+	}
+	hasLaterData := in.Addr == v.Master.Address || branches(v.Master.Lineage).beganAfter(source, history)
+	return hasLaterData && !s.History().HasAllOf(i.History())
 }
 
 // isStillMaster reports whether the old master of a failover is still a master with the data that it had

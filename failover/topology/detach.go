@@ -37,7 +37,7 @@ func isUndecided(v observed.View) bool {
 		return false
 	}
 	master, _ := v.Info(m.Address)
-	return isSuspendedByHold(m) || !isServing(master) || v.MasterInDoubt()
+	return isSuspendedByHold(m) || !isServing(master) || v.MasterInDoubt() || !v.RespondedRecently(m.Address)
 }
 
 // losesDataWhileUndecided reports whether the instance at a is about to resync from another instance of its
@@ -57,7 +57,7 @@ func losesDataWhileUndecided(v observed.View, a raftfsm.Addr) bool {
 	case source == nil || in.Waiver == raftfsm.WaiverDiscarded:
 		return false
 	case !isSuspendedByHold(m): // Other rules protect the replicas of the committed master and of a promoted instance.
-		return from != m.Address && lineage.StartedAsReplicaOfReplaced(v, i, from)
+		return from != m.Address && lineage.StartedAsReplicaOfReplaced(v, in, i, from)
 	case from == m.Address && isServing(source) && in.Quarantine == nil:
 		return dataToKeep(v, in, i, source) != nil
 	}
