@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,8 +12,12 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// grpcStopTimeout is how long in-flight gRPC calls may continue after the server starts to stop.
-const grpcStopTimeout = 500 * time.Millisecond
+const (
+	// grpcStopTimeout is how long in-flight gRPC calls may continue after the server starts to stop.
+	grpcStopTimeout = 500 * time.Millisecond
+	// grpcHandshakeWindow is longer than the timeouts of a new connection's handshakes.
+	grpcHandshakeWindow = 10 * time.Second
+)
 
 // serveGRPC serves the gRPC port until ctx is done, and then stops gracefully within
 // grpcStopTimeout.
@@ -22,14 +27,19 @@ func (d *Daemon) serveGRPC(ctx context.Context) error {
 	d.api.Register(server)
 	sentinelv1.RegisterDiagnoseServiceServer(server, d.diagnosis)
 	peerv1.RegisterPeerServiceServer(server, d.node.PeerServer())
+	aborted, abortHandshakes := context.WithCancel(context.WithoutCancel(ctx))
+	defer abortHandshakes()
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		force := time.AfterFunc(grpcStopTimeout, server.Stop)
+		force := time.AfterFunc(grpcStopTimeout, func() {
+			abortHandshakes()
+			server.Stop()
+		})
 		server.GracefulStop()
 		force.Stop()
 	})
-	err := server.Serve(d.api.Listener(d.grpcListener))
+	err := server.Serve(abortingListener{d.api.Listener(d.grpcListener), aborted})
 	if !stop() {
 		<-stopped
 	}
@@ -37,4 +47,22 @@ func (d *Daemon) serveGRPC(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// abortingListener closes the recently accepted connections when aborted is done. [grpc.Server.Stop] does not close a
+// connection that is still in its handshake, but waits for it, so a stalled client would delay the shutdown.
+type abortingListener struct {
+	net.Listener
+	aborted context.Context
+}
+
+// Accept implements [net.Listener].
+func (l abortingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	forget := context.AfterFunc(l.aborted, func() { _ = conn.Close() })
+	time.AfterFunc(grpcHandshakeWindow, func() { forget() })
+	return conn, nil
 }

@@ -36,3 +36,30 @@ func TestEveryPortDisconnectsUnauthenticatedIdleClients(t *testing.T) {
 		}
 	})
 }
+
+func TestStalledHandshakesDoNotDelayShutdown(t *testing.T) {
+	for name, sent := range map[string]string{"before the first byte": "", "in the HTTP/2 preface": "PRI"} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *harness) {
+				r := w.run(w.config(1, 1))
+				w.waitUntil("the node is the leader", func() bool { return r.Status().Role == "leader" })
+				for _, port := range []string{"26379", "26479", "26579", "26679"} {
+					c, err := w.net.From("127.0.2.1")(t.Context(), "tcp", "127.0.1.1:"+port)
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer func() { _ = c.Close() }()
+					if _, err := io.WriteString(c, sent); err != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(10 * time.Millisecond) // The servers accept the connections.
+				began := time.Now()
+				r.stopAndCheck()
+				if took := time.Since(began); took > time.Second {
+					t.Errorf("the node took %v to stop, want at most 1s", took)
+				}
+			})
+		})
+	}
+}
