@@ -161,10 +161,7 @@ func (t ackTransport) AppendEntries(
 	}
 	match := uint64(0)
 	if resp.Success {
-		match = req.PrevLogEntry
-		if n := len(req.Entries); n > 0 {
-			match = req.Entries[n-1].Index
-		}
+		match, _ = lastEntryOf(req)
 	}
 	t.tracker.record(id, req.Term, check, match, min(match, req.LeaderCommitIndex))
 	if !resp.Success && len(req.Entries) > 0 {

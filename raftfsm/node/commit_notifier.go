@@ -43,16 +43,22 @@ func newCommitNotifier(inner raftTransport, committed func(term uint64) uint64) 
 	return &commitNotifier{raftTransport: inner, committed: committed, peers: map[raft.ServerID]*followerCommit{}}
 }
 
+// lastEntryOf returns the last entry that a follower has in common with the leader after it has accepted
+// req. The index is 0 for a heartbeat.
+func lastEntryOf(req *raft.AppendEntriesRequest) (index, term uint64) {
+	if n := len(req.Entries); n > 0 {
+		return req.Entries[n-1].Index, req.Entries[n-1].Term
+	}
+	return req.PrevLogEntry, req.PrevLogTerm
+}
+
 // AppendEntries implements raft.Transport. After a successful request other than a heartbeat, it
 // records how far the follower's log reaches, and notifies the follower if the commit index has
 // advanced in the meantime.
 func (c *commitNotifier) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	end, endTerm := req.PrevLogEntry, req.PrevLogTerm
-	if n := len(req.Entries); n > 0 {
-		end, endTerm = req.Entries[n-1].Index, req.Entries[n-1].Term
-	}
+	end, endTerm := lastEntryOf(req)
 	if end == 0 { // a heartbeat
 		return c.raftTransport.AppendEntries(id, target, req, resp)
 	}

@@ -205,7 +205,7 @@ func (m *member) transport() raftTransport {
 }
 
 // boundTransport reaches a member only at its own address, as link.Transport does. Each member also gets its
-// own copy of a vote request, as over a network, because [raftServer.admitCandidate] modifies it.
+// own copy of a request, as over a network, because [raftServer.screen] may modify it.
 type boundTransport struct {
 	raftTransport
 	h *harness
@@ -228,7 +228,7 @@ func (t boundTransport) AppendEntries(
 	if err := t.find(id, at); err != nil {
 		return err
 	}
-	return t.raftTransport.AppendEntries(id, at, req, resp)
+	return t.raftTransport.AppendEntries(id, at, new(*req), resp)
 }
 
 func (t boundTransport) RequestVote(

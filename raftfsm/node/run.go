@@ -232,6 +232,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = newSilenceTransport(trans, n.server)
 	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
+	n.server.boundary.logs = st.logs
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
 		n.server.screen)
 	trans = heartbeatTransport{livenessTransport: liveness, server: n.server}

@@ -14,8 +14,12 @@ func (rs *raftServer) screen(request any) error {
 	switch req := request.(type) {
 	case *raft.InstallSnapshotRequest:
 		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
+		rs.boundary.recordOffer(req)
 	case *raft.AppendEntriesRequest:
 		rs.recordUncheckedEntries(req)
+		if r := rs.raft.Load(); r != nil {
+			rs.boundary.admit(req, r.AppliedIndex())
+		}
 	case *raft.TimeoutNowRequest:
 		if !rs.integrity.isTrusted() {
 			return ErrUntrusted

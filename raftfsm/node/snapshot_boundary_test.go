@@ -1,0 +1,184 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// scriptedLeader sends the requests of a leader to an isolated follower, one at a time.
+type scriptedLeader struct {
+	t        *testing.T
+	follower *member
+	trans    *raft.InmemTransport
+	header   raft.RPCHeader
+	term     uint64
+	// snapshot and data are a real leader's snapshot, which ends after the follower's log.
+	snapshot *raft.SnapshotMeta
+	data     []byte
+}
+
+// newScriptedLeader isolates a follower, and takes a snapshot after the cluster has committed two
+// entries without it.
+func newScriptedLeader(h *harness) *scriptedLeader {
+	h.t.Helper()
+	l := h.leader()
+	s := &scriptedLeader{t: h.t, follower: h.others(l)[0]}
+	h.isolate(s.follower, true)
+	h.mustPropose(l, monitor("first", 101))
+	h.mustPropose(l, monitor("second", 102))
+	taken := l.server.raft.Load().Snapshot()
+	if err := taken.Error(); err != nil {
+		h.t.Fatal(err)
+	}
+	meta, content, err := taken.Open()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	s.snapshot, s.term = meta, meta.Term
+	s.data, err = io.ReadAll(content)
+	if err = errors.Join(err, content.Close()); err != nil {
+		h.t.Fatal(err)
+	}
+	_, s.trans = raft.NewInmemTransportWithTimeout(l.trans.LocalAddr(), time.Second)
+	s.trans.Connect(s.follower.trans.LocalAddr(), s.follower.trans)
+	s.header = raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.server.self), Addr: []byte(l.trans.LocalAddr()),
+	}
+	return s
+}
+
+// sendSnapshot sends the snapshot with the given content, and reports whether it was installed.
+func (s *scriptedLeader) sendSnapshot(content []byte) bool {
+	req := &raft.InstallSnapshotRequest{
+		RPCHeader: s.header, SnapshotVersion: s.snapshot.Version, Term: s.term, Size: s.snapshot.Size,
+		LastLogIndex: s.snapshot.Index, LastLogTerm: s.snapshot.Term,
+		Configuration:      raft.EncodeConfiguration(s.snapshot.Configuration),
+		ConfigurationIndex: s.snapshot.ConfigurationIndex,
+	}
+	var resp raft.InstallSnapshotResponse
+	err := s.trans.InstallSnapshot(s.follower.server.self, s.follower.trans.LocalAddr(), req, &resp,
+		bytes.NewReader(content))
+	return err == nil && resp.Success
+}
+
+// sendAfter sends one entry of the current term for each master name, and reports whether the follower
+// accepted them.
+func (s *scriptedLeader) sendAfter(previous, previousTerm, commit uint64, masters ...string) bool {
+	s.t.Helper()
+	req := &raft.AppendEntriesRequest{
+		RPCHeader: s.header, Term: s.term, PrevLogEntry: previous, PrevLogTerm: previousTerm, LeaderCommitIndex: commit,
+	}
+	for i, name := range masters {
+		_, data, err := s.follower.server.encode(monitor(name, 200+i))
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		req.Entries = append(req.Entries,
+			&raft.Log{Index: previous + 1 + uint64(i), Term: s.term, Type: raft.LogCommand, Data: data})
+	}
+	var resp raft.AppendEntriesResponse
+	if err := s.trans.AppendEntries(s.follower.server.self, s.follower.trans.LocalAddr(), req, &resp); err != nil {
+		s.t.Fatal(err)
+	}
+	return resp.Success
+}
+
+// sendAfterSnapshot is like sendAfter for the entries that follow the snapshot. committed is the number
+// of committed entries after the snapshot.
+func (s *scriptedLeader) sendAfterSnapshot(committed uint64, masters ...string) bool {
+	s.t.Helper()
+	return s.sendAfter(s.snapshot.Index, s.snapshot.Term, s.snapshot.Index+committed, masters...)
+}
+
+// wantMasters fails unless the follower's state has exactly the given masters, in alphabetical order.
+func (s *scriptedLeader) wantMasters(want ...string) {
+	s.t.Helper()
+	time.Sleep(time.Second)
+	if got := masterNames(s.follower.State()); fmt.Sprint(got) != fmt.Sprint(want) {
+		s.t.Errorf("the follower has the masters %v, want %v", got, want)
+	}
+}
+
+func masterNames(s *raftfsm.State) (names []string) {
+	for m := range s.Masters() {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// A leader repeats a request if the response was lost.
+func TestEntriesAfterASnapshotCanBeRepeated(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
+		if !s.sendSnapshot(s.data) || !s.sendAfterSnapshot(0, "third") {
+			t.Fatal("the follower rejected the snapshot or the entry after it")
+		}
+		if !s.sendAfterSnapshot(1, "third") {
+			t.Error("the follower rejected the repeated entry")
+		}
+		s.wantMasters("first", "second", "third")
+	})
+}
+
+func TestEntriesAfterASnapshotCanBeReplaced(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
+		if !s.sendSnapshot(s.data) || !s.sendAfterSnapshot(0, "uncommitted-1", "uncommitted-2") {
+			t.Fatal("the follower rejected the snapshot or the entries after it")
+		}
+		s.term++
+		if !s.sendAfterSnapshot(2) {
+			t.Error("the follower rejected a request without entries")
+		}
+		s.wantMasters("first", "second")
+		if !s.sendAfterSnapshot(2, "third") {
+			t.Error("the follower rejected the next leader's entry")
+		}
+		s.wantMasters("first", "second", "third")
+	})
+}
+
+func TestEntriesAfterAnIncompleteSnapshotAreRejected(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
+		if s.sendSnapshot(s.data[:len(s.data)/2]) {
+			t.Fatal("the follower installed half of a snapshot")
+		}
+		if s.sendAfterSnapshot(1, "third") {
+			t.Error("the follower accepted an entry after a snapshot that it does not have")
+		}
+		s.wantMasters()
+	})
+}
+
+// If valid entries followed uncommitted ones, the node could send both when it becomes the leader.
+func TestEntriesAreNotAppendedToUncommittedEntriesBeforeASnapshot(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
+		s.term++
+		last := s.follower.server.raft.Load().LastIndex()
+		uncommitted := make([]string, s.snapshot.Index-last+1)
+		for i := range uncommitted {
+			uncommitted[i] = fmt.Sprint("uncommitted-", i)
+		}
+		if !s.sendAfter(last, s.snapshot.Term, last, uncommitted...) {
+			t.Fatal("the follower rejected the entries after its log")
+		}
+		s.term++
+		if !s.sendSnapshot(s.data) {
+			t.Fatal("the follower rejected the snapshot")
+		}
+		if s.sendAfterSnapshot(1, "third") {
+			t.Error("the follower accepted an entry after an uncommitted one")
+		}
+		s.wantMasters("first", "second")
+	})
+}
