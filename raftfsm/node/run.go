@@ -232,9 +232,8 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = newSilenceTransport(trans, n.server)
 	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
-	n.server.boundary.logs = st.logs
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
-		n.server.screen)
+		func(request any) error { return n.server.screen(st, request) })
 	trans = heartbeatTransport{livenessTransport: liveness, server: n.server}
 	trans = candidacyTransport{raftTransport: trans, server: n.server, started: time.Now()}
 	conf := n.raftConfig()
@@ -253,7 +252,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 			return nil, errors.Join(err, trans.Close())
 		}
 	}
-	r, err := raft.NewRaft(conf, n.server.fsm, cached,
+	r, err := raft.NewRaft(conf, n.server.fsm, gaplessLogStore{cached, st},
 		monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm},
 		monitoredSnapshotStore{guardedSnapshotStore{st.snaps, n.server.integrity}, &n.storage.disk}, trans)
 	if err != nil {

@@ -10,15 +10,14 @@ import (
 
 // screen inspects a Raft request from another node before Raft handles it, and returns an error if
 // Raft must not.
-func (rs *raftServer) screen(request any) error {
+func (rs *raftServer) screen(st *stores, request any) error {
 	switch req := request.(type) {
 	case *raft.InstallSnapshotRequest:
 		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
-		rs.boundary.recordOffer(req)
 	case *raft.AppendEntriesRequest:
 		rs.recordUncheckedEntries(req)
 		if r := rs.raft.Load(); r != nil {
-			rs.boundary.admit(req, r.AppliedIndex())
+			admitAfterSnapshot(r, st, req)
 		}
 	case *raft.TimeoutNowRequest:
 		if !rs.integrity.isTrusted() {

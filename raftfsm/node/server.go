@@ -36,8 +36,6 @@ type raftServer struct {
 	acks *ackTracker
 	// rivals records the other candidates in an election.
 	rivals rivalTracker
-	// boundary is the end of the latest snapshot from a leader.
-	boundary snapshotBoundary
 	// lastLedTerm is the latest term in which this process was the Raft leader, or 0.
 	lastLedTerm atomic.Uint64
 	// lastHeartbeat is when [heartbeatTransport] last acknowledged a heartbeat, or nil.

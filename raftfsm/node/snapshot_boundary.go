@@ -2,46 +2,71 @@ package node
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/hashicorp/raft"
 )
 
-// snapshotBoundary lets a follower accept a request whose previous entry is the last entry of the
-// leader's snapshot.
+// admitAfterSnapshot lets a follower accept a request whose previous entry is the last entry of a
+// snapshot that it has installed. It removes the previous entry from the request, so that Raft does
+// not look for it. Raft still compares the request's entries with the log.
 //
 // hashicorp/raft recognizes that entry only while it is the follower's last one. Afterwards it looks
 // for the entry in the log, which does not contain it, and rejects the request. The leader then sends
-// the same snapshot again and again, and the follower receives no entries. This happens if the
-// response to the first entries after the snapshot is lost, or if a later leader must replace them.
-//
-// Only the goroutine that screens requests may use a snapshotBoundary.
-type snapshotBoundary struct {
-	logs raft.LogStore
-	// index and term identify the last entry of the latest snapshot that a leader has offered.
-	index, term uint64
-}
-
-// recordOffer records the last entry of a snapshot that Raft is about to install.
-func (b *snapshotBoundary) recordOffer(req *raft.InstallSnapshotRequest) {
-	b.index, b.term = req.LastLogIndex, req.LastLogTerm
-}
-
-// admit removes the previous entry from a request if that entry is the boundary, so that Raft does not
-// look for it. Raft still compares the request's entries with the log.
-//
-// The entry must have been applied, because the snapshot may not have been installed. An applied entry
-// is committed, and is therefore the same on every later leader. If the log has an entry at that index,
-// Raft must compare it as usual: it may be an uncommitted entry from before the snapshot, and the node
-// could later send it to others if it were followed by valid entries.
-func (b *snapshotBoundary) admit(req *raft.AppendEntriesRequest, applied uint64) {
-	if b.index == 0 || req.PrevLogEntry != b.index || req.PrevLogTerm != b.term || applied < b.index {
+// its snapshot again and again, and the follower receives no entries. This happens if the response to
+// the first entries after the snapshot is lost, or if a later leader must replace them.
+func admitAfterSnapshot(r *raft.Raft, st *stores, req *raft.AppendEntriesRequest) {
+	previous := req.PrevLogEntry
+	if previous == 0 || previous >= r.LastIndex() || previous > r.AppliedIndex() {
 		return
 	}
-	if err := b.logs.GetLog(b.index, &raft.Log{}); !errors.Is(err, raft.ErrLogNotFound) {
+	// If the log has an entry at that index, Raft must compare it. It may be an uncommitted entry from
+	// before the snapshot, which this node could later send to others if valid entries followed it.
+	if err := st.logs.GetLog(previous, &raft.Log{}); !errors.Is(err, raft.ErrLogNotFound) {
+		return
+	}
+	if e, err := st.extent(); err != nil || e.snapshot.Index != previous || e.snapshot.Term != req.PrevLogTerm {
 		return
 	}
 	// Raft commits up to the end of the local log, which may still be that of an earlier leader.
 	end, _ := lastEntryOf(req)
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, end)
 	req.PrevLogEntry, req.PrevLogTerm = 0, 0
+}
+
+// gaplessLogStore deletes the old log when the first entry after an installed snapshot is stored.
+//
+// hashicorp/raft keeps the entries from before the snapshot, although the last of them may never have
+// been committed. If the node became the leader, it would send them to a lagging follower, which would
+// apply them.
+type gaplessLogStore struct {
+	raft.LogStore
+	stores *stores
+}
+
+// StoreLog implements raft.LogStore.
+func (l gaplessLogStore) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (l gaplessLogStore) StoreLogs(entries []*raft.Log) error {
+	if len(entries) > 0 {
+		if err := l.closeGapBefore(entries[0].Index); err != nil {
+			return fmt.Errorf("delete the entries from before the snapshot: %w", err)
+		}
+	}
+	return l.LogStore.StoreLogs(entries)
+}
+
+// closeGapBefore empties the log if the entry at index would not follow its last entry, and the
+// snapshot covers everything before index.
+func (l gaplessLogStore) closeGapBefore(index uint64) error {
+	last, err := l.LastIndex()
+	if err != nil || last == 0 || index <= last+1 {
+		return err
+	}
+	e, err := l.stores.extent()
+	if err != nil || e.snapshot.Index+1 < index {
+		return err
+	}
+	return l.DeleteRange(e.first, e.last)
 }

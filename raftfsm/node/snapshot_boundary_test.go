@@ -146,6 +146,23 @@ func TestEntriesAfterASnapshotCanBeReplaced(t *testing.T) {
 	})
 }
 
+func TestEntriesAfterASnapshotCanBeReplacedAfterARestart(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
+		if !s.sendSnapshot(s.data) || !s.sendAfterSnapshot(0, "uncommitted") {
+			t.Fatal("the follower rejected the snapshot or the entry after it")
+		}
+		s.follower.restart()
+		h.eventually("the follower runs Raft", func() bool { return s.follower.server.raft.Load() != nil })
+		s.trans.Connect(s.follower.trans.LocalAddr(), s.follower.trans)
+		s.term++
+		if !s.sendAfterSnapshot(1, "third") {
+			t.Error("the follower rejected the next leader's entry")
+		}
+		s.wantMasters("first", "second", "third")
+	})
+}
+
 func TestEntriesAfterAnIncompleteSnapshotAreRejected(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		s := newScriptedLeader(h)
@@ -180,5 +197,45 @@ func TestEntriesAreNotAppendedToUncommittedEntriesBeforeASnapshot(t *testing.T) 
 			t.Error("the follower accepted an entry after an uncommitted one")
 		}
 		s.wantMasters("first", "second")
+	})
+}
+
+// A new node receives the leader's log from the first entry, in batches. The first batch here would end
+// with an entry that the leader had stored in an earlier term, and that was never committed.
+func TestUncommittedEntriesBeforeASnapshotAreNeverReplicated(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		former := h.leader()
+		for i := 0; former.server.raft.Load().LastIndex() < maxAppendEntries-1; i++ {
+			h.mustPropose(former, monitor(fmt.Sprint("m", i), 1000+i))
+		}
+		h.isolate(former, true)
+		if _, err := former.Propose(t.Context(), monitor("uncommitted", 100)); !errors.Is(err, ErrUnknownOutcome) {
+			t.Fatalf("proposal of an isolated leader: got %v; want %v", err, ErrUnknownOutcome)
+		}
+		next := h.leader(h.others(former)...)
+		for i := range 5 {
+			h.mustPropose(next, monitor(fmt.Sprint("later", i), 200+i))
+		}
+		r := next.server.raft.Load()
+		c := r.ReloadableConfig()
+		c.TrailingLogs = 1
+		if err := errors.Join(r.ReloadConfig(c), r.Snapshot().Error()); err != nil {
+			t.Fatal(err)
+		}
+		h.isolate(former, false)
+		h.converge()
+		if err := next.TransferLeadership(t.Context(), string(former.server.self)); err != nil {
+			t.Fatal(err)
+		}
+		h.leader(former)
+
+		joining := h.add(4)
+		h.admit(joining)
+		h.eventually("the new node is a voter", func() bool { return former.State().Voters() == 4 })
+		h.converge()
+		var entry raft.Log
+		if err := joining.stores.logs.GetLog(maxAppendEntries, &entry); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("the new node has the uncommitted entry %d of term %d (error: %v)", entry.Index, entry.Term, err)
+		}
 	})
 }
