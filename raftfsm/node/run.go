@@ -210,14 +210,19 @@ func (n *Node) raftConfig() *raft.Config {
 }
 
 // startRaft builds the transport layers, bootstraps the log if founded is true, starts Raft, and
-// opens the link to the other members. If the disk is too full to bootstrap, it waits for free
-// space until ctx is done.
+// opens the link to the other members. If the disk is too full to prepare the log, it waits for
+// free space until ctx is done.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
 	cached, err := raft.NewLogCache(
 		logCacheSize,
 		monitoredLogStore{guardedLogStore{st.logs, n.server}, &n.storage.disk},
 	)
 	if err != nil {
+		return nil, err
+	}
+	// A crash or an earlier release may have left the log untrimmed.
+	boundary := &snapshotBoundary{stores: st, logs: cached}
+	if err := n.storage.retryWhileDiskFull(ctx.Done(), boundary.trimLog); err != nil {
 		return nil, err
 	}
 	var trans raftTransport
@@ -233,7 +238,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
-		func(request any) error { return n.server.screen(st, request) })
+		func(request any) error { return n.server.screen(boundary, request) })
 	trans = heartbeatTransport{livenessTransport: liveness, server: n.server}
 	trans = candidacyTransport{raftTransport: trans, server: n.server, started: time.Now()}
 	conf := n.raftConfig()
@@ -252,7 +257,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 			return nil, errors.Join(err, trans.Close())
 		}
 	}
-	r, err := raft.NewRaft(conf, n.server.fsm, gaplessLogStore{cached, st},
+	r, err := raft.NewRaft(conf, trimmingFSM{n.server.fsm, boundary}, cached,
 		monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm},
 		monitoredSnapshotStore{guardedSnapshotStore{st.snaps, n.server.integrity}, &n.storage.disk}, trans)
 	if err != nil {

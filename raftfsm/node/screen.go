@@ -10,15 +10,13 @@ import (
 
 // screen inspects a Raft request from another node before Raft handles it, and returns an error if
 // Raft must not.
-func (rs *raftServer) screen(st *stores, request any) error {
+func (rs *raftServer) screen(boundary *snapshotBoundary, request any) error {
 	switch req := request.(type) {
 	case *raft.InstallSnapshotRequest:
 		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
 	case *raft.AppendEntriesRequest:
 		rs.recordUncheckedEntries(req)
-		if r := rs.raft.Load(); r != nil {
-			admitAfterSnapshot(r, st, req)
-		}
+		boundary.admit(req)
 	case *raft.TimeoutNowRequest:
 		if !rs.integrity.isTrusted() {
 			return ErrUntrusted

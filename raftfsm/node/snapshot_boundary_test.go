@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -98,6 +100,13 @@ func (s *scriptedLeader) sendAfterSnapshot(committed uint64, masters ...string) 
 	return s.sendAfter(s.snapshot.Index, s.snapshot.Term, s.snapshot.Index+committed, masters...)
 }
 
+// restartFollower restarts the follower, and reconnects to it.
+func (s *scriptedLeader) restartFollower(h *harness) {
+	s.follower.restart()
+	h.eventually("the follower runs Raft", func() bool { return s.follower.server.raft.Load() != nil })
+	s.trans.Connect(s.follower.trans.LocalAddr(), s.follower.trans)
+}
+
 // wantMasters fails unless the follower's state has exactly the given masters, in alphabetical order.
 func (s *scriptedLeader) wantMasters(want ...string) {
 	s.t.Helper()
@@ -152,9 +161,7 @@ func TestEntriesAfterASnapshotCanBeReplacedAfterARestart(t *testing.T) {
 		if !s.sendSnapshot(s.data) || !s.sendAfterSnapshot(0, "uncommitted") {
 			t.Fatal("the follower rejected the snapshot or the entry after it")
 		}
-		s.follower.restart()
-		h.eventually("the follower runs Raft", func() bool { return s.follower.server.raft.Load() != nil })
-		s.trans.Connect(s.follower.trans.LocalAddr(), s.follower.trans)
+		s.restartFollower(h)
 		s.term++
 		if !s.sendAfterSnapshot(1, "third") {
 			t.Error("the follower rejected the next leader's entry")
@@ -176,28 +183,155 @@ func TestEntriesAfterAnIncompleteSnapshotAreRejected(t *testing.T) {
 	})
 }
 
-// If valid entries followed uncommitted ones, the node could send both when it becomes the leader.
-func TestEntriesAreNotAppendedToUncommittedEntriesBeforeASnapshot(t *testing.T) {
+// sendUncommitted extends the follower's log to index end, with entries of a leader that is then deposed.
+func (s *scriptedLeader) sendUncommitted(end uint64) {
+	s.t.Helper()
+	s.term++
+	last := s.follower.server.raft.Load().LastIndex()
+	masters := make([]string, end-last)
+	for i := range masters {
+		masters[i] = fmt.Sprint("uncommitted-", i)
+	}
+	if !s.sendAfter(last, s.snapshot.Term, last, masters...) {
+		s.t.Fatal("the follower rejected the entries after its log")
+	}
+	s.term++
+}
+
+// wantNoEntriesUpTo fails if the follower's log has an entry at or before index.
+func (s *scriptedLeader) wantNoEntriesUpTo(index uint64) {
+	s.t.Helper()
+	if first, err := s.follower.stores.logs.FirstIndex(); err != nil || first != 0 && first <= index {
+		s.t.Errorf("the follower's log starts at entry %d (error: %v), want no entries up to %d", first, err, index)
+	}
+}
+
+// The follower could be elected before it receives another entry, so the deletion cannot wait.
+func TestSnapshotReplacesUncommittedEntries(t *testing.T) {
+	for name, beyondSnapshot := range map[string]int{
+		"log ends before the snapshot": -1, "log ends with the snapshot": 0, "log ends after the snapshot": 2,
+	} {
+		for _, restart := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, restart %t", name, restart), func(t *testing.T) {
+				inBubble(t, func(t *testing.T, h *harness) {
+					s := newScriptedLeader(h)
+					s.sendUncommitted(uint64(int(s.snapshot.Index) + beyondSnapshot))
+					if !s.sendSnapshot(s.data) {
+						t.Fatal("the follower rejected the snapshot")
+					}
+					s.wantNoEntriesUpTo(s.snapshot.Index)
+					if restart {
+						s.restartFollower(h)
+					}
+					if !s.sendAfterSnapshot(2) {
+						t.Error("the follower rejected a request without entries")
+					}
+					s.wantMasters("first", "second")
+					if !s.sendAfterSnapshot(2, "third") {
+						t.Error("the follower rejected the entry after the snapshot")
+					}
+					s.wantMasters("first", "second", "third")
+				})
+			})
+		}
+	}
+}
+
+func TestUncommittedEntriesAreDeletedAfterACrashDuringInstallation(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		s := newScriptedLeader(h)
-		s.term++
-		last := s.follower.server.raft.Load().LastIndex()
-		uncommitted := make([]string, s.snapshot.Index-last+1)
-		for i := range uncommitted {
-			uncommitted[i] = fmt.Sprint("uncommitted-", i)
+		s.sendUncommitted(s.snapshot.Index - 1)
+		if err := s.follower.halt(); err != nil {
+			t.Fatal(err)
 		}
-		if !s.sendAfter(last, s.snapshot.Term, last, uncommitted...) {
-			t.Fatal("the follower rejected the entries after its log")
+		m := s.snapshot
+		sink, err := s.follower.stores.snaps.Create(m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex,
+			s.trans)
+		if err != nil {
+			t.Fatal(err)
 		}
-		s.term++
+		_, err = sink.Write(s.data)
+		if err = errors.Join(err, sink.Close()); err != nil {
+			t.Fatal(err)
+		}
+		s.restartFollower(h)
+		s.wantNoEntriesUpTo(m.Index)
+		s.wantMasters("first", "second")
+	})
+}
+
+func TestEntriesAfterAnotherTermThanTheSnapshotsAreRejected(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
 		if !s.sendSnapshot(s.data) {
 			t.Fatal("the follower rejected the snapshot")
 		}
-		if s.sendAfterSnapshot(1, "third") {
-			t.Error("the follower accepted an entry after an uncommitted one")
+		s.term++
+		if s.sendAfter(s.snapshot.Index, s.term, s.snapshot.Index+1, "third") {
+			t.Error("the follower accepted an entry whose predecessor it does not have")
 		}
-		s.wantMasters("first", "second")
 	})
+}
+
+func TestTrimLogKeepsOnlyEntriesThatLeadUpToTheSnapshot(t *testing.T) {
+	const snapshotTerm = 2
+	for _, tc := range []struct {
+		name     string
+		snapshot uint64
+		// terms has the term of each entry from index 1, or 0 if the entry is missing.
+		terms []uint64
+		want  []uint64
+	}{
+		{"no snapshot", 0, []uint64{1, 1, 2}, []uint64{1, 2, 3}},
+		{"empty log", 3, nil, nil},
+		{"log has the snapshot's last entry", 3, []uint64{1, 1, 2, 2}, []uint64{1, 2, 3, 4}},
+		{"log starts after the snapshot", 3, []uint64{0, 0, 0, 2}, []uint64{4}},
+		{"log ends before the snapshot", 3, []uint64{1, 1}, nil},
+		{"log conflicts with the snapshot", 3, []uint64{1, 1, 1, 1}, []uint64{4}},
+		{"gap at the snapshot", 3, []uint64{1, 1, 0, 2}, []uint64{4}},
+		{"gap from an earlier snapshot", 5, []uint64{1, 1, 0, 2, 2, 2}, []uint64{4, 5, 6}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			st, err := openStoresIn(t.TempDir(), slog.New(slog.DiscardHandler), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = st.Close() }()
+			for i, term := range tc.terms {
+				if term != 0 {
+					err = errors.Join(err, st.logs.StoreLog(&raft.Log{Index: uint64(i + 1), Term: term}))
+				}
+			}
+			if tc.snapshot != 0 {
+				sink, err := st.snaps.Create(
+					raft.SnapshotVersionMax,
+					tc.snapshot,
+					snapshotTerm,
+					raft.Configuration{},
+					0,
+					nil,
+				)
+				if err == nil {
+					err = snapshot{raftfsm.New()}.Persist(sink)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err = errors.Join(err, (&snapshotBoundary{stores: st, logs: st.logs}).trimLog()); err != nil {
+				t.Fatal(err)
+			}
+			var got []uint64
+			for i := range uint64(len(tc.terms)) {
+				if st.logs.GetLog(i+1, &raft.Log{}) == nil {
+					got = append(got, i+1)
+				}
+			}
+			if !slices.Equal(got, tc.want) {
+				t.Errorf("the log has the entries %v, want %v", got, tc.want)
+			}
+		})
+	}
 }
 
 // A new node receives the leader's log from the first entry, in batches. The first batch here would end
