@@ -53,6 +53,12 @@ type extent struct {
 // end returns the highest index that is in the log or in the snapshot.
 func (e extent) end() uint64 { return max(e.last, e.snapshot.Index) }
 
+// supersedes reports whether the snapshot proves that an entry after it was never committed. Such an
+// entry is left over from a deposed leader. Terms never decrease in the committed log.
+func (e extent) supersedes(l *raft.Log) bool {
+	return l.Index > e.snapshot.Index && l.Term < e.snapshot.Term
+}
+
 // extent returns which part of the log the stores have.
 func (st *stores) extent() (e extent, err error) {
 	metas, err := st.snaps.List()
@@ -91,9 +97,10 @@ func (st *stores) replay(upTo uint64) (*raftfsm.State, error) {
 	b := raftfsm.NewBatch(state)
 	for i := from; i <= upTo && err == nil; i++ {
 		var l raft.Log
-		if err = st.readEntry(i, &l); err == nil {
-			_, err = applyEntry(b, &l, nil)
+		if err = st.readEntry(i, &l); err != nil || e.supersedes(&l) {
+			break
 		}
+		_, err = applyEntry(b, &l, nil)
 	}
 	return b.State(), cmp.Or(snapshotErr, err)
 }

@@ -237,6 +237,23 @@ func TestSnapshotReplacesUncommittedEntries(t *testing.T) {
 	}
 }
 
+// A recovery replays the whole log, because it cannot know which entries were committed.
+func TestReplaySkipsEntriesOfAnEarlierTermThanTheSnapshot(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		s := newScriptedLeader(h)
+		last := s.snapshot.Index + 2
+		s.sendUncommitted(last)
+		s.snapshot.Term = s.term
+		if !s.sendSnapshot(s.data) {
+			t.Fatal("the follower rejected the snapshot")
+		}
+		state, err := s.follower.stores.replay(last)
+		if got, want := masterNames(state), []string{"first", "second"}; err != nil || !slices.Equal(got, want) {
+			t.Errorf("replay returned the masters %v and error %v, want %v", got, err, want)
+		}
+	})
+}
+
 func TestUncommittedEntriesAreDeletedAfterACrashDuringInstallation(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		s := newScriptedLeader(h)
