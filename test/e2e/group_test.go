@@ -79,21 +79,31 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 			Name: fmt.Sprintf("%s-%d", name, i+1), Host: o.replicaHost, ReplicaOf: master.At, Config: o.config,
 		})
 	}
-	// The rules are stricter for a group that has never had a write, because its replicas cannot be
-	// distinguished from replicas that lost their data.
-	l.eventually(name+"'s replicas are in sync", waitLimit, func(ctx context.Context) error {
+	s.replicateFirstWrite(master)
+	return s
+}
+
+// replicateFirstWrite writes a key, and waits until all replicas have it. Until then, a group is not
+// ready for most tests:
+//   - The rules are stricter for a group that has never had a write, because its replicas cannot be
+//     distinguished from replicas that lost their data.
+//   - After a diskless resync, Redis may send a connected replica no writes for up to a second. A
+//     switchover in that period is rolled back.
+func (s *group) replicateFirstWrite(master *server) {
+	s.t.Helper()
+	replicas := len(s.Servers) - 1
+	s.eventually(s.Name+"'s replicas are in sync", waitLimit, func(ctx context.Context) error {
 		if err := s.Replicating(ctx, master); err != nil {
 			return err
 		}
 		if err := master.Client.Set(ctx, "key", "value", 0).Err(); err != nil {
 			return err
 		}
-		if n, err := master.Client.Wait(ctx, o.replicas, time.Second).Result(); err != nil || n < int64(o.replicas) {
+		if n, err := master.Client.Wait(ctx, replicas, time.Second).Result(); err != nil || n < int64(replicas) {
 			return fmt.Errorf("%d replicas have the write, %w", n, err)
 		}
 		return nil
 	})
-	return s
 }
 
 func (s *group) add(o launcher.RedisOptions) *server {

@@ -49,7 +49,7 @@ func (l *testLab) newUsersGroup(name string, programs ...string) *usersGroup {
 		}
 		s.add(o)
 	}
-	s.must(s.Servers[0].Client.Set(l.t.Context(), "key", "value", 0).Err())
+	s.replicateFirstWrite(s.Servers[0])
 	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
 	s.waitSettled(s.Servers[0])
 	return &usersGroup{s, s.Servers[0], s.Servers[1]}

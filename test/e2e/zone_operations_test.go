@@ -36,6 +36,7 @@ func newGroupInZones(t *testing.T) *group {
 	master := s.add(launcher.RedisOptions{Name: "m-0", Host: hosts[0]})
 	s.add(launcher.RedisOptions{Name: "m-1", Host: hosts[1], ReplicaOf: master.At})
 	s.add(launcher.RedisOptions{Name: "m-2", Host: hosts[2], ReplicaOf: master.At})
+	s.replicateFirstWrite(master)
 	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
 	s.waitSettled(master)
 	s.eventually("every instance has a zone", waitLimit, func(context.Context) error {
