@@ -116,6 +116,20 @@ func (s *scriptedLeader) wantMasters(want ...string) {
 	}
 }
 
+// wantEntriesAfterSnapshotReplaced fails if a commit index makes the follower apply its own entries
+// after the snapshot, or if the follower rejects the leader's entry in their place.
+func (s *scriptedLeader) wantEntriesAfterSnapshotReplaced() {
+	s.t.Helper()
+	if !s.sendAfterSnapshot(2) {
+		s.t.Error("the follower rejected a request without entries")
+	}
+	s.wantMasters("first", "second")
+	if !s.sendAfterSnapshot(2, "third") {
+		s.t.Error("the follower rejected the leader's entry after the snapshot")
+	}
+	s.wantMasters("first", "second", "third")
+}
+
 func masterNames(s *raftfsm.State) (names []string) {
 	for m := range s.Masters() {
 		names = append(names, m.Name)
@@ -144,14 +158,7 @@ func TestEntriesAfterASnapshotCanBeReplaced(t *testing.T) {
 			t.Fatal("the follower rejected the snapshot or the entries after it")
 		}
 		s.term++
-		if !s.sendAfterSnapshot(2) {
-			t.Error("the follower rejected a request without entries")
-		}
-		s.wantMasters("first", "second")
-		if !s.sendAfterSnapshot(2, "third") {
-			t.Error("the follower rejected the next leader's entry")
-		}
-		s.wantMasters("first", "second", "third")
+		s.wantEntriesAfterSnapshotReplaced()
 	})
 }
 
@@ -223,14 +230,7 @@ func TestSnapshotReplacesUncommittedEntries(t *testing.T) {
 					if restart {
 						s.restartFollower(h)
 					}
-					if !s.sendAfterSnapshot(2) {
-						t.Error("the follower rejected a request without entries")
-					}
-					s.wantMasters("first", "second")
-					if !s.sendAfterSnapshot(2, "third") {
-						t.Error("the follower rejected the entry after the snapshot")
-					}
-					s.wantMasters("first", "second", "third")
+					s.wantEntriesAfterSnapshotReplaced()
 				})
 			})
 		}
