@@ -57,7 +57,7 @@ func (st *stores) verifyEntries(e extent) (lastTerm uint64, err error) {
 		if i > e.snapshot.Index {
 			err = st.readEntry(i, &l)
 		} else if err = st.logs.GetLog(i, &l); errors.Is(err, raft.ErrLogNotFound) {
-			err = nil // In earlier releases, a snapshot from the leader left a gap.
+			err = nil // A log that is not yet trimmed can have a gap before the snapshot.
 		}
 		if err != nil {
 			return lastTerm, err
