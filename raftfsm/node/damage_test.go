@@ -63,6 +63,7 @@ func TestDamagedNodeIsRecovered(t *testing.T) {
 		{"missing log", func(p *process) { _ = os.Remove(filepath.Join(p.dir, logName)) }, 2},
 		{"snapshot", func(p *process) { p.replaceInFiles("snapshots/*/state.bin", "10.0.0.101", "10.0.0.100") }, 4},
 		{"metadata", func(p *process) { p.replaceInFiles("snapshots/*/meta.json", `{"Version`, `["Version`) }, 4},
+		{"snapshot term", func(p *process) { p.replaceInFiles("snapshots/*/meta.json", `"Term":`, `"Term":9`) }, 4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := survivor.withFiles(t)

@@ -53,12 +53,6 @@ type extent struct {
 // end returns the highest index that is in the log or in the snapshot.
 func (e extent) end() uint64 { return max(e.last, e.snapshot.Index) }
 
-// supersedes reports whether the snapshot proves that an entry after it was never committed. Such an
-// entry is left over from a deposed leader. Terms never decrease in the committed log.
-func (e extent) supersedes(l *raft.Log) bool {
-	return l.Index > e.snapshot.Index && l.Term < e.snapshot.Term
-}
-
 // extent returns which part of the log the stores have.
 func (st *stores) extent() (e extent, err error) {
 	metas, err := st.snaps.List()
@@ -80,24 +74,28 @@ func (st *stores) extent() (e extent, err error) {
 // replay applies the log entries up to index upTo on top of the newest snapshot, if there is one. If
 // the snapshot is newer than upTo, the result is the snapshot's state. After an error, the result is
 // the last state that could be built, which may be empty.
+//
+// The replay stops at an entry with a lower term than the snapshot. Terms never decrease in the committed
+// log, so that entry is left over from a deposed leader.
 func (st *stores) replay(upTo uint64) (*raftfsm.State, error) {
-	state, from := raftfsm.New(), uint64(1)
+	state, from, minTerm := raftfsm.New(), uint64(1), uint64(0)
 	e, err := st.extent()
 	if err != nil {
 		return state, err
 	}
 	var snapshotErr error
 	if e.snapshot.ID != "" {
-		// If the snapshot cannot be read, the log may still begin with the first entry.
+		// If the snapshot cannot be read, its index and term may be wrong too. The log may still begin with
+		// the first entry.
 		var s *raftfsm.State
 		if s, snapshotErr = st.readSnapshot(e.snapshot.ID); snapshotErr == nil {
-			state, from = s, max(e.snapshot.Index, s.Index())+1
+			state, from, minTerm = s, max(e.snapshot.Index, s.Index())+1, e.snapshot.Term
 		}
 	}
 	b := raftfsm.NewBatch(state)
 	for i := from; i <= upTo && err == nil; i++ {
 		var l raft.Log
-		if err = st.readEntry(i, &l); err != nil || e.supersedes(&l) {
+		if err = st.readEntry(i, &l); err != nil || l.Term < minTerm {
 			break
 		}
 		_, err = applyEntry(b, &l, nil)

@@ -40,8 +40,8 @@ type Recovery struct {
 	o  RecoverOptions
 	id *identity.Identity
 	st *stores
-	// state includes every log entry up to the first damaged one, committed or not. Only the lost
-	// majority could tell which entries were committed.
+	// state includes every intact log entry that may have been committed. Only the lost majority could
+	// tell which entries were.
 	state *raftfsm.State
 	// index and term are the highest that the node is known to have reached.
 	index, term uint64
@@ -102,9 +102,8 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	return r, nil
 }
 
-// readState sets r.state by replaying the whole log on top of the newest snapshot, including entries
-// that may never have been committed. It stops at a damaged entry. It also records the last index and
-// term.
+// readState sets r.state by replaying the log on top of the newest snapshot, including entries that may
+// never have been committed. It also records the last index and term.
 func (r *Recovery) readState() error {
 	e, err := r.st.extent()
 	if err != nil {
@@ -173,7 +172,7 @@ func (r *Recovery) LostMembers() []string {
 // majority, as before.
 //
 // The identity is written first, so that no member of the lost cluster is admitted once anything
-// has changed. The log is cleared last, after the new snapshot contains all of it.
+// has changed. The log is cleared last, after the new snapshot has been stored.
 func (r *Recovery) Run() (changed bool, err error) {
 	if r.IsOnlyMember() {
 		if !r.endsWithSnapshot {
@@ -247,7 +246,7 @@ func (r *Recovery) replaceLog() error {
 	return errors.Join(err, bolt.Close(), atomicfile.SyncDir(r.o.Dir))
 }
 
-// clearLog deletes all log entries. They are contained in the snapshot, and belong to the lost
+// clearLog deletes all log entries. The new snapshot replaces them, and they belong to the lost
 // cluster.
 func (r *Recovery) clearLog() error {
 	e, err := r.st.extent()

@@ -237,7 +237,7 @@ func TestSnapshotReplacesUncommittedEntries(t *testing.T) {
 	}
 }
 
-// A recovery replays the whole log, because it cannot know which entries were committed.
+// A recovery replays up to the end of the log, because it cannot know which entries were committed.
 func TestReplaySkipsEntriesOfAnEarlierTermThanTheSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		s := newScriptedLeader(h)
