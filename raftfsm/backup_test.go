@@ -168,6 +168,17 @@ func TestRecoverStartsAnotherClusterWithTheOldState(t *testing.T) {
 	}
 }
 
+// A restore changes the cluster ID that operators and clients see.
+func TestRecoveredEventShowsThePublicClusterID(t *testing.T) {
+	l := level4(t)
+	l.ok(restore(l.backup(), "restored", true))
+	since := l.index
+	l.recover("new")
+	l.expect(since, "-sentinel node-b", "-sentinel node-c",
+		fmt.Sprintf("+recovered cluster restored was lost and has been recovered as cluster %s from revision %d",
+			l.state.Cluster().PublicID, since), "+new-epoch ")
+}
+
 // backupWithChecksum builds a backup with a valid checksum and backup metadata from the frames in
 // data. It stops at the first invalid frame or trailer.
 func backupWithChecksum(data []byte) []byte {

@@ -34,7 +34,7 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 			Kind:  EventRecovered,
 			Epoch: d.s.epoch,
 			Detail: fmt.Sprintf("cluster %s was lost and has been recovered as cluster %s from revision %d",
-				lost.ID, clusterID, old.Index()),
+				lost.PublicID, clusterID, old.Index()),
 		},
 	)
 	d.emit(Event{Kind: EventNewEpoch, Epoch: d.s.epoch})
