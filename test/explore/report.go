@@ -10,7 +10,7 @@ import (
 )
 
 // storiesPerNeedless is the number of stories for which one needless quarantine or hold is tolerated.
-const storiesPerNeedless = 200
+const storiesPerNeedless = 100
 
 // result is the outcome of one story.
 type result struct {
