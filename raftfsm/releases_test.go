@@ -30,6 +30,7 @@ var (
 var levels = map[string][2]uint32{
 	"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": {1, 6}, "v0.8.0": {7, 7}, "v0.9.0": {7, 8}, "v0.10.0": {1, 9},
 	"v0.11.0": {1, 10}, "v0.12.0": {1, 11}, "v0.13.0": {1, 11}, "v0.14.0": {1, 12}, "v0.15.0": {1, 13},
+	"v0.16.0": {1, 14},
 }
 
 // During a rolling upgrade, nodes of two versions apply the same entries, and must reach the same
