@@ -3,6 +3,10 @@ package raftfsm
 // Level is the feature level of this build: the highest command level that it can apply.
 const Level = 14
 
+// MinLevel is the feature level of the previous release, and the lowest at which this build manages
+// masters. Below it, a node only replays its log, serves lookups and raises the level.
+const MinLevel = 14
+
 // Each constant below is the first feature level that has the behavior it is named after. Nodes of
 // different releases must apply an entry identically, so a released value must never change.
 // docs/reference/feature-levels.md lists the release that introduced each level.

@@ -283,3 +283,7 @@ func (s *State) SupportedLevel() uint32 {
 	}
 	return level
 }
+
+// BelowMinLevel reports whether the cluster has not reached [MinLevel] yet. It then makes no
+// failovers, and accepts no changes.
+func (s *State) BelowMinLevel() bool { return s.level < MinLevel }
