@@ -8,12 +8,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 func TestAnnounceProxyNeedsAProxy(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Proxies = fileProxies{} })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	admin := r.server.admin
 	monitor := func(name, host, announce string) string {
 		t.Helper()

@@ -18,7 +18,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // TestEveryRPCRequiresAnACLPermission calls every RPC without credentials, as a user that may only
@@ -96,7 +95,6 @@ func TestEveryRPCRequiresAnACLPermission(t *testing.T) {
 // version can parse its rules. This matters most for the default user.
 func TestUserWithUnparsableRulesCannotLogIn(t *testing.T) {
 	r := newHarness(t)
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	for name, line := range map[string]string{
 		"default": "user default on >door +later", "ada": "user ada on >hush +@all", "bob": "user eve on nopass +@all",
 	} {
@@ -123,7 +121,6 @@ func TestWatchClosesWhenItsUserLosesPermission(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
-			r.node.SetFeatureLevel(t, raftfsm.Level)
 			set := func(rules []string) {
 				t.Helper()
 				var err error

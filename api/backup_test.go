@@ -21,13 +21,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// withRestores raises the feature level to the one that supports restoring backups.
-func (r *harness) withRestores(t *testing.T) *harness {
-	t.Helper()
-	r.node.SetFeatureLevel(t, 4)
-	return r
-}
-
 // backup fetches a backup, and also returns the number of messages that it took.
 func (r *harness) backup(t *testing.T, c sentinelv1.Consistency) (data []byte, pieces int, err error) {
 	t.Helper()
@@ -113,14 +106,14 @@ func TestCreateBackupStreamsCompleteStateInChunks(t *testing.T) {
 }
 
 func TestRestoreBackupIsIdempotentAndOverwritesOnlyWithReplace(t *testing.T) {
-	from := newHarness(t).withRestores(t)
+	from := newHarness(t)
 	from.monitor(t, "a", "10.0.0.1")
 	from.monitor(t, "b", "10.0.0.2")
 	data, _, err := from.backup(t, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newHarness(t).withRestores(t)
+	r := newHarness(t)
 	same := func() *sentinelv1.RestoreBackupRequest { return &sentinelv1.RestoreBackupRequest{} }
 	before := r.node.State()
 	dry, err := r.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{ValidateOnly: true})
@@ -173,17 +166,14 @@ func TestRestoreBackupIsIdempotentAndOverwritesOnlyWithReplace(t *testing.T) {
 	}
 }
 
-func TestRestoreRefusesBadBackupsAndOldFeatureLevels(t *testing.T) {
-	from := newHarness(t).withRestores(t)
+func TestRestoreRefusesBadBackups(t *testing.T) {
+	from := newHarness(t)
 	from.monitor(t, "a", "10.0.0.1")
 	data, _, err := from.backup(t, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	low := newHarness(t)
-	_, err = low.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
-	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL)
-	r := newHarness(t).withRestores(t)
+	r := newHarness(t)
 	flipped := bytes.Clone(data)
 	flipped[len(data)/2] ^= 1
 	for name, bad := range map[string][]byte{
@@ -209,13 +199,13 @@ func TestRestoreRefusesBadBackupsAndOldFeatureLevels(t *testing.T) {
 // TestFollowerForwardsRestoreToTheLeader checks that a follower forwards the backup to the leader.
 func TestFollowerForwardsRestoreToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		from := newHarness(t).withRestores(t)
+		from := newHarness(t)
 		from.monitor(t, "a", "10.0.0.1")
 		data, _, err := from.backup(t, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		leader, follower := newHarness(t).withRestores(t), newHarness(t).withRestores(t)
+		leader, follower := newHarness(t), newHarness(t)
 		follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
 		_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
@@ -241,7 +231,7 @@ func TestFollowerForwardsRestoreToTheLeader(t *testing.T) {
 // that watches of events receive no event twice.
 func TestWatchesAreResetAfterARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t).withRestores(t)
+		r := newHarness(t)
 		r.monitor(t, "a", "10.0.0.1")
 		r.monitor(t, "b", "10.0.0.2")
 		data, _, err := r.backup(t, 0)
@@ -281,20 +271,17 @@ func TestWatchesAreResetAfterARestore(t *testing.T) {
 func TestRestoreWaitsForFencedInstances(t *testing.T) {
 	for _, c := range []struct {
 		name     string
-		level    uint32
 		inBackup bool
 		back     bool // The instances are unfenced during the wait.
 		refused  bool
 	}{
-		{"the backup does not have the master", 9, false, false, true},
-		{"not in the backup, but unfenced in time", 9, false, true, false},
-		{"the restore keeps the original settings", 9, true, false, false},
-		{"the feature level cannot keep the settings", 8, true, false, true},
+		{"the backup does not have the master", false, false, true},
+		{"not in the backup, but unfenced in time", false, true, false},
+		{"the restore keeps the original settings", true, false, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newTestNode(t)
-				n.SetFeatureLevel(t, c.level)
 				backup := n.State()
 				at := &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}
 				n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{

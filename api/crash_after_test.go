@@ -3,47 +3,33 @@ package api
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-func (r *harness) raiseTo(t *testing.T, level uint32) {
-	t.Helper()
-	r.node.SetFeatureLevel(t, level)
-}
-
 // TestDefaultCrashAfterOfANewMaster checks the default of a new master, and that repeating the request
-// changes nothing, even after the feature level has risen.
+// changes nothing.
 func TestDefaultCrashAfterOfANewMaster(t *testing.T) {
 	for _, c := range []struct {
 		name        string
-		level       uint32
 		down, crash *int64
 		epoch       uint64
 		want        int64
 	}{
-		{name: "no options", level: 6, want: 2000},
-		{name: "down-after of 30 s", level: 6, down: new(int64(30000)), want: 2000},
-		{name: "longer down-after", level: 6, down: new(int64(30001))},
-		{name: "explicit value", level: 6, down: new(int64(30001)), crash: new(int64(500)), want: 500},
-		{name: "turned off", level: 6, crash: new(int64(0))},
-		{name: "from another control plane", level: 6, epoch: 3},
-		{name: "the cluster does not know the option", level: 5},
-		{name: "turned off at an old feature level", level: 5, crash: new(int64(0))},
+		{name: "no options", want: 2000},
+		{name: "down-after of 30 s", down: new(int64(30000)), want: 2000},
+		{name: "longer down-after", down: new(int64(30001))},
+		{name: "explicit value", down: new(int64(30001)), crash: new(int64(500)), want: 500},
+		{name: "turned off", crash: new(int64(0))},
+		{name: "from another control plane", epoch: 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newHarness(t)
-			r.raiseTo(t, c.level)
 			q := &sentinelv1.MonitorMasterRequest{
 				Name: "m", Address: addr("10.0.0.1", 6379), Epoch: c.epoch,
 				Options: &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: c.down, CrashAfterMs: c.crash},
 			}
-			for i := range 3 {
-				if i == 2 {
-					r.raiseTo(t, 7)
-				}
+			for i := range 2 {
 				answer, err := r.admin.MonitorMaster(t.Context(), q)
 				if got := answer.GetMaster().GetOptions().GetCrashAfterMs(); err != nil || got != c.want ||
 					answer.GetChanged() != (i == 0) {
@@ -54,21 +40,8 @@ func TestDefaultCrashAfterOfANewMaster(t *testing.T) {
 	}
 }
 
-// TestDefaultCrashAfterWaitsForTheFeatureLevel adds the first master before the cluster has raised
-// its feature level.
-func TestDefaultCrashAfterWaitsForTheFeatureLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t, func(o *Options) { o.LevelWait = time.Second })
-		time.AfterFunc(time.Second/2, func() { r.raiseTo(t, 6) })
-		if got := r.monitor(t, "m", "10.0.0.1").GetMaster().GetOptions().GetCrashAfterMs(); got != 2000 {
-			t.Errorf("got %d, want 2000", got)
-		}
-	})
-}
-
 func TestLongDownAfterWarnsAboutCrashAfter(t *testing.T) {
 	r := newHarness(t)
-	r.raiseTo(t, 6)
 	r.monitor(t, "m", "10.0.0.1")
 	for _, c := range []struct {
 		down int64

@@ -320,6 +320,18 @@ func (r *harness) replica(t *testing.T, host string) {
 	r.node.ReportInstance(t, "m", raftfsm.Addr{Host: host, Port: 6379}, raftfsm.RoleReplica, host)
 }
 
+// syncedReplica records an instance as a replica that has been seen with the data of m.
+func (r *harness) syncedReplica(t *testing.T, host string) {
+	t.Helper()
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+		Master: "m", Generation: r.node.Master(t, "m").Generation,
+		Instances: []*raftlogv1.InstanceFacts{{
+			Address: &raftlogv1.Address{Host: host, Port: 6379}, Role: raftfsm.RoleReplica, RunId: host,
+			ReplId: "history", SyncedReplId: "history",
+		}},
+	}}})
+}
+
 // reached reports the role and run ID of the master of m, as a successful probe would.
 func (r *harness) reached(t *testing.T, run string) {
 	t.Helper()

@@ -121,7 +121,6 @@ func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Optio
 			f(o)
 		}
 	})
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	for name, hosts := range groups {
 		_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
 			Name: name, Address: addr(hosts[0], portOf(name)),

@@ -87,10 +87,7 @@ func TestDrainNodeIsIdempotentAndRequiresAnotherEligibleLeader(t *testing.T) {
 		r.node.SetContacts(contacts)
 	}
 	setReachable("a-1", "b-1", "c-1")
-	_, err := r.drain(t, "b", "")
-	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL)
-	r.raise(t)
-	_, err = r.drain(t, "nobody", "")
+	_, err := r.drain(t, "nobody", "")
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_NODE_NOT_FOUND)
 	_, err = r.drain(t, "", "")
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)

@@ -246,7 +246,6 @@ func TestStatusIsUnhealthyIfStoppingANodeIsUnsafe(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			leader, follower, third := newHarness(t), newHarness(t), newHarness(t)
 			for _, r := range []*harness{leader, follower, third} {
-				r.raise(t)
 				r.at(t, "c", 3)
 				r.monitor(t, "m", "10.0.0.1")
 				r.replica(t, "10.0.0.2")
@@ -316,15 +315,16 @@ func TestStatusListsVersions(t *testing.T) {
 		}
 		return strings.Join(out, "; ")
 	}
-	register("a", "0.4.0", 4)
-	register("b", "0.1.0", 1)
-	register("c", "0.4.0", 4)
+	register("a", "2.0.0", raftfsm.Level+1)
+	register("b", "1.0.0", raftfsm.Level)
+	register("c", "2.0.0", raftfsm.Level+1)
 	r.node.SetVoters("a-1", "b-1", "c-1", "d-1") // This member has not registered.
-	if got, want := versions(), "0.1.0 1 [b]; 0.4.0 4 [a c]"; got != want {
+	want := fmt.Sprintf("1.0.0 %d [b]; 2.0.0 %d [a c]", raftfsm.Level, raftfsm.Level+1)
+	if got := versions(); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	register("b", "0.4.0", 4)
-	if got, want := versions(), "0.4.0 4 [a b c]"; got != want {
+	register("b", "2.0.0", raftfsm.Level+1)
+	if got, want := versions(), fmt.Sprintf("2.0.0 %d [a b c]", raftfsm.Level+1); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -26,7 +26,6 @@ func TestKeepLostWritesNeedsPsync(t *testing.T) {
 	}
 	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": denied}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	set := func(o *sentinelv1.MasterOptions, force bool) ([]string, error) {

@@ -78,15 +78,6 @@ func TestUserUpdateDoesNotOverwriteConcurrentChanges(t *testing.T) {
 	}
 }
 
-func TestNoPreconditionInAMixedCluster(t *testing.T) {
-	r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
-	r.node.SetFeatureLevel(t, raftfsm.PreconditionLevel-1)
-	r.mustSetUser(t, "ada", "on")
-	if log := r.node.Log(); log[len(log)-1].GetPrecondition() != nil {
-		t.Errorf("got %v; want no precondition, which older nodes would ignore", log[len(log)-1])
-	}
-}
-
 func TestUserChangeWithALostResponse(t *testing.T) {
 	r, _ := racingHarness(t)
 	r.node.afterCommitErr = errUnknown

@@ -173,7 +173,6 @@ func (l *loginInspector) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Op
 func TestCredentialChangeInTwoStepsKeepsAFallback(t *testing.T) {
 	inspector := &loginInspector{user: "a", pass: "one"}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	set := func(o *sentinelv1.MasterOptions) *sentinelv1.UpdateMasterResponse {
 		t.Helper()
@@ -239,7 +238,6 @@ func TestPasswordRotationWithSlowInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inspector := &slowInspector{takes: preflight.InspectTimeout / 3, hung: "10.0.0.4"}
 		r := newHarness(t, func(o *Options) { o.Inspector = inspector })
-		r.node.SetFeatureLevel(t, raftfsm.Level)
 		r.monitor(t, "m", "10.0.0.1")
 		r.replica(t, "10.0.0.2")
 		r.replica(t, "10.0.0.3")

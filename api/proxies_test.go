@@ -35,7 +35,6 @@ func (fileProxies) CheckPort(_ context.Context, p raftfsm.Proxy) error {
 
 func TestAddRemoveAndListProxies(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Proxies = fileProxies{} })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 		Name: "m", Address: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379},
 		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},

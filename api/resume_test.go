@@ -84,7 +84,6 @@ func TestResumePreflightChecksAndOverrides(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			seen := fakeInspector{}
 			r := newHarness(t, func(o *Options) { o.Inspector = seen })
-			r.raise(t)
 			r.monitor(t, "m", "10.0.0.1")
 			r.replica(t, "10.0.0.2")
 			if resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"}); err != nil ||
@@ -190,7 +189,7 @@ func TestResumeWithAdoptDescribesTheAdoptedMaster(t *testing.T) {
 			inspector := fakeInspector{}
 			r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 			r.monitor(t, "m", "10.0.0.1")
-			r.replica(t, "10.0.0.2")
+			r.syncedReplica(t, "10.0.0.2")
 			if _, err := r.admin.PauseMaster(t.Context(), &sentinelv1.PauseMasterRequest{Name: "m"}); err != nil {
 				t.Fatal(err)
 			}
@@ -299,7 +298,7 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 			r := newHarness(t, func(o *Options) { o.Inspector = seen })
 			r.monitor(t, "m", "10.0.0.1")
 			maps.Copy(seen, c.seen)
-			r.replica(t, "10.0.0.2")
+			r.syncedReplica(t, "10.0.0.2")
 			m, _ := r.node.State().Master("m")
 			r.node.MustCommit(t, &raftlogv1.Command{
 				Op: &raftlogv1.Command_Hold{

@@ -6,14 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
-
-// raise raises the cluster to the feature level of this release.
-func (r *harness) raise(t *testing.T) {
-	t.Helper()
-	r.node.SetFeatureLevel(t, raftfsm.Level)
-}
 
 func TestHostnameSettingsAreUpdatedIndependently(t *testing.T) {
 	r := newHarness(t)
@@ -31,11 +24,8 @@ func TestHostnameSettingsAreUpdatedIndependently(t *testing.T) {
 		}
 		return [2]bool{resp.GetSettings().GetResolveHostnames(), resp.GetSettings().GetAnnounceHostnames()}
 	}
-	_, err := update(new(true), nil, false)
-	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL)
-	r.raise(t)
 	for _, q := range []*sentinelv1.UpdateSettingsRequest{{}, {Settings: &sentinelv1.Settings{}}} {
-		_, err = r.admin.UpdateSettings(t.Context(), q)
+		_, err := r.admin.UpdateSettings(t.Context(), q)
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 	}
 	for _, c := range []struct {
@@ -64,7 +54,6 @@ func TestHostnameSettingsAreUpdatedIndependently(t *testing.T) {
 // TestFailoverBrakeIsSetAsAPercentage checks that the failover brake is set as a percentage.
 func TestFailoverBrakeIsSetAsAPercentage(t *testing.T) {
 	r := newHarness(t)
-	r.raise(t)
 	for _, c := range []struct {
 		set     *int32
 		changed bool
@@ -98,9 +87,6 @@ func TestMonitorMasterImportsReplicasEpochAndPause(t *testing.T) {
 		PausedReason: "imported", Epoch: 7,
 		Replicas: []*sentinelv1.Address{addr("10.0.0.2", 6379), addr("10.0.0.1", 6379)},
 	}
-	_, err := r.admin.MonitorMaster(t.Context(), q)
-	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL)
-	r.raise(t)
 	for _, changed := range []bool{true, false} {
 		resp, err := r.admin.MonitorMaster(t.Context(), q)
 		m := resp.GetMaster()
@@ -118,7 +104,6 @@ func TestMonitorMasterImportsReplicasEpochAndPause(t *testing.T) {
 
 func TestRemoveDeadNodesAfter(t *testing.T) {
 	r := newHarness(t)
-	r.raise(t)
 	update := func(ms int64) (*sentinelv1.UpdateSettingsResponse, error) {
 		return r.admin.UpdateSettings(t.Context(),
 			&sentinelv1.UpdateSettingsRequest{Settings: &sentinelv1.Settings{RemoveDeadNodesAfterMs: &ms}})

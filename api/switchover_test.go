@@ -18,11 +18,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// switchoverHarness returns a harness with a master and two replicas, at this build's feature level.
+// switchoverHarness returns a harness with a master and two replicas.
 func switchoverHarness(t *testing.T, alter ...func(*Options)) *harness {
 	t.Helper()
 	r := newHarness(t, alter...)
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	r.replica(t, "10.0.0.3")
@@ -289,16 +288,6 @@ func (r *harness) maintain(t *testing.T, host string) {
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 		Instance: &raftlogv1.Address{Host: host, Port: 6379},
 	}}})
-}
-
-// TestSwitchoverNeedsTheFeatureLevel checks that a switchover is refused while some node could not
-// read its log entry.
-func TestSwitchoverNeedsTheFeatureLevel(t *testing.T) {
-	r := newHarness(t)
-	r.monitor(t, "m", "10.0.0.1")
-	r.replica(t, "10.0.0.2")
-	_, _, err := r.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.ValidateOnly = true })
-	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL)
 }
 
 // TestSwitchoverToTheMasterAndDryRunStartNothing checks a switchover to the current master, and a

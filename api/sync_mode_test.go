@@ -44,7 +44,6 @@ func (c syncRefusalCase) start(t *testing.T) (r *harness, replicas []string) {
 		inspector[at.String()], fleet[at.String()] = preflight.Inspection{Info: info}, Observation{Info: info}
 	}
 	r = newHarness(t, func(o *Options) { o.Inspector, o.Fleet = inspector, fleet })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	if c.proxy != nil {
 		reportProxy(t, r.server.admin.standalone, 1, c.proxy)
 	}

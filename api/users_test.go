@@ -39,7 +39,6 @@ func (n *interrupted) State() *raftfsm.State {
 func TestConcurrentlyRemovedUserCannotLogIn(t *testing.T) {
 	n := &interrupted{}
 	r := newHarness(t, func(o *Options) { n.Node, o.Node, o.Access = o.Node, n, access.New(o.Log) })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	n.meanwhile = func() {
 		if out, err := r.server.admin.RemoveUser(t.Context(),
 			&sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
@@ -57,7 +56,6 @@ func TestConcurrentlyRemovedUserCannotLogIn(t *testing.T) {
 
 func TestDefaultUserCannotBeRemoved(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
-	r.node.SetFeatureLevel(t, raftfsm.Level)
 	if _, err := r.server.admin.SetUser(t.Context(),
 		&sentinelv1.SetUserRequest{Name: "default", Rules: []string{">hush"}}); err != nil {
 		t.Fatal(err)

@@ -280,7 +280,8 @@ func TestWatchEventsStartsAtCursorAndFiltersByMaster(t *testing.T) {
 		r.monitor(t, "b", "10.0.0.2")
 		seen := r.node.State().Index()
 		all := r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{}})
-		want(t, all, "+founded", "+sentinel", "+sentinel", "+sentinel", "+monitor a", "+monitor b", "synced")
+		want(t, all, "+founded", "+feature-level", "+sentinel", "+sentinel", "+sentinel",
+			"+monitor a", "+monitor b", "synced")
 		fresh := r.events(t, &sentinelv1.WatchEventsRequest{})
 		synctest.Wait()
 		onlyB := r.events(t, &sentinelv1.WatchEventsRequest{

@@ -75,12 +75,9 @@ type cluster struct {
 const warmUp = 15 * time.Second
 
 // newCluster returns a healthy cluster whose master is the first of the servers.
-func newCluster(t testing.TB, level uint32, nodes int, servers []*redis, kv ...string) *cluster {
+func newCluster(t testing.TB, nodes int, servers []*redis, kv ...string) *cluster {
 	c := &cluster{scene: newNodes(t, nodes), servers: servers, proxies: map[string]*syncProxy{}}
 	c.events, c.nodeZones = allEvents, map[string]string{}
-	if level > 1 {
-		c.raise(level)
-	}
 	for _, r := range servers {
 		r.exiting = c.excuseUnseenErrors
 		if r.zone != "" {

@@ -107,9 +107,8 @@ func TestHoldNeedsInfoFromAfterTheSwitch(t *testing.T) {
 	}
 }
 
-// The same applies if an operator chose another master without a failover, and to the new master's
-// own earlier INFO.
-func TestHoldNeedsInfoFromAfterTheAdoption(t *testing.T) {
+// If an operator has chosen another master, the previous one is demoted instead of causing another hold.
+func TestPreviousMasterIsDemotedAfterAnAdoption(t *testing.T) {
 	s := newScene(t, 1)
 	s.promoted(addr(2), 1001)
 	s.fact(addr(2), raftfsm.RoleMaster, "b"+replID[1:], "")
@@ -124,15 +123,9 @@ func TestHoldNeedsInfoFromAfterTheAdoption(t *testing.T) {
 	s.apply(&raftlogv1.Command{
 		Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2).Proto()}},
 	})
-	if m := is[steps.Measure](t, s.next()); !slices.Equal(m.Instances, []raftfsm.Addr{addr(1), addr(2)}) {
-		t.Errorf("got %+v; want %s and %s measured", m, addr(1), addr(2))
+	if r := is[steps.Repoint](t, s.next()); len(r.Actions) != 1 || r.Actions[0].Addr != addr(1) || !r.Actions[0].Demote {
+		t.Errorf("got %+v; want %s demoted", r, addr(1))
 	}
-	s.see(addr(1), func(*detector.Observation) {})
-	if m := is[steps.Measure](t, s.next()); !slices.Equal(m.Instances, []raftfsm.Addr{addr(2)}) {
-		t.Errorf("got %+v; want only %s measured", m, addr(2))
-	}
-	s.see(addr(2), func(*detector.Observation) {})
-	is[steps.Hold](t, s.next())
 }
 
 // The votes predate this leadership, and the master responds to this node. They count only once the voters

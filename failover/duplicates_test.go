@@ -25,7 +25,6 @@ func TestSecondAddressOfTheMasterIsIgnored(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s, second := newNodes(t, 3), addr(9)
 			s.v = newScene(t, 0).v
-			s.raise(raftfsm.Level)
 			s.monitor(addr(1), "known-replica", second.String())
 			if c.discovered {
 				s.factOf(&raftlogv1.InstanceFacts{Address: second.Proto(), SecondOffset: -1})
@@ -56,7 +55,6 @@ func TestSecondAddressOfTheMasterIsIgnored(t *testing.T) {
 // newSceneWithGivenReplica returns a group with the replica 10.0.0.2, and the unconfirmed address 10.0.0.9.
 func newSceneWithGivenReplica(t *testing.T) *scene {
 	s := newScene(t, 1)
-	s.raise(raftfsm.Level)
 	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 		Name: "m", Address: addr(1).Proto(), Replicas: []*raftlogv1.Address{addr(9).Proto()}, AddReplicas: true,
 	}}})

@@ -155,7 +155,6 @@ func TestExplainReportsBlockerCodes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, c.replicas)
-			s.raise(raftfsm.Level)
 			c.do(s)
 			e := failover.Explain(s.view())
 			if got := codes(t, e.Failover); !slices.Equal(got, c.failover) {
@@ -208,7 +207,6 @@ func TestCheckQuorumCountsOnlyReachableVoters(t *testing.T) {
 // if the best one for a failover is not eligible.
 func TestPreflightChoosesRequestedOrNextEligibleReplica(t *testing.T) {
 	s := newScene(t, 2)
-	s.raise(raftfsm.Level)
 	s.see(addr(2), func(o *detector.Observation) { o.Info.MasterLinkUp, o.Info.MasterLinkDown = false, time.Second })
 	v := s.view()
 	for _, c := range []struct {
@@ -298,31 +296,24 @@ func TestExplainReportsReplicationLagAndLoss(t *testing.T) {
 		}, 0, -1, raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for _, level := range []uint32{2, raftfsm.Level} {
-				s := newScene(t, 1)
-				s.raise(level)
-				m, r := s.obs[addr(1)], s.obs[addr(2)]
-				r.Info.MasterLastIO = 2 * time.Second
-				c.do(&m, &r)
-				s.obs[addr(1)], s.obs[addr(2)] = m, r
-				if m.InfoAt.After(s.now) || r.InfoAt.After(s.now) {
-					s.now = s.now.Add(50 * time.Millisecond)
-				}
-				v := s.view()
-				e := failover.Explain(v)
-				if got := e.Choice.Candidates[0]; got.BehindBytes != c.bytes || got.BehindMs != c.ms ||
-					e.Loss != c.loss {
-					t.Errorf("%d bytes and %d ms behind, lost %v; want %d, %d, %v", got.BehindBytes, got.BehindMs,
-						e.Loss, c.bytes, c.ms, c.loss)
-				}
-				want := [2]int64{c.bytes, c.ms}
-				if level < 3 {
-					want = [2]int64{-1, -1}
-				}
-				b := failover.NewBegin(v, e.Choice, raftfsm.KindAutomatic, "")
-				if got := b.Candidates[0]; got.BehindBytes != want[0] || got.BehindMs != want[1] {
-					t.Errorf("a failover at level %d has %d, %d", level, got.BehindBytes, got.BehindMs)
-				}
+			s := newScene(t, 1)
+			m, r := s.obs[addr(1)], s.obs[addr(2)]
+			r.Info.MasterLastIO = 2 * time.Second
+			c.do(&m, &r)
+			s.obs[addr(1)], s.obs[addr(2)] = m, r
+			if m.InfoAt.After(s.now) || r.InfoAt.After(s.now) {
+				s.now = s.now.Add(50 * time.Millisecond)
+			}
+			v := s.view()
+			e := failover.Explain(v)
+			if got := e.Choice.Candidates[0]; got.BehindBytes != c.bytes || got.BehindMs != c.ms ||
+				e.Loss != c.loss {
+				t.Errorf("%d bytes and %d ms behind, lost %v; want %d, %d, %v", got.BehindBytes, got.BehindMs,
+					e.Loss, c.bytes, c.ms, c.loss)
+			}
+			b := failover.NewBegin(v, e.Choice, raftfsm.KindAutomatic, "")
+			if got := b.Candidates[0]; got.BehindBytes != c.bytes || got.BehindMs != c.ms {
+				t.Errorf("the failover records %d, %d; want %d, %d", got.BehindBytes, got.BehindMs, c.bytes, c.ms)
 			}
 		})
 	}
@@ -335,7 +326,6 @@ func TestExplainAcceptsOlderInfoOnlyWithAllowOldInfo(t *testing.T) {
 		explain, withOldInfo int
 	}{{100 * time.Millisecond, 0, 0}, {15 * time.Second, 1, 0}, {21 * time.Second, 1, 1}} {
 		s := newScene(t, 1)
-		s.raise(raftfsm.Level)
 		s.now = s.now.Add(c.age)
 		v := s.view()
 		strict := failover.Explain(v)
@@ -352,7 +342,6 @@ func TestExplainAcceptsOlderInfoOnlyWithAllowOldInfo(t *testing.T) {
 // BenchmarkExplain matters because every metrics scrape calls Explain for every group.
 func BenchmarkExplain(b *testing.B) {
 	s := newScene(b, 2)
-	s.raise(raftfsm.Level)
 	v := s.view()
 	v.AllowOldInfo = true
 	b.ReportAllocs()

@@ -60,7 +60,6 @@ func TestUnrelatedRedisAtAReplicasAddressIsNotRepointed(t *testing.T) {
 		for _, committed := range []bool{false, true} {
 			t.Run(c.name, func(t *testing.T) {
 				s := newScene(t, 2, "parallel-syncs", "2")
-				s.raise(9)
 				s.other()
 				s.next()
 				s.see(addr(3), func(o *detector.Observation) { o.Info.ReplID = lone })
@@ -104,7 +103,6 @@ func TestUnrelatedRedisAtAReplicasAddressIsNotRepointed(t *testing.T) {
 func TestUnrelatedRedisAtTheMastersAddressIsNotPromoted(t *testing.T) {
 	for _, replicas := range []int{0, 1} {
 		s := newScene(t, replicas)
-		s.raise(9)
 		s.other()
 		s.next()
 		s.see(addr(1), func(o *detector.Observation) {

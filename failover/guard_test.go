@@ -175,7 +175,6 @@ func TestRestartGuardReplacesAMasterThatLostData(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, 2)
-			s.raise(raftfsm.Level)
 			for n := 1; n <= 3; n++ {
 				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys, o.Info.Uptime = 1000, time.Hour })
 			}
@@ -250,7 +249,6 @@ func TestRestartGuardReadsAReplicaWhoseProbeWasDelayed(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, 1, "down-after-milliseconds", "30000")
-			s.raise(raftfsm.Level)
 			for n := 1; n <= 2; n++ {
 				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys, o.Info.Uptime = 0, time.Hour })
 			}

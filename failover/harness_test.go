@@ -71,6 +71,9 @@ func newNodes(t testing.TB, count int) *scene {
 			},
 		})
 	}
+	s.apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+	})
 	return s
 }
 
@@ -114,7 +117,7 @@ func replicaInfo() *detector.Info {
 func (s *scene) apply(c *raftlogv1.Command) raftfsm.Result {
 	s.t.Helper()
 	if c.Header == nil {
-		c.Header = &raftlogv1.Header{Level: 1, Proposer: "a", ProposedAtMs: s.now.UnixMilli()}
+		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a", ProposedAtMs: s.now.UnixMilli()}
 	}
 	next, res := raftfsm.Apply(s.st, s.st.Index()+1, c)
 	if res.Code != raftfsm.OK {
@@ -122,14 +125,6 @@ func (s *scene) apply(c *raftlogv1.Command) raftfsm.Result {
 	}
 	s.st = next
 	return res
-}
-
-// raise brings the cluster to a feature level.
-func (s *scene) raise(level uint32) {
-	s.t.Helper()
-	s.apply(&raftlogv1.Command{
-		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
-	})
 }
 
 func (s *scene) master() *raftfsm.Master {

@@ -62,7 +62,6 @@ func TestFenceIncludesOnlyInSyncReplicas(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, 3)
-			s.raise(7)
 			s.fence(second, third)
 			info := masterInfo()
 			info.LimitsWrites = true
@@ -95,7 +94,7 @@ func online(a raftfsm.Addr) detector.ReplicaLine {
 func (s *scene) fence(replicas ...raftfsm.Addr) {
 	s.t.Helper()
 	s.apply(&raftlogv1.Command{
-		Header: &raftlogv1.Header{Level: 7},
+		Header: &raftlogv1.Header{Level: raftfsm.Level},
 		Op: &raftlogv1.Command_Set{
 			Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "fence", Value: "on"}}},
 		},
@@ -107,5 +106,5 @@ func (s *scene) fence(replicas ...raftfsm.Addr) {
 	for _, in := range s.master().Instances {
 		c.Found = append(c.Found, &raftlogv1.WriteLimits{Instance: in.Addr.Proto(), MaxLag: 10})
 	}
-	s.apply(&raftlogv1.Command{Header: &raftlogv1.Header{Level: 7}, Op: &raftlogv1.Command_Fence{Fence: c}})
+	s.apply(&raftlogv1.Command{Header: &raftlogv1.Header{Level: raftfsm.Level}, Op: &raftlogv1.Command_Fence{Fence: c}})
 }

@@ -17,16 +17,6 @@ import (
 func maintained(t *testing.T, replicas int, until int64) *scene {
 	t.Helper()
 	s := newScene(t, replicas)
-	for _, id := range []string{"a", "b", "c"} {
-		s.apply(&raftlogv1.Command{
-			Op: &raftlogv1.Command_RegisterNode{
-				RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},
-			},
-		})
-	}
-	s.apply(&raftlogv1.Command{
-		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
-	})
 	s.apply(&raftlogv1.Command{
 		Header: &raftlogv1.Header{Level: raftfsm.Level, Proposer: "a", ProposedAtMs: s.now.UnixMilli(), Actor: "ada"},
 		Op: &raftlogv1.Command_Maintain{

@@ -273,7 +273,7 @@ func (c *cluster) state(n *node) {
 			now.SyncedReplID = id
 		}
 		var zeroPriority *bool
-		if i.Role == raftfsm.RoleReplica && c.st.FeatureLevel() >= raftfsm.ZeroPriorityLevel {
+		if i.Role == raftfsm.RoleReplica {
 			now.ZeroPriority, zeroPriority = i.Priority == 0, new(i.Priority == 0)
 		}
 		switch {
@@ -291,8 +291,7 @@ func (c *cluster) state(n *node) {
 		}
 	}
 	seen := n.obs[m.Address]
-	if b, missing := seen.Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision &&
-		c.st.FeatureLevel() >= raftfsm.QuarantineLevel {
+	if b, missing := seen.Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision {
 		facts.Branch = b.Proto()
 	}
 	if len(facts.GetInstances())+len(facts.GetGone()) > 0 || facts.GetBranch() != nil {

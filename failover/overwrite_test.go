@@ -126,7 +126,7 @@ func (c *cluster) couldIsolate(r, head *redis) bool {
 	m := c.master()
 	in, _ := m.Instance(r.addr)
 	readable := func(r *redis) bool { return c.reaches(c.leader, r) && !r.loads(c.now) }
-	suspended := m.Pause != nil || m.Hold != nil && c.st.FeatureLevel() < raftfsm.DetachLevel
+	suspended := m.Pause != nil
 	isCandidate := m.Failover != nil && !m.Failover.Switched && m.Failover.To == r.addr
 	return r.role == raftfsm.RoleReplica && r.of == head.addr && !isCandidate && c.isKnownMember(in) && c.hasLeader() &&
 		!c.churning && !suspended && !m.Unverified && readable(r) && readable(head)
@@ -149,8 +149,7 @@ func (c *cluster) checkResyncs() {
 func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
 	in, _ := c.master().Instance(r.addr)
 	waived := in.Waiver != raftfsm.WaiverNone && !c.isWaivedInVain(in, master)
-	if waived || !c.master().Options.Quarantine ||
-		c.st.FeatureLevel() < raftfsm.QuarantineLevel {
+	if waived || !c.master().Options.Quarantine {
 		return
 	}
 	lost := c.onlyCopies(r, had, master)

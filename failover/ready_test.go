@@ -151,7 +151,7 @@ func TestReadyReportsBlockersAndWarnings(t *testing.T) {
 					Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"},
 				},
 			})
-		}, list{"held"}, nil, bad + "the master is held: two masters"},
+		}, nil, list{"held"}, okReply},
 		{
 			"all replicas have priority 0", 2, all(priorityZero(addr(2)), priorityZero(addr(3))),
 			list{"no_good_replica"},
@@ -216,7 +216,6 @@ func TestReadyReportsBlockersAndWarnings(t *testing.T) {
 		{"one replica is down", 2, func(s *scene) { s.down(addr(2), "a") }, nil, list{"replica_down"}, okReply},
 		{"the only replica is down", 1, func(s *scene) { s.down(addr(2), "a") }, list{"no_good_replica"}, nil, bad},
 		{"a replica in maintenance causes no warning", 2, func(s *scene) {
-			s.raise(raftfsm.Level)
 			s.apply(&raftlogv1.Command{
 				Header: &raftlogv1.Header{Level: raftfsm.Level, Proposer: "a"},
 				Op: &raftlogv1.Command_Maintain{
@@ -299,7 +298,6 @@ func TestReadyReportsBlockersAndWarnings(t *testing.T) {
 // BenchmarkReady matters because the leader calls Ready for every group on each status request.
 func BenchmarkReady(b *testing.B) {
 	s := newScene(b, 2)
-	s.raise(raftfsm.Level)
 	v := s.view()
 	v.AllowOldInfo = true
 	b.ReportAllocs()

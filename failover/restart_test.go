@@ -10,11 +10,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// newSceneWithAOF returns a scene at the current feature level whose instances have keys and an AOF, as
+// newSceneWithAOF returns a scene whose instances have keys and an AOF, as
 // the state records.
 func newSceneWithAOF(t *testing.T, replicas int) *scene {
 	s := newScene(t, replicas)
-	s.raise(raftfsm.Level)
 	for n := 1; n < replicas+2; n++ {
 		in := s.master().InstanceRef(addr(n))
 		s.factOf(&raftlogv1.InstanceFacts{

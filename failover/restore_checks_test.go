@@ -31,7 +31,7 @@ func (c *cluster) recordFinishedRestore(master *redis) {
 
 // restoreInEffect returns the last finished restore, or nil if there is none or it has been undone.
 func (c *cluster) restoreInEffect() *restoreRecord {
-	if c.master().LastRestore == (raftfsm.DataRestore{}) { // The group may have been removed, or its level is too low.
+	if c.master().LastRestore == (raftfsm.DataRestore{}) { // The group may have been removed.
 		return nil
 	}
 	for i, x := range slices.Backward(c.ledger.restores) {

@@ -28,7 +28,7 @@ import (
 //	ckquorum                   shows the reply to SENTINEL CKQUORUM
 //	instances                  shows the real role and data of each instance
 //
-// The options of group are those of sentinel.conf, the feature level, the number of nodes, and
+// The options of group are those of sentinel.conf, the number of nodes, and
 // unverified for a master that has not been seen yet.
 // Without any line, group reuses the previous instances. The argument
 // node=b queries that node instead of the leader. The events that happen first are listed below a
@@ -79,11 +79,9 @@ func play(t *testing.T, folder string) {
 // group creates the cluster of a scenario.
 func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 	var options []string
-	level, nodes := uint64(raftfsm.Level), 3
+	nodes := 3
 	for _, a := range args {
 		switch a.Key {
-		case "level":
-			level, _ = strconv.ParseUint(a.Vals[0], 10, 32)
 		case "nodes":
 			nodes, _ = strconv.Atoi(a.Vals[0])
 		default:
@@ -144,7 +142,7 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 		}
 		servers = append(servers, r)
 	}
-	return newCluster(t, uint32(level), nodes, servers, options...)
+	return newCluster(t, nodes, servers, options...)
 }
 
 type event struct {
@@ -301,7 +299,6 @@ var events = []event{
 	{form("proxy W is disconnected from the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = true }},
 	{form("proxy W reconnects to the nodes"), func(c *cluster, w eventArgs) { c.proxy(w.text[0]).stale = false }},
 
-	{form("the last node is upgraded"), func(c *cluster, _ eventArgs) { c.upgrade() }},
 	{form("the leader crashes"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
 	{form("the leader will crash after promoting a replica"), func(c *cluster, _ eventArgs) {
 		c.interruptAt(procedure.AfterPromote, "the leader crashes")

@@ -70,7 +70,7 @@ func TestSelectRejectsIneligibleReplicas(t *testing.T) {
 			s.fact(addr(1), raftfsm.RoleMaster, foreignID, "")
 		}, ""},
 		{"priority 0", info(func(i *detector.Info) { i.Priority = 0 }), candidates.RejectPriority},
-		{"not in the fence", func(s *scene) { s.raise(7); s.fence() }, candidates.RejectFence},
+		{"not in the fence", func(s *scene) { s.fence() }, candidates.RejectFence},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

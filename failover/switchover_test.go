@@ -17,7 +17,6 @@ import (
 // planned commits a switchover to a replica, and changes the leader.
 func (s *scene) planned(to raftfsm.Addr) *raftfsm.Failover {
 	s.t.Helper()
-	s.raise(3)
 	f := s.commit(failover.NewBegin(s.view(), candidates.Select(s.view(), to), raftfsm.KindPlanned, "ordered"))
 	s.pass(time.Millisecond)
 	s.newLeader()
@@ -58,7 +57,6 @@ func TestSwitchoverLossIsInexactIfOldMasterReturnsAsMaster(t *testing.T) {
 // ends.
 func TestRecordedLossSurvivesRestartOfNewMaster(t *testing.T) {
 	s := newScene(t, 1)
-	s.raise(3)
 	s.down(addr(1), "a", "b")
 	s.commit(is[steps.Begin](t, s.next()))
 	s.promoted(addr(2), 901)

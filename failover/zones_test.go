@@ -57,13 +57,6 @@ func (c *cluster) suspendFailback(command *raftlogv1.SuspendFailback) {
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SuspendFailback{SuspendFailback: command}})
 }
 
-// upgrade raises the feature level to that of this build.
-func (c *cluster) upgrade() {
-	c.apply(&raftlogv1.Command{
-		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
-	})
-}
-
 // withoutZone describes what the loss of a zone would do.
 func (c *cluster) withoutZone(zone string) string {
 	c.measure()

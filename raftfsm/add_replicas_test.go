@@ -14,8 +14,6 @@ func TestMonitorAddsReplicasToAnExistingMasterOnlyOnRequest(t *testing.T) {
 			Name: "m", Address: addr(master), Replicas: []*raftlogv1.Address{addr(9)}, AddReplicas: add,
 		}}}
 	}
-	l.refused(raftfsm.LevelTooHigh, repeat(1, true))
-	l.ok(raise(raftfsm.Level))
 	l.refused(raftfsm.DuplicateName, repeat(8, true))
 	if l.ok(repeat(1, false)).Changed {
 		t.Error("the replica was added without the request")

@@ -12,13 +12,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// level2 is a log at feature level 2.
-func level2(t testing.TB) *log {
-	l := newLog(t)
-	l.ok(raise(2))
-	return l
-}
-
 // announced returns a short form of each event since the given entry.
 func (l *log) announced(since uint64) []string {
 	var out []string
@@ -46,7 +39,7 @@ func (l *log) expect(since uint64, want ...string) {
 func at(port int) raftfsm.Addr { return raftfsm.AddrOf(addr(port)) }
 
 func TestConfigureValidatesAndStoresSettings(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	if got := l.state.Settings(); got != (raftfsm.Settings{BrakePercent: 50}) {
 		t.Fatalf("initial settings: %+v; want %v", got, raftfsm.Settings{BrakePercent: 50})
 	}
@@ -105,7 +98,7 @@ func TestConfigureValidatesAndStoresSettings(t *testing.T) {
 }
 
 func TestInvalidResolveHostsCommandsAreRefused(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 901))
 	l.ok(l.facts("m", 2))
 	for _, c := range []struct {
@@ -144,7 +137,7 @@ func TestInvalidResolveHostsCommandsAreRefused(t *testing.T) {
 // In a group with some host names, the announced addresses follow the resolved IP addresses, and
 // nothing else changes.
 func TestAnnouncedAddressesFollowResolvedHostnames(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 901))
 	l.ok(l.facts("m", 902, 3))
 	l.ok(l.down("a", "m", 901, raftfsm.CauseTimeout))
@@ -240,7 +233,7 @@ func TestAnnouncedAddressesFollowResolvedHostnames(t *testing.T) {
 
 // Changing announce-hostnames emits no events for a group without host names.
 func TestAnnounceHostnamesAffectsOnlyGroupsWithHostnames(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(monitor("n", 901))
 	l.ok(monitor("o", 905))
@@ -253,7 +246,7 @@ func TestAnnounceHostnamesAffectsOnlyGroupsWithHostnames(t *testing.T) {
 }
 
 func TestFailoverEventsAnnounceResolvedAddresses(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 901))
 	l.ok(l.facts("m", 902))
 	l.ok(l.resolve("m", 901, "10.1.0.1", 902, "10.1.0.2"))
@@ -283,7 +276,7 @@ func TestFailoverEventsAnnounceResolvedAddresses(t *testing.T) {
 // When a name is first resolved, the switch goes from the name to the IP address, however late the
 // event is read.
 func TestFirstResolutionAnnouncesSwitchFromNameToIP(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 901))
 	since := l.index
 	l.ok(l.resolve("m", 901, "10.1.0.1"))
@@ -296,7 +289,7 @@ func TestFirstResolutionAnnouncesSwitchFromNameToIP(t *testing.T) {
 
 // An event keeps the addresses that clients were given, whatever happens to its group later.
 func TestEventKeepsItsAnnouncedAddresses(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 901))
 	l.ok(l.facts("m", 902))
 	l.ok(l.resolve("m", 901, "10.1.0.1", 902, "10.1.0.2"))

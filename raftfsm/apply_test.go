@@ -269,7 +269,7 @@ func TestPauseAndHoldBlockFailoverUntilResume(t *testing.T) {
 			Hold: &raftlogv1.Hold{Name: "m", Generation: l.master("m").Generation, Reason: "two masters"},
 		},
 	})
-	l.refused(raftfsm.Paused, l.begin("m", 2))
+	l.refused(raftfsm.Paused, l.beginSwitchover("m", 2))
 	l.refused(raftfsm.Unsettled, resume(&raftlogv1.Resume{}))
 	l.refused(raftfsm.NotFound, resume(&raftlogv1.Resume{Adopt: addr(77)}))
 	l.ok(resume(&raftlogv1.Resume{Adopt: addr(3)}))
@@ -300,7 +300,7 @@ func TestEventsSinceReportsDroppedEvents(t *testing.T) {
 }
 
 func TestEmptyCommandsApplyAndUnknownCommandsAreRejected(t *testing.T) {
-	l := newLog(t)
+	l := newLogAt(t, raftfsm.BaseLevel)
 	scenario(l)
 	ops := (&raftlogv1.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {

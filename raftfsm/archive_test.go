@@ -41,7 +41,7 @@ func (l *log) longFailover() {
 func TestFailoverHistoryIsLimitedBySize(t *testing.T) {
 	const failovers = 350 // of about 28 kB each
 	for _, raised := range []int{0, failovers - 1} {
-		l := newLog(t)
+		l := newLogAt(t, raftfsm.BaseLevel)
 		l.ok(monitor("other", 50))
 		l.ok(l.facts("other", 51))
 		e := l.ok(l.begin("other", 51, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAwaitIsRecordedOnceAndClearedWhenAMasterServes(t *testing.T) {
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 1, 2, 3))
 	l.refused(raftfsm.BadCandidate, l.await("m", 1, 0))
@@ -30,7 +30,7 @@ func TestAwaitIsRecordedOnceAndClearedWhenAMasterServes(t *testing.T) {
 		}
 		return all
 	}
-	if all := awaitEvents(); len(all) != 1 || !strings.Contains(all[0], "lacks the writes of the last 20s") {
+	if all := awaitEvents(); len(all) != 1 || !strings.Contains(all[0], "is missing the last 20s of writes") {
 		t.Errorf("got events %q; want one that reports the missing writes", all)
 	}
 	before := l.master("m").Revision

@@ -37,14 +37,8 @@ func (l *log) recover(id string) {
 		[]raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}}, int64(l.index)*10)
 }
 
-func level4(t testing.TB) *log {
-	l := newLog(t)
-	l.ok(raise(4))
-	return l
-}
-
 func TestBackupRoundTripsAndDetectsDamage(t *testing.T) {
-	l := newLog(t)
+	l := newLogAt(t, raftfsm.BaseLevel)
 	scenario(l)
 	want := raftfsm.Backup{State: l.state, TakenAtMs: 7, Node: "node-a", Version: "1.2.3", Local: true, AgeMs: -1}
 	var file bytes.Buffer
@@ -86,7 +80,7 @@ func TestBackupRoundTripsAndDetectsDamage(t *testing.T) {
 
 // clusterWithAllState returns a cluster with every kind of state that a backup can contain.
 func clusterWithAllState(t *testing.T) (l *log, epoch uint64) {
-	l = level4(t)
+	l = newLog(t)
 	l.ok(configure("announce-hostnames", "yes"))
 	l.ok(monitor("m", 1, "auth-pass", "secret"))
 	l.ok(l.facts("m", 2, 3))
@@ -170,7 +164,7 @@ func TestRecoverStartsAnotherClusterWithTheOldState(t *testing.T) {
 
 // A restore changes the cluster ID that operators and clients see.
 func TestRecoveredEventShowsThePublicClusterID(t *testing.T) {
-	l := level4(t)
+	l := newLog(t)
 	l.ok(restore(l.backup(), "restored", true))
 	since := l.index
 	l.recover("new")

@@ -11,19 +11,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// level9 returns a log at feature level 9, which supports all commands of these tests.
-func level9(t *testing.T) *log {
-	t.Helper()
-	l := newLog(t)
-	l.ok(raise(9))
-	return l
-}
-
 // fullGroup returns a log with the master m at port 1, and the maximum number of replicas from port
 // 2 on.
 func fullGroup(t *testing.T) *log {
 	t.Helper()
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 1))
 	var ports []int
@@ -78,9 +70,9 @@ func TestFullGroupEvictsTheReplicaDownLongest(t *testing.T) {
 			t.Fatalf("%s is listed: got %d instances, %s among them: %t; want it evicted", at(300+gone),
 				len(m.Instances), at(gone), m.InstanceRef(at(gone)) != nil)
 		}
-		if got, want := l.eventDetails(since,
-			raftfsm.EventForget), fmt.Sprintf("%s makes room for %s: it has been down longest", at(gone),
-			at(300+gone)); !slices.Equal(got, []string{want}) {
+		want := fmt.Sprintf("%s was removed to make room for %s, because it has been down the longest",
+			at(gone), at(300+gone))
+		if got := l.eventDetails(since, raftfsm.EventForget); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q; want %q", got, want)
 		}
 	}
@@ -95,7 +87,7 @@ func TestFullGroupAdmitsNoReplicaUntilOneIsDown(t *testing.T) {
 		t.Error("the same reading again changed the state")
 	}
 	if got := l.eventDetails(since, raftfsm.EventConflict); len(got) != 1 ||
-		!strings.Contains(got[0], "is not taken in: the set has 256 instances, and no replica is down") {
+		!strings.Contains(got[0], "has reached its limit of 256 instances, and no replica is down") {
 		t.Errorf("got %q; want one event that explains why the replica was not added", got)
 	}
 	l.voteDownSince(5, 1000)
@@ -111,7 +103,7 @@ func TestFullGroupAdmitsNoReplicaUntilOneIsDown(t *testing.T) {
 // If replicas keep coming and going at new addresses, the write limits of each new one are still
 // recorded.
 func TestForgottenReplicasDoNotAccumulateWriteLimits(t *testing.T) {
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1, "fence", "on"))
 	found := func(port int) {
 		t.Helper()
@@ -136,7 +128,7 @@ func TestForgottenReplicasDoNotAccumulateWriteLimits(t *testing.T) {
 
 // The original write limits of former masters are kept as long as there is room.
 func TestWriteLimitsOfFormerMastersAreCapped(t *testing.T) {
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1, "fence", "on"))
 	for p := 2; p < 270; p++ {
 		c := l.facts("m", p)
@@ -161,7 +153,7 @@ func TestWriteLimitsOfFormerMastersAreCapped(t *testing.T) {
 // at port 5.
 func groupWithAlias(t *testing.T) *log {
 	t.Helper()
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 1))
 	l.ok(l.facts("m", 2, 3))
@@ -231,7 +223,7 @@ func TestSecondAddressOfAReplicaDoesNotRejoin(t *testing.T) {
 
 // Names that are used once and then removed do not fill the state.
 func TestOldestTombstonesAreDropped(t *testing.T) {
-	l := level9(t)
+	l := newLog(t)
 	name := func(i int) string { return fmt.Sprint("test-", i) }
 	for i := range 10_002 {
 		l.applyUnchecked(monitor(name(i), 1))

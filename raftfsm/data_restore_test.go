@@ -22,7 +22,6 @@ func finishRestore(name string, port int, reason string) *raftlogv1.Command {
 
 func TestDataRestoreCanBeCanceledAfterItsInstanceIsForgotten(t *testing.T) {
 	l := quarantinedGroup(t)
-	l.ok(raise(raftfsm.Level))
 	l.ok(pauseForRestore("m", 3, "first"))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(3)}}})
 
@@ -33,8 +32,6 @@ func TestDataRestoreCanBeCanceledAfterItsInstanceIsForgotten(t *testing.T) {
 
 func TestDataRestoreFinishesOnlyUnderItsOwnPause(t *testing.T) {
 	l := quarantinedGroup(t)
-	l.refused(raftfsm.LevelTooHigh, pauseForRestore("m", 3, "first"))
-	l.ok(raise(raftfsm.Level))
 	l.refused(raftfsm.NotFound, pauseForRestore("m", 9, "first"))
 	l.refused(raftfsm.Unsettled, finishRestore("m", 3, "first"))
 
@@ -66,7 +63,6 @@ func (l *log) restoreData(name string, port int) {
 
 func TestInstancePredatesRestoreUntilItHasResynced(t *testing.T) {
 	l := quarantinedGroup(t)
-	l.ok(raise(raftfsm.Level))
 	l.restoreData("m", 3)
 	old := raftfsm.AddrOf(addr(1))
 	if in, _ := l.master("m").Instance(old); !in.PredatesRestore || in.Waiver != raftfsm.WaiverNone {

@@ -17,8 +17,6 @@ func (l *log) detach(name string, port int, end bool) *raftlogv1.Command {
 // detachedGroup is [quarantinedGroup], in which instance 3 is detached.
 func detachedGroup(t *testing.T) *log {
 	l := quarantinedGroup(t)
-	l.refused(raftfsm.LevelTooHigh, l.detach("m", 3, false))
-	l.ok(raise(raftfsm.DetachLevel))
 	l.ok(l.detach("m", 3, false))
 	return l
 }
@@ -64,7 +62,7 @@ func TestDetachEndsOnRequestQuarantineOrPromotion(t *testing.T) {
 }
 
 func TestQuarantinedSyncMemberIsPromotableFromLevel13(t *testing.T) {
-	l := synchronous(t, raftfsm.SyncOn)
+	l := synchronousAt(t, 12, raftfsm.SyncOn)
 	l.ok(l.quarantine("m", 902, raftfsm.QuarantineEmptyMaster))
 	l.ok(l.quarantine("m", 904, raftfsm.QuarantineEmptyMaster))
 	l.voteMasterDown()

@@ -16,7 +16,7 @@ func drainOf(l *log, node string) *raftfsm.Pause {
 }
 
 func TestNodeDrainPersistsUntilUndrain(t *testing.T) {
-	l := level4(t)
+	l := newLog(t)
 	c := drain("b", "new disk")
 	c.Header = &raftlogv1.Header{Level: 4, Proposer: "a", ProposedAtMs: 77, Actor: "ada"}
 	since := l.index
@@ -57,7 +57,7 @@ func TestNodeDrainPersistsUntilUndrain(t *testing.T) {
 
 // At least one voter always remains able to lead.
 func TestLastUndrainedVoterCannotBeDrained(t *testing.T) {
-	l := level4(t)
+	l := newLog(t)
 	l.refused(raftfsm.UnknownNode, drain("nobody", ""))
 	l.refused(raftfsm.UnknownNode, undrain("nobody"))
 	l.ok(drain("a", ""))
@@ -89,7 +89,7 @@ func TestMastersNeedingVoterListsMastersThatWouldLoseQuorum(t *testing.T) {
 
 func TestRemoveDeadNodesAfterIsValidatedAndStored(t *testing.T) {
 	const name = "remove-dead-nodes-after"
-	l := level4(t)
+	l := newLog(t)
 	if v, given := l.state.Setting(name); v != "0" || given || l.state.Settings().RemoveDeadAfter != 0 {
 		t.Fatalf("initial setting: %q %t; want the default, 0", v, given)
 	}
@@ -111,8 +111,7 @@ func TestRemoveDeadNodesAfterIsValidatedAndStored(t *testing.T) {
 // levels that older nodes support.
 func TestEventsNameTheUserWhoIssuedTheCommand(t *testing.T) {
 	for level, want := range map[uint32]string{4: "", 5: "ada@10.0.0.9"} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 1))
 		since := l.index
 		c := set("m", "quorum", "1")

@@ -16,7 +16,7 @@ func markDrill(name string, epoch uint64) *raftlogv1.Command {
 
 // A drill marks exactly one open or past failover, and the mark survives a snapshot.
 func TestMarkDrillMarksExactlyOneFailover(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	l.ok(raise(11))
 	var epochs []uint64
 	for i := range 3 {

@@ -9,8 +9,7 @@ import (
 
 func TestDuplicateAddressThatASwitchRecordedIsDropped(t *testing.T) {
 	for level, want := range map[uint32]int{13: 3, 14: 2} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 1))
 		l.ok(l.facts("m", 1, 2, 3))
 		l.ok(l.begin("m", 3, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced }))

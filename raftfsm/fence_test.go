@@ -8,10 +8,11 @@ import (
 )
 
 // fenced returns a log with a master at port 901 whose fence has the replicas at 902 and 903.
-func fenced(t *testing.T) *log {
+func fenced(t *testing.T) *log { return fencedAt(t, raftfsm.Level) }
+
+func fencedAt(t *testing.T, level uint32) *log {
 	t.Helper()
-	l := newLog(t)
-	l.ok(raise(7))
+	l := newLogAt(t, level)
 	l.ok(monitor("m", 901, "fence", "on"))
 	l.ok(l.facts("m", 902, 903, 904))
 	l.ok(l.fence("m", 903, 902))
@@ -38,8 +39,7 @@ func TestFenceKeepsItsReplicasWhileTheMasterIsDown(t *testing.T) {
 
 // A master that has become a replica accepts no writes, so its fence excludes no replica.
 func TestFenceOfADemotedMasterExcludesNoCandidate(t *testing.T) {
-	l := fenced(t)
-	l.ok(raise(12))
+	l := fencedAt(t, 12)
 	l.ok(l.facts("m", 901))
 	l.refused(raftfsm.BadCandidate, l.begin("m", 904))
 	l.ok(raise(13))
@@ -58,8 +58,8 @@ func TestFencedMasterCannotBeRemovedOrRestoredOver(t *testing.T) {
 }
 
 // An instance that was forgotten while it was away comes back with the fence's settings.
-func TestOriginalWriteLimitsSurviveForget(t *testing.T) {
-	l := fenced(t)
+func TestOriginalWriteLimitsSurviveForgetBelowLevel9(t *testing.T) {
+	l := fencedAt(t, 8)
 	found := l.fence("m", 902, 903)
 	found.GetFence().Found = []*raftlogv1.WriteLimits{{Instance: addr(902), ToWrite: 1, MaxLag: 10}}
 	l.ok(found)
@@ -85,8 +85,7 @@ func TestOriginalWriteLimitsSurviveForget(t *testing.T) {
 // restore.
 func TestRestoreKeepsOriginalWriteLimits(t *testing.T) {
 	for level, want := range map[uint32]bool{8: false, 9: true} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 901))
 		l.ok(l.facts("m", 902))
 		backup := l.backup()

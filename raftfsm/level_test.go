@@ -91,7 +91,7 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 		{"delivered", 2, func(*log) *raftlogv1.Command { return deliver(1, 0) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := newLog(t)
+			l := newLogAt(t, raftfsm.BaseLevel)
 			l.ok(monitor("m", 901))
 			l.ok(l.facts("m", 902))
 			if got := raftfsm.LevelOf(c.make(l)); got != c.level {
@@ -177,7 +177,7 @@ func TestLevelErrorNamesTheNewestFeature(t *testing.T) {
 }
 
 func TestCheckLevelChecksTheHeaderLevel(t *testing.T) {
-	l := newLog(t)
+	l := newLogAt(t, raftfsm.BaseLevel)
 	high := mark(1)
 	high.Header = &raftlogv1.Header{Level: 2}
 	var r raftfsm.Refusal
@@ -268,7 +268,6 @@ func TestSupportedLevelIsTheLowestOfTheMembers(t *testing.T) {
 
 func TestANodeBelowTheLevelIsNotRegistered(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(2))
 	l.servers("a", "b", "c", "d")
 	l.refused(raftfsm.LevelTooHigh,
 		&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
@@ -293,7 +292,7 @@ func resumed(name, overridden string) *raftlogv1.Command {
 // A master that starts paused keeps the pause's end time, and its resume event names the overridden
 // checks.
 func TestMasterCanBeAddedWithATimedPause(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(pausedUntil("m", 1, 77))
 	if m, _ := l.state.Master("m"); m.Pause == nil || m.Pause.UntilMs != 77 || m.Pause.Reason != "why" {
 		t.Fatalf("got %+v; want a pause until 77 with its reason", m.Pause)

@@ -25,9 +25,14 @@ type log struct {
 	batched *raftfsm.State
 }
 
-func newLog(t testing.TB) *log {
+// newLog returns the log of a new cluster at the feature level of this build.
+func newLog(t testing.TB) *log { return newLogAt(t, raftfsm.Level) }
+
+// newLogAt returns the log of a new cluster at a feature level, as an earlier release may have stored it.
+func newLogAt(t testing.TB, level uint32) *log {
 	l := &log{t: t, state: raftfsm.New()}
 	l.foundCluster()
+	l.ok(raise(level))
 	return l
 }
 

@@ -88,8 +88,7 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 	} {
 		for how, command := range overtakes {
 			t.Run(c.name+", "+how, func(t *testing.T) {
-				l := newLog(t)
-				l.ok(raise(c.level))
+				l := newLogAt(t, c.level)
 				l.ok(monitor("m", 1))
 				l.ok(l.facts("m", 2, 3))
 				e := l.ok(l.begin("m", 2, forced(c.seen), func(b *raftlogv1.BeginFailover) {
@@ -126,8 +125,7 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 // A failover that switched before the cluster was at level 3 recorded no loss, so its loss is
 // unknown.
 func TestFailoverSwitchedBelowLevel3HasUnknownLoss(t *testing.T) {
-	l := newLog(t)
-	l.ok(raise(2))
+	l := newLogAt(t, 2)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 2, 3))
 	e := l.ok(l.begin("m", 2, forced(120))).Epoch
@@ -141,7 +139,7 @@ func TestFailoverSwitchedBelowLevel3HasUnknownLoss(t *testing.T) {
 
 // An aborted failover switched nothing, so it reports no loss.
 func TestAnAbortedFailoverReportsNoLoss(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	e := l.ok(l.begin("m", 2, forced(120))).Epoch
 	l.ok(l.begin("m", 3, forced(120), func(b *raftlogv1.BeginFailover) { b.Replaces = e }))
 	if got := l.master("m").History[0].Loss; got != (raftfsm.Loss{}) {
@@ -150,10 +148,11 @@ func TestAnAbortedFailoverReportsNoLoss(t *testing.T) {
 }
 
 // A loss that the old master reports after the end replaces the recorded one only if it is more
-// informative. The zero loss of a handover is withdrawn if the old master comes back as a master.
+// informative. An exact loss becomes a lower bound if the old master comes back as a master.
 func TestReportedLossReplacesOnlyALessPreciseOne(t *testing.T) {
 	exact := func(n int64) raftfsm.Loss { return raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: n} }
-	bound, unknown := raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 3}, raftfsm.Loss{Kind: raftfsm.LossUnknown}
+	atLeast := func(n int64) raftfsm.Loss { return raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: n} }
+	bound, unknown := atLeast(3), raftfsm.Loss{Kind: raftfsm.LossUnknown}
 	for _, c := range []struct {
 		name       string
 		handedOver bool
@@ -167,13 +166,13 @@ func TestReportedLossReplacesOnlyALessPreciseOne(t *testing.T) {
 		{"handover, then back as a master", true, false, exact(0), bound, bound},
 		{"handover, then back with an unknown loss", true, false, exact(0), unknown, unknown},
 		{"handover, repointed, then a master again", true, true, exact(0), bound, exact(0)},
-		{"handover, with an earlier exact report", true, false, exact(7), bound, exact(7)},
-		{"a loss of zero was already reported", false, false, exact(0), bound, exact(0)},
+		{"handover, with an earlier exact report", true, false, exact(7), bound, atLeast(7)},
+		{"a loss of zero was already reported", false, false, exact(0), bound, atLeast(0)},
 		{"less precise report", false, false, bound, unknown, bound},
 		{"lower bound from a restarted process", false, false, unknown, bound, unknown},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := level3(t)
+			l := groupOfThree(t)
 			e := l.ok(l.begin("m", 2, forced(99))).Epoch
 			l.ok(map[bool]func(string, uint64, int, int) *raftlogv1.Command{
 				true: switchAfterHandover, false: switchTo,
@@ -192,7 +191,7 @@ func TestReportedLossReplacesOnlyALessPreciseOne(t *testing.T) {
 			l.expect(since, "+convert-to-slave 10.0.0.1:1")
 		})
 	}
-	l := level3(t)
+	l := groupOfThree(t)
 	for _, reported := range []raftfsm.Loss{
 		{}, {Kind: raftfsm.LossUnknown, Bytes: 1}, {Kind: raftfsm.LossExact, Bytes: -1}, {Kind: 9},
 	} {
@@ -212,8 +211,7 @@ func TestExactLossBecomesALowerBoundIfTheOldMasterReturns(t *testing.T) {
 		"second demotion": func(l *log, epoch uint64) { l.ok(l.correctLoss("m", 1, epoch, raftfsm.LossUnknown, 0)) },
 	} {
 		for level, want := range map[uint32]raftlogv1.LossKind{13: raftfsm.LossExact, 14: raftfsm.LossLowerBound} {
-			l := level3(t)
-			l.ok(raise(level))
+			l := groupOfThreeAt(t, level)
 			start(l, "first", raftfsm.RoleMaster)
 			e := l.ok(l.begin("m", 2, forced(99))).Epoch
 			l.ok(switchTo("m", e, 1, 2))

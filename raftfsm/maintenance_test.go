@@ -11,16 +11,17 @@ import (
 )
 
 // level3 is a log at feature level 3, with a master and two replicas.
-func level3(t testing.TB, kv ...string) *log {
-	l := newLog(t)
-	l.ok(raise(3))
+func groupOfThree(t testing.TB, kv ...string) *log { return groupOfThreeAt(t, raftfsm.Level, kv...) }
+
+func groupOfThreeAt(t testing.TB, level uint32, kv ...string) *log {
+	l := newLogAt(t, level)
 	l.ok(monitor("m", 1, kv...))
 	l.ok(l.facts("m", 2, 3))
 	return l
 }
 
 func TestMaintenanceClearsVotesAndBlocksPromotion(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	l.ok(l.down("a", "m", 2, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 2, raftfsm.CauseAuth))
 	c := maintain(2, "new memory")
@@ -72,7 +73,7 @@ func TestMaintenanceClearsVotesAndBlocksPromotion(t *testing.T) {
 // The decision that the group can spare an instance is valid only for the revision that the
 // proposer saw.
 func TestMaintenanceWithAStaleRevisionIsRefused(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	seen := func(port int) *raftlogv1.Command {
 		c := maintain(port, "new memory")
 		c.GetMaintain().ExpectedRevision = l.master("m").Revision
@@ -131,7 +132,7 @@ func TestCooldownDelaysRepeatedAutomaticFailovers(t *testing.T) {
 		{"off", "0", []int64{1000, 2000}, 2001, raftfsm.OK},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l = level3(t, "failover-cooldown", c.option)
+			l = groupOfThree(t, "failover-cooldown", c.option)
 			for _, ms := range c.before {
 				fail(ms)
 			}
@@ -143,7 +144,7 @@ func TestCooldownDelaysRepeatedAutomaticFailovers(t *testing.T) {
 		})
 	}
 	t.Run("forced failovers and replacement candidates do not wait", func(t *testing.T) {
-		l = level3(t)
+		l = groupOfThree(t)
 		fail(1000)
 		fail(2000)
 		due()
@@ -156,7 +157,7 @@ func TestCooldownDelaysRepeatedAutomaticFailovers(t *testing.T) {
 
 // The cooldown uses times that survive both the dropping of failover records and a snapshot.
 func TestCooldownSurvivesDroppedHistoryAndSnapshot(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	ms := func(c *raftlogv1.Command, ms int64) *raftlogv1.Command {
 		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a", ProposedAtMs: ms}
 		return c
@@ -201,7 +202,7 @@ func TestCooldownSurvivesDroppedHistoryAndSnapshot(t *testing.T) {
 }
 
 func TestALossIsCorrectedByTheOldMaster(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseReset))
 	e := l.ok(l.begin("m", 2)).Epoch
@@ -233,7 +234,7 @@ func TestALossIsCorrectedByTheOldMaster(t *testing.T) {
 // and earlier. During a rolling upgrade, a Set with an expected revision must succeed on all nodes
 // or on none.
 func TestNoOpCorrectionKeepsTheRevisionBelowLevel7(t *testing.T) {
-	l := level3(t)
+	l := groupOfThreeAt(t, 6)
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseReset))
 	e := l.ok(l.begin("m", 2)).Epoch
@@ -250,8 +251,7 @@ func TestNoOpCorrectionKeepsTheRevisionBelowLevel7(t *testing.T) {
 // The location of saved lost writes is stored in their failover's record, whether or not it has
 // ended. For an open failover, a step has already reported the demotion.
 func TestSavedLostWritesAreRecordedWithTheirFailover(t *testing.T) {
-	l := level3(t)
-	l.ok(raise(7))
+	l := groupOfThree(t)
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseReset))
 	e := l.ok(l.begin("m", 2)).Epoch
@@ -278,7 +278,7 @@ func TestSavedLostWritesAreRecordedWithTheirFailover(t *testing.T) {
 }
 
 func TestSwitchoverIsRefusedWhileTheMasterIsDown(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseReset))
 	l.refused(raftfsm.MasterDown, l.beginSwitchover("m", 2))
@@ -287,7 +287,7 @@ func TestSwitchoverIsRefusedWhileTheMasterIsDown(t *testing.T) {
 // An instance in maintenance may be promoted from outside the cluster. It is then monitored like
 // any master.
 func TestAdoptionEndsTheNewMastersMaintenance(t *testing.T) {
-	l := level3(t)
+	l := groupOfThree(t)
 	l.ok(maintain(2, "new memory"))
 	m := l.master("m")
 	since := l.index

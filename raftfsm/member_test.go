@@ -71,8 +71,7 @@ func TestGroupMembershipRequiresTheGroupsData(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, level := range []uint32{4, 5} {
-				l, want := newLog(t), c.want && (level == 5 || !c.lost)
-				l.ok(raise(level))
+				l, want := newLogAt(t, level), c.want && (level == 5 || !c.lost)
 				l.ok(monitor("m", 1))
 				l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 				c.do(l)
@@ -107,8 +106,7 @@ func TestGroupMembershipRequiresTheGroupsData(t *testing.T) {
 // history. Its replica was never seen in sync, so only the previous history shows that it is a
 // member.
 func TestMembershipSurvivesNewHistoryAfterRaiseToLevel5(t *testing.T) {
-	l := newLog(t)
-	l.ok(raise(4))
+	l := newLogAt(t, 4)
 	l.ok(monitor("m", 1))
 	l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 	l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "")
@@ -122,8 +120,7 @@ func TestMembershipSurvivesNewHistoryAfterRaiseToLevel5(t *testing.T) {
 // An instance that never had the group's data cannot be made its master.
 func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 	for level, want := range map[uint32]raftfsm.Code{4: raftfsm.OK, 5: raftfsm.BadCandidate} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 1))
 		l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 		l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
@@ -137,8 +134,7 @@ func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 // changes.
 func TestAdoptionSetsEnforceFromLevel5(t *testing.T) {
 	for _, level := range []uint32{4, 5} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 1))
 		l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 		l.ok(l.facts("m", 2))
@@ -156,7 +152,6 @@ func TestAdoptionSetsEnforceFromLevel5(t *testing.T) {
 // The last two times at which another cluster took a replica are kept until its maintenance ends.
 func TestLastTwoTakeoversOfAReplicaAreRecorded(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(5))
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 2))
 	taken := func(ms int64) {
@@ -190,7 +185,6 @@ func TestLastTwoTakeoversOfAReplicaAreRecorded(t *testing.T) {
 // Active Sentinels are recorded as an event about the master, and change nothing else.
 func TestActiveSentinelsAreRecordedAsAnEvent(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(5))
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 2))
 	l.refused(raftfsm.NotFound, l.correct("m", 2, raftfsm.CorrectionSentinels))

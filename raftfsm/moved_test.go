@@ -38,8 +38,7 @@ func TestReusedAddressMovesToTheGroupWhoseDataItHas(t *testing.T) {
 		{"a new process that is a master", 9, "new", raftfsm.RoleMaster, "b1", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := newLog(t)
-			l.ok(raise(c.level))
+			l := newLogAt(t, c.level)
 			l.ok(monitor("a", 1))
 			l.ok(monitor("b", 11))
 			l.commitProcessFacts("a", 1, "run-a", raftfsm.RoleMaster, "a1", "")
@@ -121,7 +120,7 @@ func TestAddressTakenErrorAdvisesForgettingTheReplica(t *testing.T) {
 
 // twoGroups returns a log with the master a at port 1 and the master b at port 11.
 func twoGroups(t *testing.T) *log {
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("a", 1))
 	l.ok(monitor("b", 11))
 	l.commitProcessFacts("a", 1, "run-a", raftfsm.RoleMaster, "a1", "")
@@ -132,7 +131,7 @@ func twoGroups(t *testing.T) *log {
 // A group that was restarted as a whole has a new replication history, which is committed for its
 // replica first.
 func TestReplacedMarkClearsWhenTheMasterSharesTheHistory(t *testing.T) {
-	l := level9(t)
+	l := newLog(t)
 	l.ok(monitor("m", 5))
 	l.commitProcessFacts("m", 5, "run-5", raftfsm.RoleMaster, "r1", "")
 	l.commitProcessFacts("m", 2, "run-2", raftfsm.RoleReplica, "r1", "r1")

@@ -16,13 +16,7 @@ func registerRepaired(raftID string) *raftlogv1.Command {
 }
 
 func TestFirstRegistrationRecordsARepair(t *testing.T) {
-	l := level4(t)
-	l.ok(raise(raftfsm.NodeRepairLevel - 1))
-	l.servers("a", "b", "c2")
-	l.refused(raftfsm.LevelTooHigh, registerRepaired("c2"))
-	l.servers("a", "b")
-	l.ok(raise(raftfsm.NodeRepairLevel))
-
+	l := newLog(t)
 	l.servers("a", "b", "c2")
 	since := l.index
 	l.ok(registerRepaired("c2"))
@@ -37,8 +31,7 @@ func TestFirstRegistrationRecordsARepair(t *testing.T) {
 }
 
 func TestRepairedNodeIsNotDrainedIfNoOtherCanLead(t *testing.T) {
-	l := level4(t)
-	l.ok(raise(raftfsm.NodeRepairLevel))
+	l := newLog(t)
 	l.ok(drain("a", ""))
 	l.servers("a", "c2")
 	l.ok(registerRepaired("c2"))

@@ -27,7 +27,6 @@ func TestCommandWithAStalePreconditionIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLog(t)
-			l.ok(raise(raftfsm.PreconditionLevel))
 			l.ok(monitor("m", 901))
 			l.ok(l.facts("m", 902))
 			derive := func(value string) *raftlogv1.Command {

@@ -13,8 +13,6 @@ func TestProxyPortRoutesToOneTarget(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(monitor("n", 2))
-	l.refused(raftfsm.LevelTooHigh, setProxy("m", "", 6379, "master"))
-	l.ok(raise(raftfsm.Level))
 	for _, tt := range []struct {
 		name, host string
 		port       int

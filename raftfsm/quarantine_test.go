@@ -51,9 +51,10 @@ func (l *log) branch(name, id string) *raftlogv1.Command {
 
 // quarantinedGroup has master 1 with history h1. Instances 2 and 3 have another history, and 2 is
 // quarantined.
-func quarantinedGroup(t *testing.T) *log {
-	l := newLog(t)
-	l.ok(raise(raftfsm.QuarantineLevel))
+func quarantinedGroup(t *testing.T) *log { return quarantinedGroupAt(t, raftfsm.Level) }
+
+func quarantinedGroupAt(t *testing.T, level uint32) *log {
+	l := newLogAt(t, level)
 	l.ok(monitor("m", 1, "quorum", "2"))
 	l.ok(l.facts("m", 1, 2, 3))
 	l.ok(l.branch("m", "h1"))
@@ -83,19 +84,6 @@ func TestInvalidQuarantineCommandsAreRefused(t *testing.T) {
 	l.refused(raftfsm.BadCandidate, l.begin("m", 2))
 	l.ok(l.begin("m", 2, byCommand))
 	l.refused(raftfsm.InProgress, l.endQuarantine("m", 2, raftfsm.EndDiscarded))
-	l.refused(raftfsm.InProgress, l.quarantine("m", 3, raftfsm.QuarantineMoreKeys))
-
-	old := newLog(t)
-	old.ok(raise(raftfsm.QuarantineLevel - 1))
-	old.ok(monitor("m", 1))
-	old.ok(old.facts("m", 1, 2))
-	for _, c := range []*raftlogv1.Command{
-		old.quarantine("m", 2, raftfsm.QuarantineMoreKeys), old.guess("m", 2), old.branch("m", "h1"),
-		set("m", "quarantine", "no"),
-		old.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.DroppedMs = new(int64) }),
-	} {
-		old.refused(raftfsm.LevelTooHigh, c)
-	}
 }
 
 func TestQuarantineSurvivesResetFailoverAndSnapshot(t *testing.T) {
@@ -206,16 +194,8 @@ func TestLineageKeepsTheNewestHistories(t *testing.T) {
 	}
 }
 
-func TestDataSizeEvidenceNeedsLevel13(t *testing.T) {
-	l := quarantinedGroup(t)
-	mayHaveExpired := l.quarantine("m", 3, raftfsm.QuarantineMoreKeys)
-	mayHaveExpired.GetQuarantine().Evidence.MayHaveExpired = true
-	for _, c := range []*raftlogv1.Command{
-		mayHaveExpired, l.quarantine("m", 3, raftfsm.QuarantineRepaired),
-		l.quarantine("m", 3, raftfsm.QuarantineMoreData), l.endQuarantine("m", 2, raftfsm.EndKeysExpired),
-	} {
-		l.refused(raftfsm.LevelTooHigh, c)
-	}
+func TestDataSizeIsStoredFromLevel13(t *testing.T) {
+	l := quarantinedGroupAt(t, 12)
 	recordedSize := func(id string) int64 {
 		c := l.branch("m", id)
 		c.GetStateFacts().Branch.Size = 1 << 20
@@ -231,9 +211,14 @@ func TestDataSizeEvidenceNeedsLevel13(t *testing.T) {
 	}
 }
 
+func TestOpenFailoverBlocksEveryQuarantineAtLevel12(t *testing.T) {
+	l := quarantinedGroupAt(t, 12)
+	l.ok(l.begin("m", 2, byCommand))
+	l.refused(raftfsm.InProgress, l.quarantine("m", 3, raftfsm.QuarantineMoreKeys))
+}
+
 func TestOpenFailoverBlocksQuarantineOnlyOfItsCandidate(t *testing.T) {
 	l := quarantinedGroup(t)
-	l.ok(raise(raftfsm.DataEvidenceLevel))
 	l.ok(l.endQuarantine("m", 2, raftfsm.EndKeysExpired))
 	l.ok(l.begin("m", 2, byCommand))
 	l.refused(raftfsm.InProgress, l.quarantine("m", 2, raftfsm.QuarantineMoreKeys))
@@ -242,7 +227,6 @@ func TestOpenFailoverBlocksQuarantineOnlyOfItsCandidate(t *testing.T) {
 
 func TestGuessedMasterFlagStaysUntilAllReplicasAreChecked(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.DataEvidenceLevel))
 	c := monitor("m", 1)
 	c.GetMonitor().Replicas = []*raftlogv1.Address{addr(2), addr(3)}
 	l.ok(c)

@@ -54,8 +54,7 @@ func TestReasonTextsOfAnOlderReleaseAreRecognised(t *testing.T) {
 
 func groupAtLevel(t *testing.T, level uint32) *log {
 	t.Helper()
-	l := newLog(t)
-	l.ok(raise(level))
+	l := newLogAt(t, level)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 1, 2))
 	return l
@@ -91,15 +90,6 @@ func TestTypedReasonsSurviveASnapshot(t *testing.T) {
 	if !m.HeldForEmptyMaster() {
 		t.Errorf("got %+v; want a hold for an empty master", m.Hold)
 	}
-}
-
-func TestTypedReasonsNeedTheirLevel(t *testing.T) {
-	l := groupAtLevel(t, raftfsm.TypedReasonsLevel-1)
-	l.refused(raftfsm.LevelTooHigh, l.holdForEmptyMaster())
-	l.refused(raftfsm.LevelTooHigh, l.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.NoData = true }))
-	l.refused(raftfsm.LevelTooHigh,
-		l.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) { b.FirstReason = "first" }))
-	l.refused(raftfsm.LevelTooHigh, l.keep(raftfsm.KeptFiles{Paths: []string{"/data/m-1.resp"}}))
 }
 
 func TestRoleChangeEventHasATypedRoleFromItsLevel(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestMonitorImportsEpochAndReplicas(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("n", 50))
 	l.ok(l.facts("n", 51))
 	since := l.index
@@ -77,7 +77,7 @@ func TestMonitorImportsEpochAndReplicas(t *testing.T) {
 }
 
 func TestCorrectionEmitsAnEventWithoutChangingTheGroup(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 2))
 	l.refused(raftfsm.InvalidArgument, l.correct("m", 2, 0))
@@ -107,7 +107,7 @@ func TestCorrectionEmitsAnEventWithoutChangingTheGroup(t *testing.T) {
 }
 
 func TestDeliveredCursorOnlyMovesForward(t *testing.T) {
-	l := level2(t)
+	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 2))
 	since := l.index
@@ -141,8 +141,7 @@ func TestDeliveredCursorOnlyMovesForward(t *testing.T) {
 // and is frozen.
 func TestInstanceThatAQuorumConsidersDownIsNotAdopted(t *testing.T) {
 	for level, want := range map[uint32]raftfsm.Code{1: raftfsm.OK, 2: raftfsm.BadCandidate} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 1))
 		l.ok(l.facts("m", 2, 3))
 		l.ok(l.down("a", "m", 3, raftfsm.CauseTimeout))
@@ -176,8 +175,7 @@ func TestAdoptionAndRemovalEventsDependOnFeatureLevel(t *testing.T) {
 		1: {"+adopt-master +switch-master +slave", "-failover-abort -monitor"},
 		2: {"+new-epoch +adopt-master +switch-master +slave", "+failover-end -monitor"},
 	} {
-		l := newLog(t)
-		l.ok(raise(level))
+		l := newLogAt(t, level)
 		l.ok(monitor("m", 1))
 		l.ok(l.facts("m", 2))
 		since := l.index

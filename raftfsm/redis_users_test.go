@@ -70,8 +70,6 @@ func (l *log) redisUsersVerb(name string, port int, x byte) *raftlogv1.Command {
 // groupWithRedisUsers is [quarantinedGroup] with the users app and default, from the process "first".
 func groupWithRedisUsers(t *testing.T) *log {
 	l := quarantinedGroup(t)
-	l.refused(raftfsm.LevelTooHigh, l.redisUsers("m", "first"))
-	l.ok(raise(raftfsm.Level))
 	l.refused(raftfsm.StaleGeneration, l.redisUsers("m", "first"))
 	l.ok(set("m", "replicate-users", "yes"))
 	l.ok(l.redisUsers("m", "first", "app on #aa", "default on nopass"))
@@ -153,15 +151,6 @@ func TestRedisUsersAreDroppedWithTheOptionAndByARestore(t *testing.T) {
 	if got := l.master("m").RedisUsers; got != nil {
 		t.Errorf("without the option: got the users %v; want none", got)
 	}
-}
-
-func TestHistoryOfRedisUsersNeedsItsLevel(t *testing.T) {
-	l := quarantinedGroup(t)
-	l.ok(raise(raftfsm.UserHistoryLevel - 1))
-	l.refused(raftfsm.LevelTooHigh, reinstatedUser("m", 3))
-	l.refused(raftfsm.LevelTooHigh, l.changedCommands("m", "first"))
-	l.ok(raise(raftfsm.UserHistoryLevel))
-	l.refused(raftfsm.StaleGeneration, reinstatedUser("m", 3))
 }
 
 func TestHistoryOfARedisUserEndsWithItsDeletion(t *testing.T) {

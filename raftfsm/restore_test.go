@@ -55,7 +55,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	from, epoch := clusterWithAllState(t)
 	l := &log{t: t, state: raftfsm.New()}
 	l.foundCluster()
-	l.ok(raise(4))
+	l.ok(raise(raftfsm.Level))
 	for range 3 { // The target's epochs may be higher than the backup's, and its indexes differ.
 		l.ok(monitor("x", 9))
 		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "x"}}})
@@ -149,7 +149,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 
 // Existing masters are replaced only on request, and clients get an event for each of them.
 func TestRestoreReplacesExistingMastersOnlyOnRequest(t *testing.T) {
-	l := level4(t)
+	l := newLog(t)
 	l.ok(configure("announce-hostnames", "no"))
 	for name, port := range map[string]int{"same": 10, "moves": 20, "told": 901} {
 		l.ok(monitor(name, port))
@@ -256,7 +256,7 @@ func TestInvalidRestoreIsRefused(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := level4(t)
+			l := newLog(t)
 			before := snapshotBytes(t, l.state)
 			l.refused(c.want, editedRestore(from.backup(), c.do))
 			l.index--
@@ -281,7 +281,7 @@ func must2[T any](v T, err error) T {
 func TestRestoredGroupKeepsReplicasUntilConfirmed(t *testing.T) {
 	for _, by := range []string{"restore", "recover"} {
 		t.Run(by, func(t *testing.T) {
-			l := level4(t)
+			l := newLog(t)
 			l.ok(monitor("m", 1))
 			l.ok(l.facts("m", 2, 3))
 			if by == "restore" {
@@ -315,7 +315,7 @@ func TestRestoredGroupKeepsReplicasUntilConfirmed(t *testing.T) {
 // The records in a backup have indexes from another log. After the restore they are older than all
 // later records, and none is counted twice.
 func TestRestoredFailoverRecordsAreDroppedFirst(t *testing.T) {
-	from := level4(t)
+	from := newLog(t)
 	from.ok(monitor("m", 1))
 	from.ok(from.facts("m", 2))
 	for range 350 {
@@ -325,7 +325,7 @@ func TestRestoredFailoverRecordsAreDroppedFirst(t *testing.T) {
 	if n := len(from.master("m").History); n < 100 || n >= 350 {
 		t.Fatalf("%d past failovers of 350 are kept; want 100 or more, and not all", n)
 	}
-	l := level4(t)
+	l := newLog(t)
 	c := restore(b, "era-2", false)
 	c.Header = &raftlogv1.Header{Level: 4, ProposedAtMs: time.Now().UnixMilli()}
 	l.index++
@@ -348,7 +348,7 @@ func TestRestoredFailoverRecordsAreDroppedFirst(t *testing.T) {
 // stateWithMasters returns a state with many masters that have two replicas each.
 func stateWithMasters(t testing.TB, masters int) *raftfsm.State {
 	t.Helper()
-	l := level4(t)
+	l := newLog(t)
 	id := func(n int) string { return fmt.Sprintf("%x", sha1.Sum([]byte{byte(n), byte(n >> 8), byte(n >> 16)})) }
 	for i := range masters {
 		name, host := fmt.Sprintf("master-%05d", i), fmt.Sprintf("redis-%d.rack-%d.example.com", i%250, i/250)
@@ -383,7 +383,7 @@ func TestRestoreOfTenThousandMastersFitsOneEntry(t *testing.T) {
 	if size > raftfsm.MaxRestoreBytes/2 {
 		t.Errorf("got %d bytes; want at most %v", size, raftfsm.MaxRestoreBytes/2)
 	}
-	l := level4(t)
+	l := newLog(t)
 	began := time.Now()
 	next, res := raftfsm.Apply(l.state, l.index+1, c)
 	t.Logf("applied in %v", time.Since(began))
@@ -395,7 +395,7 @@ func TestRestoreOfTenThousandMastersFitsOneEntry(t *testing.T) {
 func BenchmarkRestore(b *testing.B) {
 	c := restore(&raftfsm.Backup{State: stateWithMasters(b, 10_000)}, "era-2", false)
 	c.Header = &raftlogv1.Header{Level: 4}
-	l := level4(b)
+	l := newLog(b)
 	for b.Loop() {
 		if _, res := raftfsm.Apply(l.state, l.index+1, c); res.Code != raftfsm.OK {
 			b.Fatalf("got %v; want it accepted", res)
@@ -411,7 +411,7 @@ func FuzzRestore(f *testing.F) {
 	whole := snapshotBytes(f, l.state)
 	f.Add(whole, true)
 	f.Add(whole[:len(whole)/2], false)
-	small := level4(f)
+	small := newLog(f)
 	small.ok(monitor("m", 1, "auth-pass", "secret"))
 	small.ok(small.facts("m", 2))
 	f.Add(snapshotBytes(f, small.state), true)
@@ -424,7 +424,7 @@ func FuzzRestore(f *testing.F) {
 		if err != nil {
 			return
 		}
-		l := level4(t)
+		l := newLog(t)
 		l.ok(monitor("m", 1))
 		l.ok(monitor("x", 9))
 		before := l.state

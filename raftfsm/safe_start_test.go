@@ -9,7 +9,6 @@ import (
 
 func TestSafeStartIsKeptUntilAStartContradictsIt(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.SafeStartLevel))
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 901))
 	const master, replica = raftfsm.RoleMaster, raftfsm.RoleReplica
@@ -47,7 +46,6 @@ func TestSafeStartIsKeptUntilAStartContradictsIt(t *testing.T) {
 // A failover can promote a restarted replica before any fact about its new process is committed.
 func TestPromotionOfARestartedReplicaKeepsItsSafeStart(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.SafeStartLevel))
 	l.ok(monitor("m", 1))
 	start := l.facts("m", 901)
 	start.GetStateFacts().GetInstances()[0].SafeStart = true
@@ -63,7 +61,6 @@ func TestPromotionOfARestartedReplicaKeepsItsSafeStart(t *testing.T) {
 
 func TestSafeStartBeforeTheLastRewriteDoesNotCount(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.Level))
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 901))
 	start := func(runID string, safely bool) *raftlogv1.Command {

@@ -66,7 +66,7 @@ func BenchmarkReadSnapshot(b *testing.B) {
 		masters, failovers int
 	}{{"masters", maxMasters, 0}, {"failovers", 500, 10_000}} {
 		b.Run(c.name, func(b *testing.B) {
-			l := level4(b)
+			l := newLog(b)
 			l.state = stateWithMasters(b, c.masters)
 			l.index = l.state.Index()
 			for i := range c.failovers {
@@ -100,7 +100,7 @@ func (l *log) abortOne(i, masters int) {
 // BenchmarkEndFailover ends failovers when the masters' latest records alone exceed the archive's
 // limit.
 func BenchmarkEndFailover(b *testing.B) {
-	l := level4(b)
+	l := newLog(b)
 	l.state = stateWithMasters(b, maxMasters)
 	l.index = l.state.Index()
 	for i := range maxMasters {
@@ -124,12 +124,12 @@ func BenchmarkRack(b *testing.B) {
 	var took [4]time.Duration
 	for b.Loop() {
 		b.StopTimer()
-		l := level4(b)
+		l := newLog(b)
 		l.state, l.index = whole, whole.Index()
 		for _, id := range []string{"a", "b", "c"} {
 			l.applyUnchecked(&raftlogv1.Command{
 				Op: &raftlogv1.Command_RegisterNode{
-					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: 4},
+					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: raftfsm.Level},
 				},
 			})
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSnapshotRoundTripsAndDetectsDamage(t *testing.T) {
-	l := newLog(t)
+	l := newLogAt(t, raftfsm.BaseLevel)
 	scenario(l)
 	data := snapshotBytes(t, l.state)
 	back, err := raftfsm.ReadSnapshot(bytes.NewReader(data))

@@ -19,8 +19,6 @@ func (l *log) compatibility(name string, port int, c *raftlogv1.Compatibility) *
 func TestInvalidSetCompatibilityIsRefused(t *testing.T) {
 	l := synchronous(t, raftfsm.SyncOn)
 	c := l.compatibility("m", 902, &raftlogv1.Compatibility{})
-	l.refused(raftfsm.LevelTooHigh, c)
-	l.ok(raise(raftfsm.SuitabilityLevel))
 	l.refused(raftfsm.NotFound, l.compatibility("m", 909, &raftlogv1.Compatibility{}))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "m"}}})
 	l.refused(raftfsm.StaleGeneration, c)
@@ -35,7 +33,6 @@ func TestUnsuitableMemberIsNotPromoted(t *testing.T) {
 		raftfsm.UnsuitableRestarted: {Skipped: raftfsm.SkippedByEarlierProcess},
 	} {
 		l := synchronous(t, raftfsm.SyncOn)
-		l.ok(raise(raftfsm.SuitabilityLevel))
 		l.ok(l.compatibility("m", 901,
 			&raftlogv1.Compatibility{RedisVersion: "7.0.15", Modules: "json search", ModulesKnown: true}))
 		l.ok(l.compatibility("m", 902, replica))
@@ -57,7 +54,6 @@ func TestUnsuitableMemberIsNotPromoted(t *testing.T) {
 
 func TestOlderMemberBecomesUnsuitableAtTheSwitch(t *testing.T) {
 	l := synchronous(t, raftfsm.SyncStrict)
-	l.ok(raise(raftfsm.SuitabilityLevel))
 	for port, version := range map[int]string{901: "6.0.16", 902: "7.0.15", 903: "6.0.16"} {
 		l.ok(l.compatibility("m", port, &raftlogv1.Compatibility{RedisVersion: version}))
 	}

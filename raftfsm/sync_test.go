@@ -28,10 +28,11 @@ func (l *log) syncSet(name string, members, joining []int) *raftlogv1.Command {
 
 // synchronous returns a log with a master at port 901, whose in-sync set has the members 902 and
 // 903. The replica 904 is joining, and 905 is outside the set.
-func synchronous(t *testing.T, mode string) *log {
+func synchronous(t *testing.T, mode string) *log { return synchronousAt(t, raftfsm.Level, mode) }
+
+func synchronousAt(t *testing.T, level uint32, mode string) *log {
 	t.Helper()
-	l := newLog(t)
-	l.ok(raise(12))
+	l := newLogAt(t, level)
 	l.ok(monitor("m", 901, raftfsm.SyncOption, mode))
 	l.ok(l.facts("m", 902, 903, 904, 905))
 	l.ok(l.syncSet("m", nil, []int{902, 903, 904}))

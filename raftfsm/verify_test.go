@@ -30,7 +30,6 @@ func (l *log) foundAt(name string, port int, pause string) *raftlogv1.Command {
 // are dropped.
 func TestMasterFoundAtAnotherAddressEmitsASwitch(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(9))
 	l.ok(monitor("n", 9))
 	l.ok(unverified("m", 1))
 	l.ok(l.down("a", "m", 1, raftfsm.CauseRefused))
@@ -59,7 +58,6 @@ func TestMasterFoundAtAnotherAddressEmitsASwitch(t *testing.T) {
 // between.
 func TestMasterFoundWithActiveSentinelsIsPaused(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(9))
 	l.ok(unverified("m", 1))
 	l.ok(l.foundAt("m", 0, "Sentinels are still active on it"))
 	if m := l.master("m"); m.Unverified || m.Address != raftfsm.AddrOf(addr(1)) || m.Pause == nil ||

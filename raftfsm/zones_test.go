@@ -67,7 +67,6 @@ func (l *log) zoneVerb(name string, x byte) *raftlogv1.Command {
 func zoned(t *testing.T) *log {
 	t.Helper()
 	l := newLog(t)
-	l.ok(raise(raftfsm.ZonesLevel))
 	l.ok(setZone("west", "10.0.0.0/24"))
 	l.ok(setZone("east", "*.example"))
 	l.ok(monitor("m", 1, "home-zone", "east", "failback-after-milliseconds", "1000"))
@@ -98,7 +97,6 @@ func (l *log) reload() *log {
 
 func TestPrecedenceOfZoneSources(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.ZonesLevel))
 	l.wantZone(monitor("m", 901), "")
 	l.wantZone(placeNode("c", "10.1.2.3", "node"), "")
 	l.wantZone(l.resolve("m", 901, "10.1.2.3"), "node")
@@ -118,7 +116,6 @@ func TestPrecedenceOfZoneSources(t *testing.T) {
 
 func TestMostSpecificZonePatternWins(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.ZonesLevel))
 	l.ok(monitor("m", 901))
 	l.ok(l.resolve("m", 901, "fd00::1"))
 	l.wantZone(setZone("other", "0.0.0.0/0", "*.org", "example"), "")
@@ -140,18 +137,6 @@ func TestInvalidZonesAreRefused(t *testing.T) {
 	if l.ok(setZone("east", "*.example", "*.Example")).Changed {
 		t.Error("another spelling of the same pattern changed the map")
 	}
-}
-
-func TestZoneCommandsNeedTheirLevel(t *testing.T) {
-	l := newLog(t)
-	l.ok(raise(raftfsm.ZonesLevel - 1))
-	l.ok(monitor("m", 1))
-	for x := range byte(8) {
-		l.refused(raftfsm.LevelTooHigh, l.zoneVerb("m", 2*x))
-	}
-	unverified := monitor("n", 2, "home-zone", "east")
-	unverified.GetMonitor().Unverified = true
-	l.refused(raftfsm.LevelTooHigh, unverified)
 }
 
 func TestManualCrossZoneFailoverNeedsZones(t *testing.T) {
@@ -221,7 +206,6 @@ func TestEachSuspensionOfAFailbackEndsSeparately(t *testing.T) {
 func TestARestoreBringsBackTheZoneMap(t *testing.T) {
 	backup := zoned(t).backup()
 	l := newLog(t)
-	l.ok(raise(raftfsm.ZonesLevel))
 	l.ok(setZone("other", "*.example"))
 	l.wantZone(restore(backup, "era", false), "east")
 	if got := l.state.ZoneNames(); !slices.Equal(got, []string{"east", "west"}) {
@@ -232,7 +216,6 @@ func TestARestoreBringsBackTheZoneMap(t *testing.T) {
 // A configuration file names its masters before an operator can fill the zone map.
 func TestASeededMasterMayBeManualWithoutZones(t *testing.T) {
 	l := newLog(t)
-	l.ok(raise(raftfsm.ZonesLevel))
 	c := monitor("m", 1, raftfsm.CrossZoneOption, raftfsm.CrossZoneManual, "quorum", "1")
 	l.refused(raftfsm.InvalidArgument, c)
 	c.GetMonitor().Seed = true

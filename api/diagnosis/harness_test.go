@@ -43,7 +43,6 @@ func newTestNode(t *testing.T, id string, role string) *fakenode.Node[api.Contac
 			Resp: &raftlogv1.Address{Host: host, Port: 26379},
 		})
 	}
-	n.SetFeatureLevel(t, raftfsm.Level)
 	n.MustCommit(t, monitor("m", "10.0.0.1", "10.0.0.2"))
 	return n
 }

@@ -53,7 +53,6 @@ func newHook(t *testing.T) *hook {
 	}))
 	t.Cleanup(h.Close)
 	h.node.monitorWithReplica("m", 1)
-	h.node.raiseFeatureLevel()
 	h.node.commitAs(self, &raftlogv1.Command{Op: &raftlogv1.Command_Delivered{
 		Delivered: &raftlogv1.Delivered{Index: h.node.State().Index()},
 	}})

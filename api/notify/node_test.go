@@ -63,13 +63,6 @@ func addr(port int) *raftlogv1.Address {
 	return &raftlogv1.Address{Host: "10.0.0.1", Port: uint32(port)}
 }
 
-// raiseFeatureLevel brings the cluster to the feature level of this build.
-func (n *testNode) raiseFeatureLevel() {
-	n.t.Helper()
-	n.Register(n.t, &raftlogv1.RegisterNode{RaftId: self, NodeId: "n1"})
-	n.SetFeatureLevel(n.t, raftfsm.Level)
-}
-
 // monitor returns the command that monitors a master. Each option is "name value".
 func monitor(name string, port int, options ...string) *raftlogv1.Command {
 	c := &raftlogv1.Monitor{Name: name, Address: addr(port), Options: optionValues(append(options, "quorum 1"))}

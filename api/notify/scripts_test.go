@@ -261,7 +261,6 @@ func TestSupersededSwitchIsNotAnnounced(t *testing.T) {
 // counts as a switch, and supersedes the previous one.
 func TestScriptsGetTheResolvedAddressOfAHostName(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
-		th.node.raiseFeatureLevel()
 		c := monitor("m", 1, "client-reconfig-script /s", "notification-script /n")
 		c.GetMonitor().Address.Host = "redis"
 		th.node.commitAs(self, c)

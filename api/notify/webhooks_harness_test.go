@@ -43,7 +43,6 @@ func withWebhooks(t *testing.T, test func(t *testing.T, c *webhookHarness)) {
 			t: t, node: newTestNode(t, "c1"), log: &logBuffer{}, began: time.Now(), answers: map[string]func() int{},
 			got: map[string][]string{},
 		}
-		c.node.raiseFeatureLevel()
 		c.node.commitAs(self, monitor("m", 1))
 		test(t, c)
 	})

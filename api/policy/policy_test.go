@@ -24,7 +24,6 @@ func TestChecksRefuseOnlyUnsafeRequests(t *testing.T) {
 			RaftId: id, NodeId: id, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579},
 		})
 	}
-	n.SetFeatureLevel(t, raftfsm.Level)
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: "c"}}})
 	noMasters := n.State()
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{

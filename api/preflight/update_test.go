@@ -26,7 +26,6 @@ func (c closingInspector) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.O
 
 func TestCredentialFallbackAfterFailedInspection(t *testing.T) {
 	n := fakenode.New[struct{}](t, "sentineld", fakenode.Behavior{})
-	n.SetFeatureLevel(t, raftfsm.Level)
 	m := &raftfsm.Master{Options: raftfsm.Options{
 		AuthPass: raftfsm.NewSecret("current"), FormerAuthUser: "default", FormerAuthPass: raftfsm.NewSecret("former"),
 	}}

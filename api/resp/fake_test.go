@@ -63,12 +63,6 @@ func newTestNode(t *testing.T) *testNode {
 		AppliedIndex: 9,
 		Peers:        3, Heard: []string{"a-1", "b-1", "c-1"},
 	}})}
-	// Raising the feature level requires registered members, so a does it alone. Emptying the
-	// configuration then drops a's registration, and each test registers the members that it needs.
-	n.SetVoters("a-1")
-	n.register(t, "a", "10.1.1.1")
-	n.SetFeatureLevel(t, raftfsm.Level)
-	n.SetVoters()
 	n.SetVoters("a-1", "b-1", "c-1")
 	return n
 }

@@ -34,7 +34,6 @@ func newTestNode(t testing.TB) *testNode {
 	n.SetVoters("a-1")
 	n.SetContacts(map[string]api.Contact{"a-1": {Reachable: true}})
 	n.Register(t, &raftlogv1.RegisterNode{RaftId: "a-1", NodeId: "a"})
-	n.SetFeatureLevel(t, raftfsm.Level)
 	return &testNode{n}
 }
 

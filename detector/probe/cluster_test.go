@@ -47,7 +47,6 @@ func newFakeCluster(t testing.TB) *fakeCluster {
 	for _, id := range ids {
 		n.Register(t, &raftlogv1.RegisterNode{RaftId: id, NodeId: id})
 	}
-	n.SetFeatureLevel(t, raftfsm.Level)
 	return &fakeCluster{Node: n, removed: make(chan struct{}), leading: true}
 }
 

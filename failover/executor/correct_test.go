@@ -133,43 +133,27 @@ func TestRetriedCorrectionIsReportedOnce(t *testing.T) {
 	})
 }
 
-func TestCorrectionsAreNotReportedBelowTheFeatureLevel(t *testing.T) {
-	playAt(t, 1, func(t *testing.T, w *harness) {
-		all := w.redis(2)
-		w.lead("a", nil)
-		w.pass(20 * time.Second)
-		w.replicaOfManually(all[1], "NO", "ONE")
-		w.until("demoted", 30*time.Second, w.converged)
-		w.expectCorrections()
-	})
-}
-
 // If an old master's process has survived, its offset gives the exact loss even after the failover
 // has ended, and the record is corrected. A restarted process proves nothing.
 func TestRecordedLossIsUpdatedWhenOldMasterReturns(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		level uint32
 		away  func(*fakeredis.Instance)
 		back  func(*fakeredis.Instance)
 		loss  raftlogv1.LossKind
 		bytes int64
 	}{
 		{
-			"survived", raftfsm.Level, (*fakeredis.Instance).Drop,
+			"survived", (*fakeredis.Instance).Drop,
 			func(r *fakeredis.Instance) { r.Write(77); r.Heal() }, raftfsm.LossExact, 77,
 		},
 		{
-			"survived, before level 3", 2, (*fakeredis.Instance).Drop,
-			func(r *fakeredis.Instance) { r.Write(77); r.Heal() }, raftfsm.LossLowerBound, 0,
-		},
-		{
-			"restarted", raftfsm.Level, (*fakeredis.Instance).Crash,
+			"restarted", (*fakeredis.Instance).Crash,
 			func(r *fakeredis.Instance) { r.Restart(true) }, raftfsm.LossLowerBound, 0,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			playAt(t, c.level, func(t *testing.T, w *harness) {
+			play(t, func(t *testing.T, w *harness) {
 				all := w.redis(2)
 				w.lead("a", nil)
 				w.pass(6 * time.Second)

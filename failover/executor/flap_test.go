@@ -15,23 +15,21 @@ import (
 func TestThirdAutomaticFailoverWaitsForCooldown(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		level   uint32
 		options []string
 		manual  bool
 		// least and most limit the time between the second switch and the third.
 		least, most time.Duration
 	}{
-		{name: "default cooldown", level: raftfsm.Level, least: 10 * time.Second, most: 11 * time.Second},
+		{name: "default cooldown", least: 10 * time.Second, most: 11 * time.Second},
 		{
-			name: "configured cooldown", level: raftfsm.Level, options: []string{"failover-cooldown", "20000"},
+			name: "configured cooldown", options: []string{"failover-cooldown", "20000"},
 			least: 20 * time.Second, most: 21 * time.Second,
 		},
-		{name: "off", level: raftfsm.Level, options: []string{"failover-cooldown", "0"}, most: 3 * time.Second},
-		{name: "before level 3", level: 2, most: 3 * time.Second},
-		{name: "manual failover", level: raftfsm.Level, manual: true, most: 4 * time.Second},
+		{name: "off", options: []string{"failover-cooldown", "0"}, most: 3 * time.Second},
+		{name: "manual failover", manual: true, most: 4 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			playAt(t, c.level, func(t *testing.T, w *harness) {
+			play(t, func(t *testing.T, w *harness) {
 				all := map[raftfsm.Addr]*fakeredis.Instance{}
 				for n, i := range w.redis(3, c.options...) {
 					all[addr(n+1)] = i
@@ -77,10 +75,8 @@ func TestThirdAutomaticFailoverWaitsForCooldown(t *testing.T) {
 				if took < c.least || took > c.most {
 					t.Errorf("the third switch came %v after the second, want %v to %v", took, c.least, c.most)
 				}
-				known := w.last().Candidates[0].BehindBytes >= 0
-				if known != (c.level >= 3) {
-					t.Errorf("got %+v; want its lag to be known: %t",
-						w.last().Candidates[0], c.level >= 3)
+				if c := w.last().Candidates[0]; c.BehindBytes < 0 {
+					t.Errorf("got %+v; want its lag to be known", c)
 				}
 			})
 		})

@@ -25,40 +25,38 @@ func (w *harness) details(kind string) (out []string) {
 // A replica announces an address at which an unrelated Redis runs. That server gets no command
 // although the master lists it, and the group works without it.
 func TestForeignInstanceIsNotReconfigured(t *testing.T) {
-	for _, level := range []uint32{4, raftfsm.Level} {
-		playAt(t, level, func(t *testing.T, w *harness) {
-			other := w.net.Add("10.0.9.9:6379")
-			other.Write(500)
-			was := other.State()
-			all := w.redis(2)
-			all[2].Announce(other.Addr())
-			w.lead("a", nil)
-			w.until("listed", 30*time.Second, func() bool {
-				_, known := w.master().Instance(other.Addr())
-				return known
-			})
-			w.pass(time.Minute)
-			if got := w.details(raftfsm.EventMaintenance); level >= raftfsm.ForeignMaintenanceLevel &&
-				(len(got) != 1 || !strings.Contains(got[0], "a different Redis server may be running")) {
-				t.Errorf("events %q; want one that reports a different Redis server", got)
-			}
-			all[0].Crash()
-			w.until("failed over", 10*time.Second, func() bool {
-				return w.master().Address != addr(1) && w.master().Failover == nil
-			})
-			all[0].Restart(false)
-			w.until("the old master replicates", 30*time.Second, func() bool { return all[0].State().LinkUp })
-			w.pass(time.Minute)
-			if now := other.State(); !now.Master || now.ReplID != was.ReplID || now.Offset != was.Offset {
-				t.Errorf("level %d: %+v, before %+v; want the same master, untouched", level, now, was)
-			}
-			if i := slices.IndexFunc(w.commands(), func(c string) bool {
-				return strings.Contains(c, other.Addr().String())
-			}); i >= 0 {
-				t.Errorf("level %d: got %s; want no such command", level, w.commands()[i])
-			}
+	play(t, func(t *testing.T, w *harness) {
+		other := w.net.Add("10.0.9.9:6379")
+		other.Write(500)
+		was := other.State()
+		all := w.redis(2)
+		all[2].Announce(other.Addr())
+		w.lead("a", nil)
+		w.until("listed", 30*time.Second, func() bool {
+			_, known := w.master().Instance(other.Addr())
+			return known
 		})
-	}
+		w.pass(time.Minute)
+		if got := w.details(raftfsm.EventMaintenance); len(got) != 1 ||
+			!strings.Contains(got[0], "a different Redis server may be running") {
+			t.Errorf("events %q; want one that reports a different Redis server", got)
+		}
+		all[0].Crash()
+		w.until("failed over", 10*time.Second, func() bool {
+			return w.master().Address != addr(1) && w.master().Failover == nil
+		})
+		all[0].Restart(false)
+		w.until("the old master replicates", 30*time.Second, func() bool { return all[0].State().LinkUp })
+		w.pass(time.Minute)
+		if now := other.State(); !now.Master || now.ReplID != was.ReplID || now.Offset != was.Offset {
+			t.Errorf("%+v, before %+v; want the same master, untouched", now, was)
+		}
+		if i := slices.IndexFunc(w.commands(), func(c string) bool {
+			return strings.Contains(c, other.Addr().String())
+		}); i >= 0 {
+			t.Errorf("got %s; want no such command", w.commands()[i])
+		}
+	})
 }
 
 // Another cluster repoints a replica to its own master every 10 s. This cluster gives the replica

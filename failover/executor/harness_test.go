@@ -81,12 +81,6 @@ type harness struct {
 // play runs a test in virtual time.
 func play(t *testing.T, test func(t *testing.T, w *harness)) {
 	t.Helper()
-	playAt(t, raftfsm.Level, test)
-}
-
-// playAt runs a test with nodes that support the given feature level.
-func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
-	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		out := io.Discard
@@ -116,14 +110,11 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 		for _, id := range ids {
 			w.must(&raftlogv1.Command{
 				Op: &raftlogv1.Command_RegisterNode{
-					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: level},
+					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: raftfsm.Level},
 				},
 			})
 			w.start(id)
 		}
-		w.must(&raftlogv1.Command{
-			Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
-		})
 		test(t, w)
 	})
 }

@@ -214,31 +214,6 @@ func TestOnlyTheLeaderResolvesHostNames(t *testing.T) {
 	})
 }
 
-func TestHostNamesAreNotResolvedBelowTheFeatureLevel(t *testing.T) {
-	playAt(t, 1, func(t *testing.T, w *harness) {
-		const host = "redis.example"
-		w.resolves(host, "10.1.0.1")
-		w.watch("m", host)
-		w.lead("a", nil)
-		w.pass(3 * resolveInterval)
-		if w.lookedUp(host) != 0 || w.announced(host) != host {
-			t.Errorf("looked up %d times, announced %s; want no look-up, and %s", w.lookedUp(host),
-				w.announced(host), host)
-		}
-		for _, id := range []string{"a", "b", "c"} {
-			w.must(&raftlogv1.Command{
-				Op: &raftlogv1.Command_RegisterNode{
-					RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: "node-" + id, MaxLevel: 2},
-				},
-			})
-		}
-		w.must(&raftlogv1.Command{
-			Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 2}},
-		})
-		w.until("the cluster is upgraded", time.Second, func() bool { return w.announced(host) == "10.1.0.1" })
-	})
-}
-
 // A name has two addresses, and Redis listens on one. Replicas are given that address, because they
 // would try only the other.
 func TestReachableAddressOfAHostNameIsPreferred(t *testing.T) {

@@ -29,7 +29,6 @@ func newSingleNode(t *testing.T) *fakenode.Node[api.Contact] {
 	n.SetVoters("a-1")
 	n.SetContacts(map[string]api.Contact{"a-1": {Reachable: true}})
 	n.Register(t, &raftlogv1.RegisterNode{RaftId: "a-1", NodeId: "a"})
-	n.SetFeatureLevel(t, raftfsm.Level)
 	return n
 }
 

@@ -55,10 +55,17 @@ type Node[Contact any] struct {
 	contacts map[string]Contact
 }
 
-// New returns a node that has founded the cluster b.Status.ClusterID. The cluster has no members
-// yet and is at the lowest feature level: see [Node.SetVoters], [Node.Register] and
-// [Node.SetFeatureLevel].
+// New returns a node that has founded the cluster b.Status.ClusterID, at the feature level of this
+// build. The cluster has no members yet: see [Node.SetVoters] and [Node.Register].
 func New[Contact any](t testing.TB, clusterName string, b Behavior) *Node[Contact] {
+	t.Helper()
+	n := NewAtBaseLevel[Contact](t, clusterName, b)
+	n.SetFeatureLevel(t, raftfsm.Level)
+	return n
+}
+
+// NewAtBaseLevel is like [New], but the cluster has not raised its feature level yet.
+func NewAtBaseLevel[Contact any](t testing.TB, clusterName string, b Behavior) *Node[Contact] {
 	t.Helper()
 	n := &Node[Contact]{state: raftfsm.New(), changed: make(chan struct{}), behavior: b}
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{

@@ -83,7 +83,6 @@ func play(t *testing.T, test func(t *testing.T, c *cluster)) {
 		}()
 		c.SetVoters("a")
 		c.Register(t, &raftlogv1.RegisterNode{RaftId: "a", NodeId: "a"})
-		c.SetFeatureLevel(t, raftfsm.Level)
 		var err error
 		c.fleet, err = probe.New(probe.Options{
 			Cluster: c,
