@@ -47,8 +47,8 @@ const appliedSyncInterval = time.Second
 // survives a process crash, and is fsynced within [appliedSyncInterval].
 //
 // The file has two records, each with a checksum. The first has only the committed index, and is all
-// that releases before v0.16.0 read and write. The second has both indexes. It is out of date if its
-// committed index differs from the first record's.
+// that releases before v0.16.0 wrote. The second has both indexes. It is out of date if its committed
+// index differs from the first record's. Both are written, because v0.16.0 needs both after a rollback.
 type appliedFile struct {
 	f       File
 	initial progress

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -49,7 +47,7 @@ type comparer struct {
 type round struct {
 	index   uint64
 	digests []agreement.Digest
-	// complete is set if every reachable member has sent a digest, or runs a release without digests.
+	// complete is set if every reachable member has sent a digest.
 	complete bool
 	verdict  agreement.Verdict
 }
@@ -65,7 +63,7 @@ func (c *comparer) requestAfterStart(ctx context.Context, r *raft.Raft) {
 				return reportRetryDelay, nil
 			}
 			_, err := leader.RequestComparison(ctx, &peerv1.RequestComparisonRequest{RaftId: string(c.server.self)})
-			if err == nil || status.Code(err) == codes.Unimplemented { // The leader may run an older release.
+			if err == nil {
 				done()
 			}
 			return quietPeriod, err
@@ -169,8 +167,7 @@ func (c *comparer) collect(ctx context.Context, r *raft.Raft, index uint64) roun
 			resp, err := c.readDigest(ctx, v.ID, index)
 			mu.Lock()
 			defer mu.Unlock()
-			hasNoDigests := status.Code(err) == codes.Unimplemented
-			if v.Suffrage == raft.Voter && (hasNoDigests || err == nil && resp.GetVersion() != c.server.o.Version) {
+			if v.Suffrage == raft.Voter && err == nil && resp.GetVersion() != c.server.o.Version {
 				upgrading = true
 			}
 			switch {
@@ -179,7 +176,7 @@ func (c *comparer) collect(ctx context.Context, r *raft.Raft, index uint64) roun
 					Node: string(v.ID), Voter: v.Suffrage == raft.Voter, Version: resp.GetVersion(),
 					Sum: string(resp.GetDigest()), Sources: resp.GetSources(), Diverged: resp.GetDiverged(),
 				})
-			case !hasNoDigests:
+			default:
 				c.log.Debug("no digest", "raft_id", v.ID, "index", index, "error", err)
 				rd.complete = false
 			}

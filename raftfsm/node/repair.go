@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
@@ -186,8 +185,6 @@ func (rp *repairer) call(
 	resp, err := leader.BeginRepair(ctx,
 		&peerv1.BeginRepairRequest{Member: rp.server.member(rp.server.self), ValidateOnly: validateOnly})
 	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return nil, errors.New("the leader runs a release without repairs; upgrade it")
 	case err != nil:
 		return nil, fmt.Errorf("the request to the leader failed: %s", status.Convert(err).Message())
 	case resp.GetObstacle() != "":

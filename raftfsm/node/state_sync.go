@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +78,6 @@ func (rs *raftServer) lastLogIndex() uint64 {
 func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
 	defer cancel()
-	leader := rd.server.leaderID()
 	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
 		return 0, err
@@ -99,7 +97,7 @@ func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (u
 	if s.Cluster().ID != rd.server.state().Cluster().ID {
 		return 0, errOtherCluster
 	}
-	rd.server.integrity.recordSource(cmp.Or(resp.GetRaftId(), leader), s.Index())
+	rd.server.integrity.recordSource(resp.GetRaftId(), s.Index())
 	rd.server.fsm.adopt(s)
 	return s.Index(), nil
 }
