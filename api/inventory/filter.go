@@ -102,26 +102,3 @@ func Sort(list []*sentinelv1.InstanceSummary) {
 		return cmp.Or(cmp.Compare(a.GetMaster(), b.GetMaster()), cmp.Compare(a.GetRole(), b.GetRole()))
 	})
 }
-
-// FromMasters returns the summaries of the instances of all masters that pass the filter. Memory and clients are
-// unknown, because a Master message does not have them.
-func (f *Filter) FromMasters(all []*sentinelv1.Master) ([]*sentinelv1.InstanceSummary, error) {
-	var locations []Location
-	var list []*sentinelv1.InstanceSummary
-	for _, m := range all {
-		var master *sentinelv1.Observation
-		for _, in := range m.GetInstances() {
-			if in.GetRole() == sentinelv1.Role_ROLE_MASTER {
-				master = in.GetObservation()
-			}
-		}
-		for _, in := range m.GetInstances() {
-			l := Location{m.GetName(), in.GetAddress().GetHost(), in.GetResolvedIp(), in.GetZone()}
-			if locations = append(locations, l); f.Has(l) {
-				list = append(list, Summarize(m.GetName(), in, master, nil))
-			}
-		}
-	}
-	Sort(list)
-	return list, f.Check(slices.Values(locations))
-}

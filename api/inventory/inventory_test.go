@@ -3,6 +3,7 @@ package inventory
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,13 +70,11 @@ func TestSummaryHasOnlyCurrentValues(t *testing.T) {
 }
 
 func TestFilterSelectsInstancesAndRejectsUnknownNames(t *testing.T) {
-	at := func(role sentinelv1.Role, host, ip, zone string) *instance {
-		return &instance{Role: role, Address: &sentinelv1.Address{Host: host}, ResolvedIp: ip, Zone: zone}
-	}
-	const master, replica = sentinelv1.Role_ROLE_MASTER, sentinelv1.Role_ROLE_REPLICA
-	all := []*sentinelv1.Master{
-		{Name: "a", Instances: []*instance{at(replica, "10.0.0.1", "", "east"), at(master, "10.0.0.2", "", "west")}},
-		{Name: "b", Instances: []*instance{at(master, "db.example", "10.0.0.1", "east"), at(replica, "::1", "", "")}},
+	all := []Location{
+		{Master: "a", Host: "10.0.0.2", Zone: "west"},
+		{Master: "a", Host: "10.0.0.1", Zone: "east"},
+		{Master: "b", Host: "db.example", IP: "10.0.0.1", Zone: "east"},
+		{Master: "b", Host: "::1"},
 	}
 	lookup := func(_ context.Context, name string) ([]string, error) {
 		if name == "two" {
@@ -99,14 +98,15 @@ func TestFilterSelectsInstancesAndRejectsUnknownNames(t *testing.T) {
 		{&request{Hosts: make([]string, 257)}, "hosts: 257 hosts were given; the limit is 256"},
 		{&request{Zone: "East"}, `no instance is in zone "East"; the zones with instances are east, west`},
 	} {
-		var list []*sentinelv1.InstanceSummary
 		f, err := NewFilter(t.Context(), tt.q, lookup)
 		if err == nil {
-			list, err = f.FromMasters(all)
+			err = f.Check(slices.Values(all))
 		}
 		var hosts []string
-		for _, s := range list {
-			hosts = append(hosts, s.GetAddress().GetHost())
+		for _, l := range all {
+			if err == nil && f.Has(l) {
+				hosts = append(hosts, l.Host)
+			}
 		}
 		got := strings.Join(hosts, " ")
 		if err != nil {

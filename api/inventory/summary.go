@@ -1,5 +1,4 @@
-// Package inventory filters and summarizes Redis instances for ListInstances. It works on API messages, so that
-// sentinelctl can build the same list from the masters of a node that is older than that RPC.
+// Package inventory filters and summarizes Redis instances for ListInstances.
 package inventory
 
 import (

@@ -5,9 +5,6 @@ import (
 	"encoding/json"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -18,8 +15,7 @@ import (
 type failoverChecks map[string]*sentinelv1.FailoverCheck
 
 // readFailoverChecks asks the cluster whether failovers of the masters would succeed. If the
-// request fails, it returns nil, so that the masters can still be shown. It then prints a warning,
-// unless the node is too old for the request.
+// request fails, it prints a warning and returns nil, so that the masters can still be shown.
 func readFailoverChecks(
 	ctx context.Context,
 	out *console.Console,
@@ -33,9 +29,6 @@ func readFailoverChecks(
 			names = append(names, m.GetName())
 		}
 		resp, err := r.CheckFailovers(ctx, names)
-		if status.Code(err) == codes.Unimplemented { // The node runs an older version.
-			return nil
-		}
 		if err != nil {
 			out.Noticef("warning: could not check whether failovers would succeed: %s", out.Describe(err))
 			return nil

@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/api/inventory"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -35,7 +37,7 @@ type cluster struct {
 	// GetStatus fail.
 	allFindings *sentinelv1.Verdict
 	statusErr   error
-	// checks is the response of CheckFailovers. Nil simulates a version without that method.
+	// checks is the response of CheckFailovers.
 	checks  []*sentinelv1.FailoverCheck
 	explain *sentinelv1.ExplainMasterResponse
 	// explainOnce replaces explain for one response.
@@ -143,6 +145,22 @@ func (c *cluster) GetMaster(
 	m, err := c.find(q.GetName())
 	return &sentinelv1.GetMasterResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Master: m},
 		err
+}
+
+// ListInstances returns all instances on one page, without memory and clients. It ignores the filters.
+func (c *cluster) ListInstances(
+	ctx context.Context,
+	q *sentinelv1.ListInstancesRequest,
+) (*sentinelv1.ListInstancesResponse, error) {
+	r := &sentinelv1.ListInstancesResponse{ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency())}
+	for _, m := range c.masters {
+		master := render.InstanceAt(m, m.GetAddress()).GetObservation()
+		for _, in := range m.GetInstances() {
+			r.Instances = append(r.Instances, inventory.Summarize(m.GetName(), in, master, nil))
+		}
+	}
+	inventory.Sort(r.Instances)
+	return r, c.note(ctx, q, q.GetConsistency())
 }
 
 // ListMasters returns one master on each page, regardless of the page size.
@@ -393,9 +411,6 @@ func (c *cluster) CheckFailovers(
 	ctx context.Context,
 	q *sentinelv1.CheckFailoversRequest,
 ) (*sentinelv1.CheckFailoversResponse, error) {
-	if c.checks == nil {
-		return c.UnimplementedAdminServiceServer.CheckFailovers(ctx, q)
-	}
 	return &sentinelv1.CheckFailoversResponse{
 		ClusterId: "c1", Revision: 42, AgeMs: ageOf(q.GetConsistency()), Masters: c.checks,
 	}, c.note(ctx, q, q.GetConsistency())

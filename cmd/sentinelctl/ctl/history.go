@@ -62,8 +62,6 @@ With --limit or -o json, the command omits these stderr messages.`,
 	}
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of failovers to show; 0 shows all")
 	cmd.Flags().BoolVar(&steps, "steps", false, "show the votes, candidates and steps of each failover")
-	cmd.Flags().BoolVar(&steps, "story", false, "alias for --steps (named --story up to v0.6.0)")
-	_ = cmd.Flags().MarkHidden("story")
 	return cmd
 }
 

@@ -126,7 +126,7 @@ command ends only maintenance that was started with exactly the same reason.`,
 }
 
 // warnAboutDrainedZones prints a warning if any of the instances, which have returned to service, is in a
-// drained zone. It ignores errors, because the change has been made and older nodes have no zones.
+// drained zone. It ignores errors, because the change has been made.
 func warnAboutDrainedZones(ctx context.Context, a *app, instances []*sentinelv1.Address) {
 	if len(instances) == 0 {
 		return

@@ -61,6 +61,10 @@ func TestReadCommandOutputMatchesGoldenFiles(t *testing.T) {
 		{"events", []string{"events"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			at := at
+			if c.name == "status" {
+				at = sampleWithVerdict().serve(t)
+			}
 			r := ctl(t.Context(), t, at, nil, c.args...)
 			if r.status != exit.OK || r.stderr != "" {
 				t.Fatalf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exit.OK, "")

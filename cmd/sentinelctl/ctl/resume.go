@@ -13,7 +13,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -170,9 +169,7 @@ func describeResume(
 ) string {
 	was := resp.GetMaster()
 	at := client.HostPort(was.GetAddress())
-	unresponsive := resp.GetMasterUnresponsive() ||
-		slices.ContainsFunc(resp.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
-	if !resp.GetChanged() || a.console.JSON || was.GetOdownAt() == nil && !unresponsive {
+	if !resp.GetChanged() || a.console.JSON || was.GetOdownAt() == nil && !resp.GetMasterUnresponsive() {
 		if resp.GetMasterIsReplica() {
 			return fmt.Sprintf("%s was resumed; %s has become a replica; see sentinelctl master %s",
 				name, at, text.Args(name))

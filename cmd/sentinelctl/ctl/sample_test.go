@@ -168,3 +168,16 @@ func sample() *cluster {
 		},
 	}
 }
+
+// sampleWithVerdict is like [sample], but its status also lists the paused master as a finding.
+func sampleWithVerdict() *cluster {
+	c := sample()
+	c.status.Verdict = &sentinelv1.Verdict{
+		Headline: "1 problem needs attention", Problems: 1, NeedOperator: 1,
+		Findings: []*sentinelv1.Finding{{
+			Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "paused", Master: "queue",
+			What: "is paused", Text: "queue is paused", ClientsFailing: new(false),
+		}},
+	}
+	return c
+}

@@ -20,7 +20,7 @@ func deadMaster() *cluster {
 	const down = "master cache at 10.0.0.1:6379 is down: 3 votes, quorum 2; failover is blocked: " + reason
 	findings := []*sentinelv1.Finding{{
 		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "master_down", Subject: "master cache", Master: "cache",
-		Instance: addr("10.0.0.1", 6379), What: down, Text: down, Effect: "clients cannot write",
+		Instance: addr("10.0.0.1", 6379), What: down, Text: down, Effect: "clients cannot write", ClientsFailing: new(true),
 		Advice:   "start Redis on 10.0.0.1:6379 first, because its disk has the most recent data",
 		Commands: []string{"sentinelctl status", "sentinelctl explain cache", "sentinelctl doctor cache"},
 	}, {
@@ -115,7 +115,7 @@ func TestNoNodeReachableSuggestsNextSteps(t *testing.T) {
 }
 
 func TestVerboseStatusListsProblemsSeparately(t *testing.T) {
-	at := sample().serve(t)
+	at := sampleWithVerdict().serve(t)
 	golden(t, "status-verbose", ctl(t.Context(), t, at, nil, "status", "--verbose").stdout)
 	golden(t, "status.json", ctl(t.Context(), t, at, nil, "status", "--verbose", "-o", "json").stdout)
 	out := ctl(t.Context(), t, deadMaster().serve(t), nil, "status", "--verbose").stdout

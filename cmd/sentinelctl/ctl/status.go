@@ -85,7 +85,7 @@ failed over. The "masters" row of the output shows how many masters have no repl
 				screen.Ungrouped, footer = true, statusTable
 			}
 			screen.Redundant = func(_ *sentinelv1.Finding, c string) bool { return c == "sentinelctl status" }
-			if _, err := printVerdict(a.console, sentinelv1.VerdictOf(s), screen); err != nil {
+			if _, err := printVerdict(a.console, s.GetVerdict(), screen); err != nil {
 				return err
 			}
 			if err := a.console.Print(s, func() *render.Table { return footer(s).WrapAt(screen.Width) }); err != nil {
@@ -166,7 +166,7 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 // problem count: a stop can be safe despite a problem, and unsafe because of a warning.
 func formatHealth(s *sentinelv1.GetStatusResponse) string {
 	switch {
-	case !s.GetHealthy() && sentinelv1.VerdictOf(s).GetProblems() == 0 && len(s.GetProblems()) > 0:
+	case !s.GetHealthy() && s.GetVerdict().GetProblems() == 0 && len(s.GetProblems()) > 0:
 		return "no (do not stop a node now): " + s.GetProblems()[0]
 	case !s.GetHealthy():
 		return "no (do not stop a node now)"

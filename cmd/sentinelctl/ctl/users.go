@@ -152,7 +152,7 @@ func rulesWithoutHashes(u *sentinelv1.User) []string {
 	return out
 }
 
-// userRemoveCmd returns "user remove", which refuses to remove the default user.
+// userRemoveCmd returns "user remove".
 func userRemoveCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:         "remove NAME",
@@ -162,14 +162,6 @@ func userRemoveCmd(a *app) *cobra.Command {
 		Args:        argsBetween(1, 1),
 		Annotations: changesState,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// Nodes before v0.14.0 would remove the default user, so it is also checked here.
-			if args[0] == acl.DefaultUser {
-				return exit.With(exit.Refused, errors.New(
-					"the default user cannot be removed, because the cluster would then accept clients without a password; "+
-						"nothing was changed. To disable the user, first create another administrator, "+
-						"then run: sentinelctl user set default off",
-				))
-			}
 			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveUser,
 				&sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed",
 				"user "+args[0]+" does not exist; nothing was changed")

@@ -13,30 +13,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// userNode is a node that also handles SetUser and RemoveUser.
+// userNode is a node that also handles SetUser.
 type userNode struct{ *cluster }
 
 func (n userNode) SetUser(ctx context.Context, q *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
 	return &sentinelv1.SetUserResponse{Changed: true}, n.note(ctx, q, 0)
-}
-
-// RemoveUser removes any user, as nodes before v0.14.0 do.
-func (n userNode) RemoveUser(
-	ctx context.Context,
-	q *sentinelv1.RemoveUserRequest,
-) (*sentinelv1.RemoveUserResponse, error) {
-	return &sentinelv1.RemoveUserResponse{Changed: true}, n.note(ctx, q, 0)
-}
-
-func TestDefaultUserIsNotRemovedFromAnOlderNode(t *testing.T) {
-	for user, want := range map[string]int{"default": exit.Refused, "app": exit.OK} {
-		synctest.Test(t, func(t *testing.T) {
-			r := execute(t.Context(), memoryApp(t, userNode{&cluster{}}), "user", "remove", user)
-			if r.status != want {
-				t.Errorf("%s: got exit %d and %q; want exit %d", user, r.status, r.stderr, want)
-			}
-		})
-	}
 }
 
 func TestGeneratedPasswordIsPrintedIfItMayBeSet(t *testing.T) {

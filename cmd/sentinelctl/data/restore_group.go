@@ -53,16 +53,10 @@ func (r *Restorer) changeGroup(ctx context.Context, name string, change func(*se
 // pause pauses m for a restore, unless m has changed since it was read. It replaces any other pause.
 // An interrupt does not abandon the request, or the pause could be committed after the undo.
 func (r *Restorer) pause(ctx context.Context, m *sentinelv1.Master, target instance, reason string) error {
-	resp, err := r.Cluster.PauseMaster(context.WithoutCancel(ctx), &sentinelv1.PauseMasterRequest{
+	_, err := r.Cluster.PauseMaster(context.WithoutCancel(ctx), &sentinelv1.PauseMasterRequest{
 		Name: m.GetName(), Reason: reason, RestoreInstance: target.at, ExpectedRevision: m.GetRevision(),
 	})
-	if err != nil || resp.GetMaster().GetPause().GetRestoreInstance() != nil {
-		return err
-	}
-	if err := r.resume(ctx, resp.GetMaster()); err != nil {
-		return err
-	}
-	return refusef("the node is older than v0.15.0 and does not support a data restore; upgrade all nodes first")
+	return err
 }
 
 // checkNotCanceled fails unless the group still has the pause of this restore.
@@ -140,7 +134,7 @@ func (r *Restorer) completeSwitch(ctx context.Context, p *RestorePlan, replID st
 	} else if seen.fields["master_replid2"] != replID {
 		return exit.Failedf("%s has become the master, but has restarted or resynced since it loaded the file; "+
 			"check its data, and see sentinelctl status", p.target)
-	} else if !session.AllowsConfigRewrite(p.group) {
+	} else if !p.group.GetOptions().GetConfigRewrite() {
 		r.Console.Noticef("warning: config-rewrite is no, so the new role of %s is not saved in its configuration "+
 			"file. Make sure that its only replicaof line is replicaof 127.0.0.1 1", p.target)
 	} else if seen.fields["config_file"] != "" {

@@ -61,7 +61,7 @@ func (h *Hooks) join(
 	if render.InstanceAt(resp.GetMaster(), self) != nil {
 		return nil
 	}
-	why := "the nodes are older than v0.15.0"
+	why := "the nodes did not add it to the group"
 	if err != nil {
 		why = exit.Message(err)
 	}

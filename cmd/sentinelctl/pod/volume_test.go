@@ -17,10 +17,10 @@ import (
 // fillKeys is a script that creates ARGV[1] keys.
 const fillKeys = "for i = 1, tonumber(ARGV[1]) do redis.call('SET', 'k' .. i, 1) end return 1"
 
-// olderCluster ignores the request to add a replica, as nodes before v0.15.0 do.
-type olderCluster struct{ API }
+// unchangedCluster accepts the request to add a replica, but does not add it.
+type unchangedCluster struct{ API }
 
-func (olderCluster) MonitorMaster(
+func (unchangedCluster) MonitorMaster(
 	context.Context, *sentinelv1.MonitorMasterRequest, ...grpc.CallOption,
 ) (*sentinelv1.MonitorMasterResponse, error) {
 	return &sentinelv1.MonitorMasterResponse{}, nil
@@ -64,7 +64,7 @@ func TestProbeKeepsAVolumeWithMoreData(t *testing.T) {
 	}
 	master, masterAddr := start()
 	pod, _ := start()
-	h := &Hooks{API: olderCluster{}, TLSConfig: func(string) (*tls.Config, error) { return nil, nil }}
+	h := &Hooks{API: unchangedCluster{}, TLSConfig: func(string) (*tls.Config, error) { return nil, nil }}
 	group, self := &sentinelv1.Master{
 		Address: masterAddr,
 		Options: &sentinelv1.MasterOptions{},

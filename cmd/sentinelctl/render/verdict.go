@@ -120,7 +120,7 @@ func (s Screen) group(v *sentinelv1.Verdict) (all []*incident.Incident) {
 // finding returns the text of a finding after prefix. For a problem, and if clients are failing, it adds
 // the impact, the fix and the commands. An impact that equals knownEffect is omitted.
 func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string) []string {
-	if !f.IsProblem() && !incident.FailsClients(f) {
+	if !f.IsProblem() && !f.GetClientsFailing() {
 		return Wrap(prefix, f.GetText(), s.Width)
 	}
 	parts := Describe(f, knownEffect)
@@ -192,7 +192,7 @@ type Description struct {
 // is omitted. If the finding has brief advice, the rest of the advice follows the commands. If clients
 // are failing, the impact is part of the fact, so that only two sentences precede the commands.
 func Describe(f *sentinelv1.Finding, knownEffect string) Description {
-	d, failing := Description{Fact: f.GetText()}, incident.FailsClients(f)
+	d, failing := Description{Fact: f.GetText()}, f.GetClientsFailing()
 	switch effect := f.GetEffect(); {
 	case effect == "", effect == knownEffect:
 	case failing:

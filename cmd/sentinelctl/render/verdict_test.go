@@ -12,6 +12,7 @@ func problem(code, master, text string, commands ...string) *sentinelv1.Finding 
 	return &sentinelv1.Finding{
 		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: code, Master: master, Subject: "master " + master,
 		What: text, Text: text, Advice: "repair " + code, Commands: commands,
+		ClientsFailing: new(code == "master_down"),
 	}
 }
 

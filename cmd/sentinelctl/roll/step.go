@@ -31,7 +31,7 @@ func (r *Runner) runPlan(ctx context.Context, plan rollplan.Plan, masters []*sen
 			if in.GetMaintenance().GetReason() != r.Plan.Reason {
 				continue
 			}
-			if err := r.endMaintenance(ctx, m.GetName(), in.GetAddress()); err != nil {
+			if err := r.endMaintenance(ctx, in.GetAddress()); err != nil {
 				return err
 			}
 		}
@@ -144,8 +144,8 @@ func (r *Runner) restart(ctx context.Context, s rollplan.Step) (err error) {
 	defer func() {
 		// The cluster must manage the instances again, because a restarted replica may not know its
 		// master.
-		for member, in := range before {
-			err = cmp.Or(err, r.endMaintenance(ctx, member.Master, in.GetAddress()))
+		for _, in := range before {
+			err = cmp.Or(err, r.endMaintenance(ctx, in.GetAddress()))
 		}
 	}()
 	for _, in := range s.Members {
@@ -206,16 +206,11 @@ func (r *Runner) startMaintenance(ctx context.Context, at *sentinelv1.Address, f
 // endMaintenance ends the maintenance that this roll started. It ignores the cancellation of ctx,
 // and retries for up to Timeout, for example during an election. If another maintenance has
 // replaced this roll's, endMaintenance keeps that maintenance and returns a failed check.
-func (r *Runner) endMaintenance(ctx context.Context, name string, at *sentinelv1.Address) error {
+func (r *Runner) endMaintenance(ctx context.Context, at *sentinelv1.Address) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
 	defer cancel()
 	var replaced error
 	err := poll.Until(ctx, func() error {
-		// Nodes before v0.14.0 ignore the reason in the request, so it is also checked here.
-		now, err := r.API.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
-		if replaced = r.checkMaintenance(now.GetMaster(), at); err != nil || replaced != nil {
-			return err
-		}
 		resp, err := r.API.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &r.Plan.Reason})
 		replaced = r.checkMaintenance(resp.GetMaster(), at)
 		return err

@@ -46,9 +46,7 @@ func (p *planner) checkGroup(g *group) error {
 				text.Args(at),
 			)
 		case o.GetRunId() == "":
-			return fmt.Errorf(
-				"the queried node does not report the run ID of %s; upgrade the nodes to v0.12.0 or later", at,
-			)
+			return fmt.Errorf("instance %s of %s reports no run ID, so its restart cannot be detected", at, g.GetName())
 		}
 	}
 	return nil

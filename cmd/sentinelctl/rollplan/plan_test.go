@@ -35,7 +35,7 @@ func master(line string) *sentinelv1.Master {
 				o.UptimeMs = 1000
 			case "down":
 				o.Connected = false
-			case "old-node":
+			case "no-run-id":
 				o.RunId = ""
 			case "paused":
 				m.Pause = &sentinelv1.Pause{}
@@ -269,7 +269,7 @@ func TestNewPlansRestartsAndSwitchovers(t *testing.T) {
 			"", "may undo another operator's change",
 		},
 		{"paused", []string{"m a1,paused b1 c1"}, Options{}, "", "master m is paused"},
-		{"an older node", []string{"m a1,old-node b1 c1"}, Options{}, "", "upgrade the nodes"},
+		{"no run ID", []string{"m a1,no-run-id b1 c1"}, Options{}, "", "reports no run ID"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var masters []*sentinelv1.Master

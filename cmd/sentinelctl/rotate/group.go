@@ -10,7 +10,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/poll"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -37,7 +36,7 @@ func (r *Rotation) readGroup(ctx context.Context, g *group) error {
 		if err != nil {
 			return err
 		}
-		in := &instance{state: state, server: server, allowsRewrite: session.AllowsConfigRewrite(g.state)}
+		in := &instance{state: state, server: server, allowsRewrite: g.state.GetOptions().GetConfigRewrite()}
 		g.instances = append(g.instances, in)
 		if in.String() == client.HostPort(g.state.GetAddress()) {
 			g.master = in

@@ -187,9 +187,6 @@ func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 			r, err := admin.CheckFailovers(ctx, &sentinelv1.CheckFailoversRequest{Consistency: how},
 				grpc.MaxCallRecvMsgSize(maxChecksResponse))
 			out.Checks = r.GetMasters()
-			if status.Code(err) == codes.Unimplemented { // The node runs an older version.
-				return nil
-			}
 			return err
 		})
 	}

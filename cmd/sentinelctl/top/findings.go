@@ -8,7 +8,6 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
-	"github.com/raftsentinel/raftsentinel/doctor/incident"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -28,7 +27,7 @@ func (m *Model) headline() line {
 		}
 	case v == nil:
 		return line{plain, " Querying the nodes"}
-	case slices.ContainsFunc(v.GetFindings(), incident.FailsClients):
+	case slices.ContainsFunc(v.GetFindings(), (*sentinelv1.Finding).GetClientsFailing):
 		return line{bad, text}
 	case v.GetProblems() > 0:
 		return line{busy, text}
@@ -45,7 +44,7 @@ func (m *Model) topProblems() (out []line) {
 		if i == 0 {
 			room = m.height - len(m.footer()) - 2 // The headline and the count of the rest need a line each.
 		}
-		if !e.IsProblem() && !incident.FailsClients(e.Finding) || len(out)+len(lines) > room {
+		if !e.IsProblem() && !e.GetClientsFailing() || len(out)+len(lines) > room {
 			// Never show a command without its advice, which warns of possible data loss.
 			more := fmt.Sprintf(" %d more (F5): %s: %s", left, render.Enum(e.GetSeverity()), e.GetText())
 			return append(out, line{lines[0].style, render.Printable(more)})
@@ -84,7 +83,7 @@ func (m *Model) problemsOf(master string) (out []line) {
 // clients is red.
 func (m *Model) findingLines(f *sentinelv1.Finding) []line {
 	s, parts := busy, render.Describe(f, "")
-	if incident.FailsClients(f) {
+	if f.GetClientsFailing() {
 		s = bad
 	}
 	out := m.wrap(s, 1, render.Enum(f.GetSeverity())+": "+parts.Fact)

@@ -192,7 +192,7 @@ func (m *Model) applyPoll(a PollResult) (changed bool) {
 		m.pollError = a.Err
 		return false
 	}
-	m.failingSince, m.lastPoll, m.verdict = time.Time{}, a, sentinelv1.VerdictOf(a.Status)
+	m.failingSince, m.lastPoll, m.verdict = time.Time{}, a, a.Status.GetVerdict()
 	m.entries, m.worst = incident.Entries(m.verdict), m.verdict.WorstProblems()
 	m.checks = map[string]*sentinelv1.FailoverCheck{}
 	for _, c := range a.Checks {
@@ -237,7 +237,7 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sent
 		r.replicas = fmt.Sprintf("%d/%d", up, m.GetReplicaCount())
 	}
 	r.rank = slices.Index([]bool{
-		r.status == "odown" || incident.FailsClients(problem), m.GetHold() != nil,
+		r.status == "odown" || problem.GetClientsFailing(), m.GetHold() != nil,
 		m.GetFailover() != nil || r.status == "silent",
 		!r.isUp(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
 	}, true)

@@ -105,7 +105,7 @@ func crash() Update {
 	s.MastersOk, s.MastersOdown, s.FailoversOpen, s.Healthy = 2, 1, 1, false
 	s.Verdict = only(&sentinelv1.Finding{
 		Code: "master_down", Text: "master orders at 10.0.2.1:6379 is down: 2 votes, quorum 2",
-		Effect: "clients cannot write", Settling: true,
+		Effect: "clients cannot write", ClientsFailing: new(true), Settling: true,
 	})
 	return n
 }
@@ -296,8 +296,6 @@ func TestViewFitsAnyTerminalSize(t *testing.T) {
 
 // The first line shows the node's headline immediately, but only while the node responds.
 func TestFirstLineShowsTheHeadlineOrStaleData(t *testing.T) {
-	old := healthy()
-	old.Poll.Status.Verdict, old.Poll.Status.Problems = nil, []string{"node n2 is unreachable"}
 	m := NewModel("")
 	for i, tt := range []struct {
 		updates Update
@@ -310,7 +308,6 @@ func TestFirstLineShowsTheHeadlineOrStaleData(t *testing.T) {
 			" No response for 4.0 s, showing stale data: no node reachable\n",
 		},
 		{healthy(), " No problems found\n"},
-		{old, " Problems reported by this node (which runs an older version): 1\n problem: node n2 is unreachable\n"},
 	} {
 		m.Apply(tt.updates)
 		m.Tick(noon.Add(time.Duration(i) * 4 * time.Second))

@@ -13,7 +13,7 @@ const reportInterval = time.Second
 
 // reportStatus reports to a node whether the proxy can serve its masters in synchronous mode, until ctx
 // is done. The nodes need that when the mode is turned on. Errors are ignored, because the watch
-// already reports unreachable nodes, and nodes of v0.13.0 and earlier do not have the method.
+// already reports unreachable nodes.
 func (srv *server) reportStatus(ctx context.Context, nodes sentinelv1.SentinelServiceClient) {
 	tick := time.NewTicker(reportInterval)
 	defer tick.Stop()
