@@ -169,9 +169,9 @@ func TestDownMasterCanBeResumed(t *testing.T) {
 	}
 	resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
 	if err != nil || !resp.GetChanged() || !resp.GetMasterUnresponsive() ||
-		!strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not answer") {
+		!strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not respond") {
 		t.Errorf("got %v, %v; want a change that reports an unresponsive master, with the warning %q",
-			resp, err, "10.0.0.1:6379 does not answer")
+			resp, err, "10.0.0.1:6379 does not respond")
 	}
 }
 

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"maps"
-	"slices"
 )
 
 // Entry holds what all findings with one code have in common.
@@ -21,13 +20,6 @@ type Entry struct {
 	// Brief and ClientsFailing are the defaults for those fields of a [Finding].
 	Brief          string
 	ClientsFailing bool
-}
-
-// ClientsUsuallyFail returns [Finding.ClientsFailing] for a finding of a node before v0.16.0, which does
-// not send that field. Such a node marks the exceptions to the catalogue with another known effect.
-func ClientsUsuallyFail(code, effect string) bool {
-	entry := Catalogue[code]
-	return entry.ClientsFailing && (effect == entry.Effect || !slices.Contains(effects, effect))
 }
 
 // These texts describe the impact of a finding on clients.

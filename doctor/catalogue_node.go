@@ -69,13 +69,6 @@ var nodeEntries = map[string]Entry{
 		Advice:    "try again. If this persists, check the gRPC port of node {node}",
 		Commands:  run("sentinelctl nodes"),
 	},
-	"node_not_examined": {
-		Severity:  Warning,
-		Effect:    effectNone,
-		Condition: "A node runs a version of sentineld that has no health checks.",
-		Why:       "problems on this node may be missing from the list of findings, because the node's version has no health checks",
-		Advice:    "upgrade node {node}, then run the checks again",
-	},
 	"node_unregistered": {
 		Severity: Problem, Effect: effectNone,
 		Condition: "A node is a Raft member, but has not registered its name and addresses with the cluster.",

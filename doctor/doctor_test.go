@@ -22,7 +22,7 @@ func node(id string) Node {
 		},
 		Disk: Disk{
 			Dir: "/var/lib/sentineld", Free: 10 << 30, Size: 20 << 30, FreeInodes: 1 << 20, Inodes: 2 << 20,
-			FsyncP50: time.Millisecond,
+			FsyncP50: time.Millisecond, FsyncSamples: minFsyncSamples,
 		},
 	}
 	for _, of := range []string{"a", "b", "c"} {
@@ -125,9 +125,6 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		}},
 		{"node_silent", "node b", "does not respond to node a: no answer", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", RequestError: "no answer"}
-		}},
-		{"node_not_examined", "node b", "has no doctor", func(f *Facts) {
-			f.Nodes[1] = Node{ID: "b", Version: "0.4.0", CheckError: "its version has no doctor"}
 		}},
 		{"node_unregistered", "node b-1", "not registered", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b-1", Unregistered: true}

@@ -49,9 +49,8 @@ type Node struct {
 	Unregistered bool
 	// Drain is set while the node itself is drained, unless it is a witness.
 	Drain *raftfsm.Pause
-	// RequestError is the error if the node did not respond, and CheckError is the error if it
-	// responded but could not run its checks. The fields below are valid only if both are empty.
-	RequestError, CheckError string
+	// RequestError is the error if the node did not respond. The fields below are valid only if it is empty.
+	RequestError string
 
 	Version  string
 	MaxLevel uint32
@@ -132,7 +131,7 @@ type Disk struct {
 	FreeInodes, Inodes int64
 	// FsyncP50 is the median fsync time, or 0 if nothing has been written yet.
 	FsyncP50 time.Duration
-	// FsyncSamples is the number of writes that FsyncP50 covers. It is 0 for a node before v0.15.0.
+	// FsyncSamples is the number of writes that FsyncP50 covers.
 	FsyncSamples int
 }
 

@@ -70,7 +70,7 @@ const (
 )
 
 // ProblemCode returns the finding's code in a status's problem_details, and whether the finding
-// makes the cluster unhealthy. The code of a problem from a node of v0.8.0 or older is empty.
+// makes the cluster unhealthy.
 func (f *Finding) ProblemCode() (code string, unhealthy bool) {
 	switch f.Exception {
 	case NoException:
@@ -102,21 +102,4 @@ func (f *Finding) IsListed() bool {
 func (f *Finding) makesUnhealthy() bool {
 	_, unhealthy := f.ProblemCode()
 	return unhealthy
-}
-
-// FindingsFromOlderNode converts a problem, as reported by a sentineld version that has no findings,
-// to exactly one finding about that node.
-func FindingsFromOlderNode(problemCode, node, message string) []Finding {
-	code, exception := problemCode, NoException
-	switch problemCode {
-	case "leader_unheard":
-		code, exception = "node_no_leader", leaderKnown
-	case "masters_unjudged":
-		code = "node_not_probing"
-	case "clock_differs":
-		code = "clock_wrong"
-	}
-	var r report
-	r.addForNode(node, code, "%s", message).Exception = exception
-	return r.findings
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -127,17 +126,6 @@ func (f *Finding) rank() int {
 var noReplicaCodes = []string{"no_replica", "replica_syncing"}
 
 func (f *Finding) leavesNoReplica() bool { return slices.Contains(noReplicaCodes, f.Code) }
-
-// UseFrozenEffects replaces the effect texts with the wording that older nodes need in order to
-// sort the list.
-func (l *List) UseFrozenEffects() {
-	former := map[string]string{
-		effectNoWrites: frozen.EffectNoWrites, effectLostWrites: frozen.EffectLostWrites, effectNone: frozen.EffectNone,
-	}
-	for i, f := range l.Findings {
-		l.Findings[i].Effect = cmp.Or(former[f.Effect], f.Effect)
-	}
-}
 
 // MaxFindingsPerCode limits the findings with one code in a status, so that a thousand paused
 // masters cannot hide a master that is down.

@@ -317,10 +317,6 @@ func memberCases() []findingCase {
 			"node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9",
 		},
 		{
-			"an older version", FindingsFromOlderNode("masters_unjudged", "b", "no answer yet"),
-			"node_not_probing/masters_unjudged", "sentinelctl masters",
-		},
-		{
 			"a different cluster secret",
 			CheckResponses(Responses{State: st, Silent: map[string]string{"b": frozen.SecretsDiffer}}),
 			"node_silent/ cluster_secret_differs/", "",
@@ -419,7 +415,7 @@ func TestOrderIgnoresWording(t *testing.T) {
 	for _, code := range []string{"disk_full", "no_promotable", "lost_writes", "master_full"} {
 		const effect = "the wording of another version"
 		l.Add([]Finding{
-			{Severity: Problem, Code: code, Effect: effect, ClientsFailing: ClientsUsuallyFail(code, effect)},
+			{Severity: Problem, Code: code, Effect: effect, ClientsFailing: Catalogue[code].ClientsFailing},
 		})
 	}
 	l.PruneAndSort()

@@ -12,7 +12,7 @@ import (
 
 // checkNode adds the findings and passed checks about one sentineld node to r: its membership,
 // configuration, clock, disk, ports, name resolution and, if it probes, the instances it reaches.
-// If the node has not registered or could not be examined, it reports only that.
+// If the node has not registered or does not respond, it reports only that.
 func checkNode(r *report, f Facts, n Node) {
 	subject := Subject{Node: n.ID}
 	r.runCheck(subject, "answers", "responds to the queried node", func(rep *reporter) {
@@ -24,11 +24,9 @@ func checkNode(r *report, f Facts, n Node) {
 				n.RequestError)
 		case n.RequestError != "":
 			rep.add("node_silent", "does not respond to node %s: %s", f.QueriedNode, n.RequestError)
-		case n.CheckError != "":
-			rep.add("node_not_examined", "could not run its health checks: %s", n.CheckError)
 		}
 	})
-	if n.Unregistered || n.RequestError != "" || n.CheckError != "" {
+	if n.Unregistered || n.RequestError != "" {
 		return
 	}
 	r.runCheck(subject, "membership",
@@ -198,7 +196,7 @@ func checkDisk(rep *reporter, d Disk) {
 	switch {
 	case d.FsyncP50 >= fsyncProblem:
 		rep.add("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
-	case d.FsyncP50 >= fsyncWarn && !hasFewFsyncSamples(d):
+	case d.FsyncP50 >= fsyncWarn && d.FsyncSamples >= minFsyncSamples:
 		rep.add("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
 	}
 }
@@ -207,11 +205,6 @@ func checkDisk(rep *reporter, d Disk) {
 // writes often compete with other programs that are starting, and an idle node makes no further writes
 // that would correct the median.
 const minFsyncSamples = 32
-
-// hasFewFsyncSamples reports whether the median fsync time is known to cover too few writes for a warning.
-func hasFewFsyncSamples(d Disk) bool {
-	return d.FsyncSamples > 0 && d.FsyncSamples < minFsyncSamples
-}
 
 // checkDiskSpace reports a file system that is in memory, or that is short of space or inodes.
 func checkDiskSpace(rep *reporter, d Disk) {

@@ -1,15 +1,13 @@
 package apierror
 
 import (
-	"strings"
+	"cmp"
 
 	"google.golang.org/grpc/status"
-
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
 )
 
 // ForceHint ends the message of a refusal that the force option overrides.
-const ForceHint = frozen.ForceHint
+const ForceHint = " (force overrides)"
 
 // WithoutHintKey is the metadata key of the message of a refusal without its [ForceHint].
 const WithoutHintKey = "message_without_hint"
@@ -17,11 +15,7 @@ const WithoutHintKey = "message_without_hint"
 // MessageWithoutHint returns the message of an error without its [ForceHint], for a protocol that
 // has no force option.
 func MessageWithoutHint(err error) string {
-	if message := MetaOf(err, WithoutHintKey); message != "" {
-		return message
-	}
-	// The error may come from an older leader.
-	return strings.TrimSuffix(status.Convert(err).Message(), frozen.ForceHint)
+	return cmp.Or(MetaOf(err, WithoutHintKey), status.Convert(err).Message())
 }
 
 // AsRefusal appends "nothing was changed" and then hint to the message, and returns e. If hint is

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,8 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/status"
@@ -160,8 +157,6 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 	seen, err := sentinelv1.NewDiagnoseServiceClient(conn).ExamineNode(ctx,
 		&sentinelv1.ExamineNodeRequest{Names: names})
 	switch {
-	case grpcstatus.Code(err) == codes.Unimplemented:
-		out.CheckError = "its version, " + known.Version + ", does not support them"
 	case err != nil:
 		out.RequestError = api.DescribeCallError(err, examineTimeout)
 	case seen.GetRaftId() != id:
@@ -259,7 +254,7 @@ func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.Diag
 		CommonCauses: verdict.GetCommonCauses(),
 	}
 	for _, n := range f.Nodes {
-		if !n.Unregistered && cmp.Or(n.RequestError, n.CheckError) == "" {
+		if !n.Unregistered && n.RequestError == "" {
 			out.NodesAnswered++
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -55,7 +54,7 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 		case f.err != nil:
 			unresponsive++
 			v.MasterUnresponsive = v.MasterUnresponsive || a == master
-			v.warn("%s", frozen.UnresponsiveWarning(a.String(), f.err))
+			v.warn("%s does not respond: %v", a, f.err)
 			continue
 		case f.inspection.AuthRejected != "":
 			authFailed = append(authFailed, fmt.Sprintf("%s (%s)", a, f.inspection.AuthRejected))

@@ -107,11 +107,10 @@ func TestSentinelCommandRepliesAndArgumentErrors(t *testing.T) {
 // TestErrorReplyOmitsTheForceHint checks that an error does not mention force, which the protocol
 // does not have.
 func TestErrorReplyOmitsTheForceHint(t *testing.T) {
-	got := apiErrorReply(&apierror.Error{
-		Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + apierror.ForceHint,
-	})
-	if got != errorReply("ERR 10.0.0.1:6379 is a replica") {
-		t.Errorf("got %q; want %v", got, errorReply("ERR 10.0.0.1:6379 is a replica"))
+	refusal := &apierror.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica"}
+	want := errorReply("ERR 10.0.0.1:6379 is a replica: nothing was changed")
+	if got := apiErrorReply(refusal.AsRefusal(apierror.ForceHint)); got != want {
+		t.Errorf("got %q; want %q", got, want)
 	}
 }
 

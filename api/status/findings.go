@@ -50,18 +50,15 @@ func VerdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 
 // findingsFromStatus converts another node's status to a list. A nil status gives an empty list.
 //
-// The node's verdict provides the listed findings, but it is pruned and truncated, and old versions
-// send none. The effect on health is therefore taken from the problems, which every version sends.
+// The node's verdict provides the listed findings, but it is pruned and truncated. The effect on
+// health is therefore taken from the problems.
 func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
 	l := listFromVerdict(s.GetVerdict())
-	if s.GetVerdict() == nil {
-		l.Findings = nodeFindingsFromProblems(s.GetProblemDetails())
-	}
 	for i := range l.Findings {
 		l.Findings[i].Exception = doctor.VerdictOnly
 	}
 	var problems []doctor.Finding
-	for _, p := range sentinelv1.ProblemsOf(s) {
+	for _, p := range s.GetProblemDetails() {
 		problems = append(problems, doctor.Finding{
 			Code: p.GetCode(), Subject: doctor.Subject{Node: p.GetNode(), Master: p.GetMaster()}, Text: p.GetText(),
 			Settling: p.GetSettling(), Exception: doctor.ProblemOnly,
@@ -69,18 +66,6 @@ func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
 	}
 	l.Add(problems)
 	return l
-}
-
-// nodeFindingsFromProblems converts the problems that concern a node. It is needed for nodes of
-// v0.10.0 or older, which send no verdict.
-func nodeFindingsFromProblems(problems []*sentinelv1.Problem) []doctor.Finding {
-	var l doctor.List
-	for _, p := range problems {
-		if p.GetNode() != "" {
-			l.Add(doctor.FindingsFromOlderNode(p.GetCode(), p.GetNode(), p.GetText()))
-		}
-	}
-	return l.Findings
 }
 
 // listFromVerdict is the inverse of VerdictMessage, without the common causes, which each queried node
@@ -95,7 +80,7 @@ func listFromVerdict(v *sentinelv1.Verdict) *doctor.List {
 			What:     f.GetWhat(), Text: f.GetText(),
 			Effect: f.GetEffect(), Why: f.GetWhy(), Advice: f.GetAdvice(), Commands: f.GetCommands(),
 			Settling: f.GetSettling(), Remembered: f.GetRemembered(), Brief: f.GetBriefAdvice(),
-			ClientsFailing: incident.FailsClients(f), Masters: f.GetAffectedMasters(), Peer: f.GetPeerNodeId(),
+			ClientsFailing: f.GetClientsFailing(), Masters: f.GetAffectedMasters(), Peer: f.GetPeerNodeId(),
 		})
 	}
 	listed := l.FailingMasters()

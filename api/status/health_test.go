@@ -127,13 +127,6 @@ func TestProblemsOfOtherVersionsKeepTheirCodes(t *testing.T) {
 		problems, listed []string
 	}{
 		"no response": {},
-		"only texts": {
-			status: &sentinelv1.GetStatusResponse{Problems: []string{"text"}}, problems: []string{""},
-		},
-		"no verdict": {
-			status:   &sentinelv1.GetStatusResponse{ProblemDetails: details("leader_unheard", "b")},
-			problems: []string{"leader_unheard"}, listed: []string{"node_no_leader"},
-		},
 		"another code in the verdict": {
 			status: &sentinelv1.GetStatusResponse{
 				ProblemDetails: details("master_sdown", ""), Verdict: verdict("master_down"),

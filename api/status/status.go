@@ -85,10 +85,6 @@ func (r *Reporter) Status(
 	if !req.GetAllFindings() {
 		list.Truncate()
 	}
-	// A node without a state, such as a damaged one, has level 0.
-	if level := r.Node.State().FeatureLevel(); forwarded && level > 0 && level < raftfsm.TypedReasonsLevel {
-		list.UseFrozenEffects()
-	}
 	out.Verdict = VerdictMessage(list, out.GetHealthy())
 	return out
 }
@@ -140,12 +136,6 @@ func (r *Reporter) Findings(
 		// The leader's findings come first, because they explain why a master that is down is not
 		// replaced.
 		list = findingsFromStatus(leader)
-		if leader.GetVerdict() == nil {
-			// The leader runs v0.10.0 or older. This node's readiness check is shown instead of the
-			// leader's, but does not affect health.
-			_, withReadiness := r.localStatus(here, true, req.GetNames())
-			own.Findings, list.Partial = withReadiness.Findings, true
-		}
 		list.Merge(own)
 	}
 	for _, v := range st.Servers() {

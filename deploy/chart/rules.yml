@@ -19,7 +19,7 @@ groups:
           )
 
       # The masters whose clients get errors or no replies, except during an ordinary failover.
-      # The ODOWN state and the down votes cover nodes before v0.16.0, and scrapes that timed out waiting for the findings.
+      # The ODOWN state and the down votes cover scrapes that timed out waiting for the findings.
       - record: job:sentineld_finding_clients_failing:max
         expr: |
           group by (job, master) (
@@ -272,7 +272,7 @@ groups:
         expr: |
           sum by (job, code) (job:sentineld_finding:max{
             severity="warning",
-            code!~"versions_differ|node_not_examined|node_certificate_ends|replica_syncing",
+            code!~"versions_differ|node_certificate_ends|replica_syncing",
             code!~"no_replica|node_drained|instance_silent_maintained|recent_failover|sync_reset|sync_restart_unsafe"
           })
         for: 1h

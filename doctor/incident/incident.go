@@ -49,15 +49,8 @@ func (in *Incident) findings() (all []*sentinelv1.Finding) {
 }
 
 // FailsClients reports whether clients are failing according to any finding of the incident.
-func (in *Incident) FailsClients() bool { return slices.ContainsFunc(in.findings(), FailsClients) }
-
-// FailsClients reports whether clients are failing according to the finding, which may come from a
-// node of any version.
-func FailsClients(f *sentinelv1.Finding) bool {
-	if f != nil && f.ClientsFailing == nil {
-		return doctor.ClientsUsuallyFail(f.GetCode(), f.GetEffect())
-	}
-	return f.GetClientsFailing()
+func (in *Incident) FailsClients() bool {
+	return slices.ContainsFunc(in.findings(), (*sentinelv1.Finding).GetClientsFailing)
 }
 
 // Group returns the incidents of a verdict in the order of their first findings, except that those with
@@ -194,7 +187,7 @@ func keyOf(f *sentinelv1.Finding) doctor.Finding {
 		Subject:  doctor.Subject{Node: f.GetNodeId(), Master: f.GetMaster()},
 		Instance: raftfsm.Addr{Host: f.GetInstance().GetHost(), Port: uint16(f.GetInstance().GetPort())},
 
-		ClientsFailing: FailsClients(f),
+		ClientsFailing: f.GetClientsFailing(),
 	}
 }
 

@@ -86,7 +86,7 @@ func TestCommonCauseShowsTheFixThatRestoresService(t *testing.T) {
 	}
 	unrelated := problem("held", "m0")
 	v := &sentinelv1.Verdict{Findings: append(findings[:5:5], unrelated), CommonCauses: []*sentinelv1.Finding{host}}
-	if e := group(t, v); len(e) != 2 || FailsClients(e[0].Finding) || e[0].GetCommands()[0] != "list" {
+	if e := group(t, v); len(e) != 2 || e[0].GetClientsFailing() || e[0].GetCommands()[0] != "list" {
 		t.Errorf("got %v, want the host with its own command, and the hold", e)
 	}
 	if got, want := *Count(Group(v)), (doctor.Count{Problems: 2, NeedOperator: 2}); got != want {
@@ -95,27 +95,11 @@ func TestCommonCauseShowsTheFixThatRestoresService(t *testing.T) {
 
 	v.Findings = findings
 	e := group(t, v)[0]
-	if !FailsClients(e.Finding) || e.GetBriefAdvice() != "for master orders, fix orders" ||
+	if !e.GetClientsFailing() || e.GetBriefAdvice() != "for master orders, fix orders" ||
 		!slices.Equal(e.GetCommands(), []string{"repair orders"}) {
 		t.Errorf("got %v, want the fix for master orders", e.Finding)
 	}
 	if host.ClientsFailing != nil {
 		t.Error("Group has modified the verdict")
-	}
-}
-
-func TestFindingsOfOlderNodesFailClientsByTheirCode(t *testing.T) {
-	for _, c := range []struct {
-		code, effect string
-		want         bool
-	}{
-		{"master_down", "clients cannot write", true},
-		{"saving_fails", "clients cannot write", true},
-		{"saving_fails", "no client impact until this instance is promoted", false},
-		{"paused", "no client impact until a master fails", false},
-	} {
-		if got := FailsClients(&sentinelv1.Finding{Code: c.code, Effect: c.effect}); got != c.want {
-			t.Errorf("%s, %q: got %v, want %v", c.code, c.effect, got, c.want)
-		}
 	}
 }

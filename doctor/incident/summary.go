@@ -29,7 +29,8 @@ func summarizeCommonCause(cause *sentinelv1.Finding, findings []*sentinelv1.Find
 	if !slices.ContainsFunc(findings, (*sentinelv1.Finding).IsProblem) {
 		s.Severity, s.Settling = sentinelv1.Severity_SEVERITY_WARNING, false
 	}
-	failing := slices.DeleteFunc(slices.Clone(findings), func(f *sentinelv1.Finding) bool { return !FailsClients(f) })
+	failing := slices.DeleteFunc(slices.Clone(findings),
+		func(f *sentinelv1.Finding) bool { return !f.GetClientsFailing() })
 	if s.ClientsFailing = new(len(failing) > 0); len(failing) > 0 {
 		s.Effect = failing[0].GetEffect()
 	}
@@ -86,7 +87,7 @@ func mergeSimilarEntries(all []Entry, omitted map[string]uint32) (merged []Entry
 // groupSimilar puts the items with similar findings about at least minSimilar subjects into one group, at the
 // position of the first. Every other item is a group of its own.
 func groupSimilar[T any](items []T, entryOf func(T) Entry) (groups [][]T) {
-	keyOf := func(e Entry) similarity { return similarity{e.GetCode(), e.GetSettling(), FailsClients(e.Finding)} }
+	keyOf := func(e Entry) similarity { return similarity{e.GetCode(), e.GetSettling(), e.GetClientsFailing()} }
 	mayMerge := func(e Entry) bool {
 		return e.Summarized == nil && e.GetCode() != "" && e.GetSeverity() != sentinelv1.Severity_SEVERITY_OK
 	}
@@ -128,7 +129,7 @@ func summarizeSimilar(findings []*sentinelv1.Finding, omitted map[string]uint32)
 	}
 	suffix := "; " + count + " have a similar finding: " + joinNames(others)
 	s.What, s.Text = s.GetWhat()+suffix, s.GetText()+suffix
-	if FailsClients(s) {
+	if s.GetClientsFailing() {
 		s.BriefAdvice = cmp.Or(s.GetBriefAdvice(), s.GetAdvice())
 	}
 	if len(s.GetCommands()) > 0 {

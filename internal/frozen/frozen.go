@@ -64,25 +64,8 @@ const (
 // Redis Sentinel's payload.
 func RoleChange(role string) string { return "new reported role is " + role }
 
-// Sentences in API responses. They are always written, because the version of the caller is
-// unknown.
-const (
-	// ForceHint ends the message of a refusal that the force option overrides.
-	ForceHint = " (force overrides)"
-
-	unresponsive    = " does not answer"
-	databaseUnknown = "the database of the first"
-)
-
-// UnresponsiveWarning is the warning of ResumeMaster about an instance that did not respond.
-func UnresponsiveWarning(instance string, cause error) string {
-	return fmt.Sprintf("%s%s: %v", instance, unresponsive, cause)
-}
-
-// IsUnresponsiveWarning recognises the result of [UnresponsiveWarning] for the instance.
-func IsUnresponsiveWarning(warning, instance string) bool {
-	return strings.HasPrefix(warning, instance+unresponsive)
-}
+// databaseUnknown begins a clause of a failover's kept_writes.
+const databaseUnknown = "the database of the first"
 
 // KeptWrites joins the clauses of a failover's kept_writes. A clause that names a file must end
 // with the file's path.
@@ -99,14 +82,6 @@ func DatabaseUnknown(commands int64) string {
 
 // HasDatabaseUnknown reports whether kept_writes contains the clause of [DatabaseUnknown].
 func HasDatabaseUnknown(kept string) bool { return strings.Contains(kept, databaseUnknown) }
-
-// Effects of findings by which a node of v0.13.0 sorts the findings of other nodes. They are sent
-// below raftfsm.TypedReasonsLevel.
-const (
-	EffectNoWrites   = "clients cannot write"
-	EffectLostWrites = "clients lose what they have written"
-	EffectNone       = "clients feel nothing"
-)
 
 // NoState is the refusal that a newly admitted node sends to a leader. The leader recognises it and
 // does not log it as an error.

@@ -1,7 +1,6 @@
 package frozen_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -21,8 +20,6 @@ func TestReleasesCanParseWhatIsWritten(t *testing.T) {
 		{frozen.ReplacementReason("down", 1, "failed"), strings.HasPrefix, "down; replaces epoch "},
 		{frozen.EmptyMasterReason("a:1", 5, "b:1"), strings.HasSuffix, ", which has none"},
 		{frozen.RoleChange("slave"), strings.HasSuffix, " slave"},
-		{frozen.ForceHint, strings.HasSuffix, " (force overrides)"},
-		{frozen.UnresponsiveWarning("a:1", errors.New("timeout")), strings.HasPrefix, "a:1 does not answer"},
 		{kept, strings.Contains, "/m-1.resp;"},
 		{kept, strings.Contains, "the database of the first"},
 	} {
@@ -35,11 +32,6 @@ func TestReleasesCanParseWhatIsWritten(t *testing.T) {
 // TestResponsesOfAReleaseAreRecognised uses the wording of v0.13.0. The tests of raftfsm cover the
 // state.
 func TestResponsesOfAReleaseAreRecognised(t *testing.T) {
-	const warning = "10.0.0.1:6379 does not answer: connection refused"
-	if !frozen.IsUnresponsiveWarning(warning, "10.0.0.1:6379") ||
-		frozen.IsUnresponsiveWarning(warning, "10.0.0.1:637") {
-		t.Errorf("%q must match its own instance and no other", warning)
-	}
 	const kept = "3 commands, 90 bytes, on n1 in /data/m-1.resp"
 	if !frozen.KeptWritesName(kept, "m-1.resp") || frozen.KeptWritesName(kept, "1.resp") {
 		t.Errorf("%q must match its own file and no other", kept)
@@ -64,9 +56,6 @@ func TestReleasedTextsAreUnchanged(t *testing.T) {
 			"%s is an instance of master %s too, under another address; remove one of the two masters or forget the replica",
 		},
 		{frozen.RestoredMidway, "a backup that was taken in its midst was restored"},
-		{frozen.EffectNoWrites, "clients cannot write"},
-		{frozen.EffectLostWrites, "clients lose what they have written"},
-		{frozen.EffectNone, "clients feel nothing"},
 		{frozen.NoState, "this node has no state yet"},
 	} {
 		if c.got != c.want {
