@@ -394,7 +394,7 @@ dashboard-check: ## fails if the dashboard files or the screenshots are outdated
 	@cd api/web/dashboard/page && sha256sum --quiet -c $(CURDIR)/docs/images/page.sha256 || { echo "docs/images shows another page than api/web/dashboard/page: make pictures" >&2; exit 1; }
 
 .PHONY: api-check
-api-check: ## fails if a public Go package has lost or changed an exported name since v0.5.0
+api-check: ## fails if a public Go package has lost or changed an exported name since v0.16.0
 	@GO='$(GO)' scripts/check-api.sh
 
 .PHONY: tidy-check

@@ -241,7 +241,7 @@ type UpdateMasterRequest struct {
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Options *MasterOptions         `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	// Paths are fields of MasterOptions. If the mask is empty, the fields that are set are updated. A path whose field is
-	// unset resets that option to its default. The path rename_command replaces the whole map. From v0.14.0, the path
+	// unset resets that option to its default. The path rename_command replaces the whole map. The path
 	// rename_command.KEY sets only that key, or removes it if the map in options does not contain it.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,3,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// The revision of the master that the caller last saw; 0 = any.
@@ -1338,8 +1338,7 @@ type StartMaintenanceRequest struct {
 	// Proceed even if no other replica of the master would be eligible for promotion. The call is always refused for a
 	// master.
 	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
-	// If the instance is already in maintenance mode, keep its reason and expiry time. Nodes before v0.14.0 ignore this
-	// field.
+	// If the instance is already in maintenance mode, keep its reason and expiry time.
 	KeepExisting  bool `protobuf:"varint,6,opt,name=keep_existing,json=keepExisting,proto3" json:"keep_existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1491,7 +1490,7 @@ type EndMaintenanceRequest struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Instance     *Address               `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
 	ValidateOnly bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// If set, maintenance mode ends only if it has this reason. Nodes before v0.14.0 ignore this field.
+	// If set, maintenance mode ends only if it has this reason.
 	Reason        *string `protobuf:"bytes,3,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2091,7 +2090,7 @@ type PauseMasterRequest struct {
 	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Marks the pause as part of a data restore, in which this instance loads the RDB file. Such a pause cannot have a
-	// duration. Nodes before v0.15.0 ignore this field.
+	// duration.
 	RestoreInstance *Address `protobuf:"bytes,6,opt,name=restore_instance,json=restoreInstance,proto3" json:"restore_instance,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

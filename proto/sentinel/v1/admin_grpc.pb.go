@@ -116,8 +116,7 @@ type AdminServiceClient interface {
 	SetUser(ctx context.Context, in *SetUserRequest, opts ...grpc.CallOption) (*SetUserResponse, error)
 	// RemoveUser removes a user from all nodes. The default user cannot be removed.
 	RemoveUser(ctx context.Context, in *RemoveUserRequest, opts ...grpc.CallOption) (*RemoveUserResponse, error)
-	// ListInstances lists the Redis instances with their state and load, as the queried node sees them. Nodes older than
-	// v0.16.0 return UNIMPLEMENTED.
+	// ListInstances lists the Redis instances with their state and load, as the queried node sees them.
 	ListInstances(ctx context.Context, in *ListInstancesRequest, opts ...grpc.CallOption) (*ListInstancesResponse, error)
 	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
 	// replicas.
@@ -519,8 +518,7 @@ type AdminServiceServer interface {
 	SetUser(context.Context, *SetUserRequest) (*SetUserResponse, error)
 	// RemoveUser removes a user from all nodes. The default user cannot be removed.
 	RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error)
-	// ListInstances lists the Redis instances with their state and load, as the queried node sees them. Nodes older than
-	// v0.16.0 return UNIMPLEMENTED.
+	// ListInstances lists the Redis instances with their state and load, as the queried node sees them.
 	ListInstances(context.Context, *ListInstancesRequest) (*ListInstancesResponse, error)
 	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
 	// replicas.

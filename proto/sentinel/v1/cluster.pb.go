@@ -214,8 +214,7 @@ type GetStatusResponse struct {
 	MastersWithoutReplica uint32 `protobuf:"varint,38,opt,name=masters_without_replica,json=mastersWithoutReplica,proto3" json:"masters_without_replica,omitempty"`
 	// The same entries as in problems, in the same order, each with the master or node that it affects.
 	ProblemDetails []*Problem `protobuf:"bytes,39,rep,name=problem_details,json=problemDetails,proto3" json:"problem_details,omitempty"`
-	// All findings with suggested commands, including findings that do not affect healthy. Unset on nodes running v0.10.0
-	// or older.
+	// All findings with suggested commands, including findings that do not affect healthy.
 	Verdict *Verdict `protobuf:"bytes,40,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// Milliseconds since a comparison last showed that the node has the same state as a majority of the voters; unset if
 	// none has since the node started.
@@ -563,7 +562,7 @@ func (x *GetStatusResponse) GetDamaged() bool {
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The type of problem, such as master_down or node_unheard. The fields code, master and node stay the same when the
-	// text changes. Empty on nodes running v0.8.0 or older.
+	// text changes.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The name of the affected master and the ID of the affected node; empty if not applicable.
 	Master string `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`

@@ -1049,7 +1049,7 @@ type DiskExamination struct {
 	Inodes     int64 `protobuf:"varint,7,opt,name=inodes,proto3" json:"inodes,omitempty"`
 	// The median duration of recent log writes to disk, in milliseconds; 0 before the first write.
 	FsyncP50Ms float64 `protobuf:"fixed64,8,opt,name=fsync_p50_ms,json=fsyncP50Ms,proto3" json:"fsync_p50_ms,omitempty"`
-	// The number of writes that fsync_p50_ms covers. Nodes before v0.15.0 do not set it.
+	// The number of writes that fsync_p50_ms covers.
 	FsyncSamples  int64 `protobuf:"varint,9,opt,name=fsync_samples,json=fsyncSamples,proto3" json:"fsync_samples,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1156,7 +1156,7 @@ type PortExamination struct {
 	Address *Address               `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// Why the connection failed; empty if any attempt succeeded.
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	// The number of connection attempts, and how many of them failed. Nodes before v0.16.0 do not set them.
+	// The number of connection attempts, and how many of them failed.
 	Attempts      uint32 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Failures      uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -106,8 +106,7 @@ type Finding struct {
 	Settling bool `protobuf:"varint,13,opt,name=settling,proto3" json:"settling,omitempty"`
 	// The finding comes from the leader's last periodic check, which may be several minutes old.
 	Remembered bool `protobuf:"varint,14,opt,name=remembered,proto3" json:"remembered,omitempty"`
-	// Clients get errors or no replies now. It can depend on the situation, and does not follow from the severity. Nodes
-	// before v0.16.0 do not set it.
+	// Clients get errors or no replies now. It can depend on the situation, and does not follow from the severity.
 	ClientsFailing *bool `protobuf:"varint,15,opt,name=clients_failing,json=clientsFailing,proto3,oneof" json:"clients_failing,omitempty"`
 	// The masters that a finding about a node or a common cause affects.
 	AffectedMasters []string `protobuf:"bytes,16,rep,name=affected_masters,json=affectedMasters,proto3" json:"affected_masters,omitempty"`

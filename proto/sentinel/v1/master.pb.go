@@ -337,7 +337,7 @@ type MasterOptions struct {
 	// or later.
 	ReplicateUsers *bool `protobuf:"varint,25,opt,name=replicate_users,json=replicateUsers,proto3,oneof" json:"replicate_users,omitempty"`
 	// config-rewrite: changes of role are saved with CONFIG REWRITE; default true. False is safe only if every instance
-	// starts as a replica of 127.0.0.1:1. Nodes older than v0.16.0 omit the field, and always send the command.
+	// starts as a replica of 127.0.0.1:1.
 	ConfigRewrite *bool `protobuf:"varint,26,opt,name=config_rewrite,json=configRewrite,proto3,oneof" json:"config_rewrite,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
