@@ -33,7 +33,6 @@ type adminService struct {
 	proxies         Proxies
 	scriptsReconfig bool
 	checkScript     func(path string) error
-	levelWait       time.Duration
 	checker         *preflight.Checker
 	errs            *errorMapper
 	reader          *stateReader
@@ -67,7 +66,7 @@ func (s *adminService) MonitorMaster(
 	if err != nil {
 		return nil, err
 	}
-	base = s.applyDefaultCrashAfter(ctx, base, monitor, opts)
+	applyDefaultCrashAfter(base, monitor, opts)
 	if m, ok := base.Master(name); ok {
 		err = checkSameOptions(m, addr, monitor.GetOptions())
 	} else {

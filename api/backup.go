@@ -229,7 +229,7 @@ func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfs
 	ctx, cancel := preflight.WithTimeout(ctx)
 	defer cancel()
 	for m := range now.Masters() {
-		if _, stays := backup.Master(m.Name); stays && now.FeatureLevel() >= raftfsm.InheritLimitsLevel {
+		if _, stays := backup.Master(m.Name); stays {
 			continue
 		}
 		if left := awaitUnfenced(ctx, node, m.Name); len(left) > 0 {

@@ -91,7 +91,7 @@ func (s *clusterService) RemoveNode(
 	if req.GetNode() == "" {
 		return nil, apierror.Invalid("node: a node id or Raft id is required")
 	}
-	st, err := s.reader.readForChange(ctx)
+	st, err := s.reader.readFromLeader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (s *clusterService) TransferLeadership(
 	ctx context.Context,
 	req *sentinelv1.TransferLeadershipRequest,
 ) (*sentinelv1.TransferLeadershipResponse, error) {
-	st, err := s.reader.readForChange(ctx)
+	st, err := s.reader.readFromLeader(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,56 +13,17 @@ import (
 func isCrashAfter(v *raftlogv1.OptionValue) bool { return v.GetName() == raftfsm.CrashAfterOption }
 
 // applyDefaultCrashAfter adds the default crash-after-milliseconds to the command m for a new
-// master, and returns the state on which to try the command. It may block in
-// [adminService.awaitLevel].
-//
-// No default is added if m sets the option, if the cluster does not support the option, or if the
-// master has an epoch or replicas, which means that it is imported from another control plane. If
-// the option is unsupported, an explicit 0 is removed from m.
-func (s *adminService) applyDefaultCrashAfter(
-	ctx context.Context,
-	st *raftfsm.State,
-	m *raftlogv1.Monitor,
-	o raftfsm.Options,
-) *raftfsm.State {
+// master. No default is added if m sets the option, or if the master has an epoch or replicas, which
+// means that it is imported from another control plane.
+func applyDefaultCrashAfter(st *raftfsm.State, m *raftlogv1.Monitor, o raftfsm.Options) {
 	named := slices.ContainsFunc(m.GetOptions(), isCrashAfter)
-	// At this level the option is unsupported and always 0.
-	if named && o.CrashAfter == 0 && st.FeatureLevel() < raftfsm.CrashAfterLevel {
-		m.Options = slices.DeleteFunc(m.Options, isCrashAfter)
-	}
 	after := o.InitialCrashAfter()
 	imported := m.GetEpoch() != 0 || len(m.GetReplicas()) > 0
 	if _, known := st.Master(m.GetName()); known || named || after == 0 || imported {
-		return st
+		return
 	}
-	st = s.awaitLevel(ctx, st, raftfsm.CrashAfterLevel)
-	if _, known := st.Master(m.GetName()); !known && st.FeatureLevel() >= raftfsm.CrashAfterLevel {
-		m.Options = append(m.Options,
-			raftfsm.OptionValue(raftfsm.CrashAfterOption, strconv.FormatInt(after.Milliseconds(), 10)))
-	}
-	return st
-}
-
-// awaitLevel waits up to levelWait for the cluster to reach a feature level, and returns the latest
-// state. It returns immediately if a node is known not to support the level. The wait is needed
-// because a cluster accepts changes shortly before it has raised its level.
-func (s *adminService) awaitLevel(ctx context.Context, st *raftfsm.State, level uint32) *raftfsm.State {
-	ctx, cancel := context.WithTimeout(ctx, s.levelWait)
-	defer cancel()
-	for {
-		changed := s.node.Changed()
-		if now := s.node.State(); now.Index() > st.Index() {
-			st = now
-		}
-		if supported := st.SupportedLevel(); st.FeatureLevel() >= level || supported != 0 && supported < level {
-			return st
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return st
-		}
-	}
+	m.Options = append(m.Options,
+		raftfsm.OptionValue(raftfsm.CrashAfterOption, strconv.FormatInt(after.Milliseconds(), 10)))
 }
 
 // crashAfterWarning returns a warning if an update raises down-after-milliseconds above its default

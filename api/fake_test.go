@@ -68,10 +68,16 @@ type testNode struct {
 
 func newTestNode(t *testing.T) *testNode {
 	t.Helper()
-	n := fakenode.New[Contact](t, "sentineld", fakenode.Behavior{
+	return newTestNodeAt(t, raftfsm.Level)
+}
+
+func newTestNodeAt(t *testing.T, level uint32) *testNode {
+	t.Helper()
+	n := fakenode.NewAtBaseLevel[Contact](t, "sentineld", fakenode.Behavior{
 		Status: NodeStatus{Role: RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1"},
 		Age:    7 * time.Millisecond,
 	})
+	n.SetFeatureLevel(t, level)
 	n.SetVoters("a-1", "b-1", "c-1")
 	for _, id := range []string{"a", "b", "c"} {
 		n.Register(t, &raftlogv1.RegisterNode{
@@ -265,7 +271,11 @@ type harness struct {
 // newHarness serves until the test ends. alter changes the options.
 func newHarness(t *testing.T, alter ...func(*Options)) *harness {
 	t.Helper()
-	node := newTestNode(t)
+	return newHarnessOn(t, newTestNode(t), alter...)
+}
+
+func newHarnessOn(t *testing.T, node *testNode, alter ...func(*Options)) *harness {
+	t.Helper()
 	policy := &fakePolicy{n: node, loss: raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 12}}
 	o := Options{Node: node, Failovers: policy, Classify: classify, Log: slog.New(slog.DiscardHandler)}
 	for _, f := range alter {

@@ -45,9 +45,47 @@ func (r *stateReader) read(ctx context.Context, c sentinelv1.Consistency) (*raft
 	return st, 0, nil
 }
 
-// readForChange makes a linearizable read of the state that a change is based on. Unlike read, it
-// waits for a leader even if the leader is lost.
+// minLevelTimeout limits how long a change waits for a cluster that is about to reach [raftfsm.MinLevel].
+const minLevelTimeout = 5 * time.Second
+
+// readForChange makes a linearizable read of the state that a change is based on. It fails if the
+// cluster is below [raftfsm.MinLevel]. A new cluster accepts requests shortly before it raises its
+// level, so readForChange waits unless a member is known to be too old.
 func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error) {
+	st, err := r.readFromLeader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if st.BelowMinLevel() {
+		st = r.awaitMinLevel(ctx)
+	}
+	if err := st.RequireLevel(raftfsm.MinLevel); err != nil {
+		return nil, r.errs.readError(err)
+	}
+	return st, nil
+}
+
+// awaitMinLevel returns the latest state once it is at [raftfsm.MinLevel], a member is known not to
+// support that level, or minLevelTimeout has passed.
+func (r *stateReader) awaitMinLevel(ctx context.Context) *raftfsm.State {
+	ctx, cancel := context.WithTimeout(ctx, minLevelTimeout)
+	defer cancel()
+	for {
+		changed := r.node.Changed()
+		st := r.node.State()
+		if !st.BelowMinLevel() || len(st.NodesBelow(raftfsm.MinLevel)) > 0 {
+			return st
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return st
+		}
+	}
+}
+
+// readFromLeader makes a linearizable read. Unlike read, it waits for a leader even if the leader is lost.
+func (r *stateReader) readFromLeader(ctx context.Context) (*raftfsm.State, error) {
 	st, err := r.node.Read(ctx)
 	if err != nil {
 		return nil, r.errs.noChangeError(err, "")

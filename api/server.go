@@ -72,9 +72,6 @@ type Options struct {
 	// FromNode reports whether a call arrived on a connection from a node of the cluster. If it is
 	// nil, no call does.
 	FromNode func(ctx context.Context) bool
-	// LevelWait is how long adding a master waits for a feature level that the cluster is about to
-	// reach.
-	LevelWait time.Duration
 	// Deployment adapts the advice of findings. The zero value stands for a host with systemd.
 	Deployment doctor.Deployment
 	// Version is the version of this build.
@@ -169,7 +166,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.admin = &adminService{
 		node: o.Node, failovers: o.Failovers, access: o.Access, proxies: o.Proxies,
-		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript, levelWait: o.LevelWait,
+		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript,
 		standalone: standalone,
 		checker:    checker, errs: errs, reader: s.reader, committer: commits,
 		watchLoop: s.watchLoop, starter: s.starter, maintenance: maintenances, users: s.users,

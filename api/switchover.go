@@ -36,8 +36,8 @@ func (s *adminService) SwitchoverMaster(
 	if err != nil {
 		return err
 	}
-	// The node that the client called inspects the candidate, unless it may be of an earlier release.
-	if first.GetChanged() && (!isForwarded(ctx) || s.node.State().FeatureLevel() < raftfsm.ZonesLevel) {
+	// The node that the client called inspects the candidate.
+	if first.GetChanged() && !isForwarded(ctx) {
 		if !req.GetValidateOnly() {
 			s.starter.awaitSwitch(ctx, req.GetName(), first.GetRevision())
 		}

@@ -37,6 +37,7 @@ var blockerRules = map[string]blockerRule{
 	failover.BlockNoLeader:         {checkedElsewhere: true},
 	failover.BlockBrake:            {checkedElsewhere: true},
 
+	failover.BlockFeatureLevel:  {explained: alwaysExplained},
 	failover.BlockPaused:        {explained: alwaysExplained},
 	failover.BlockRights:        {explained: alwaysExplained},
 	failover.BlockReplicaDown:   {explained: alwaysExplained},

@@ -61,6 +61,15 @@ var clusterEntries = map[string]Entry{
 		Why:       "the features of the newer version stay disabled until every node supports them",
 		Advice:    "finish the upgrade, one node at a time",
 	},
+	"feature_level_blocked": {
+		Severity: Problem, Effect: effectNoFailover,
+		Condition: "The cluster's feature level is below that of the previous release, and a member has not been " +
+			"started with a version that supports that level. This happens if a node is missing after all nodes were " +
+			"stopped for an upgrade.",
+		Why: "below that level, the cluster does not fail over any master, and accepts no changes",
+		Advice: "upgrade and start the missing nodes. If a node is permanently gone, remove it. A removed node can " +
+			"join again only with an empty data directory",
+	},
 	"level_too_low": {
 		Severity:  Problem,
 		Effect:    effectNone,

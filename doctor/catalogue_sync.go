@@ -57,7 +57,7 @@ var syncEntries = map[string]Entry{
 		Effect:   effectAfterFailover,
 		Condition: "A replica of a master in synchronous mode has rejected replicated commands " +
 			"(`unexpected_error_replies`) since its last full resync. The finding shows the command that forces a " +
-			"full resync. A restart of the replica has the same result from feature level 13.",
+			"full resync. A restart of the replica has the same result.",
 		Why: unsuitableWhy,
 		Advice: "find the rejected commands in the replica's log (search for CRITICAL), and fix the cause, such as " +
 			"a renamed command or a direct write to the replica. Then force a full resync, which replaces the " +

@@ -64,7 +64,7 @@ var guides = map[string][]string{
 		"voters_one", "voters_even", "member_missing", "foreign_node", "node_removed",
 	},
 	"[Upgrading sentineld](../guides/upgrade.md)": {
-		"versions_differ", "level_too_low",
+		"versions_differ", "feature_level_blocked", "level_too_low",
 	},
 	"[Security](../guides/security.md)": {
 		"node_certificate_ends", "node_certificate_expired", "tls_refused", "login_rejected", "former_login",

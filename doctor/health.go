@@ -24,6 +24,8 @@ var problemCodes = map[string]string{
 	"node_not_repaired": "node_not_repaired",
 	"state_disputed":    "state_disputed",
 
+	"feature_level_blocked": "feature_level_blocked",
+
 	"master_unseen":      "master_unseen",
 	"master_silent":      "master_silent",
 	"master_down":        "master_down",

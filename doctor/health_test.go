@@ -204,7 +204,7 @@ func TestBlockersAreTranslatedToFindings(t *testing.T) {
 		failover.BlockWaiting:          {whileUp: blocked + "~"},
 		failover.BlockVotesUnconfirmed: {whileUp: blocked + "~"},
 		failover.BlockCrossZone:        {whileUp: blocked},
-		failover.BlockFeatureLevel:     {whileUp: blocked},
+		failover.BlockFeatureLevel:     {whileUp: explained},
 		failover.BlockNotProbed:        {whileUp: blocked},
 		failover.BlockMasterRole:       {whileUp: blocked},
 		failover.BlockUnverified:       {whileUp: blocked},

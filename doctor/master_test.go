@@ -49,6 +49,9 @@ func stateWithVoters(registered ...string) *raftfsm.State {
 			FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "prod"},
 		},
 	})
+	apply(&raftlogv1.Command{
+		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}},
+	})
 	st = raftfsm.ApplyServers(st, st.Index()+1,
 		[]raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
 	for _, id := range registered {

@@ -93,6 +93,7 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	checkDispute(&r, status.Integrity.Disputed)
 	checkSetAside(&r, self, status.Integrity)
 	if status.Role == "leader" {
+		checkMinLevel(&r, st)
 		checkFollowers(&r, st, status)
 	}
 	return r.findings

@@ -68,10 +68,7 @@ func checkUnsuitableReplicas(rep *reporter, w MasterView) {
 // adviseOnUnsuitableReplica sets the advice that makes the replica of f suitable again.
 func adviseOnUnsuitableReplica(f *Finding, w MasterView, u raftfsm.Unsuitability) {
 	command, password := resyncCommand(w.Master, f.Instance)
-	afterRestart := "The cluster then resyncs it in full, which restores any writes that it has skipped"
-	if w.State.FeatureLevel() < raftfsm.SuitabilityLevel {
-		afterRestart = "Start it without its RDB file, because only a full resync restores any writes that it has skipped"
-	}
+	const afterRestart = "The cluster then resyncs it in full, which restores any writes that it has skipped"
 	switch u.Code {
 	case raftfsm.UnsuitableRelease:
 		f.Advice = "restart the replica with the master's product and release. " + afterRestart

@@ -37,16 +37,16 @@ func measureUntil(v observed.View, until time.Time, why string) steps.Step {
 }
 
 // awaitMaster returns the step that waits for the master to return, if promoting the best replica
-// would lose too many writes. The step is an Await that commits a new or changed wait, if the
-// feature level allows it, and otherwise a Measure of the replicas. It returns nil if there is no
-// need to wait, or the wait has expired.
+// would lose too many writes. The step is an Await that commits a new or changed wait, and
+// otherwise a Measure of the replicas. It returns nil if there is no need to wait, or the wait has
+// expired.
 func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	m := v.Master
 	a := candidates.PlanAwait(v, best)
 	switch {
 	case a == nil, a.UntilMs != 0 && a.UntilMs <= v.Now.UnixMilli():
 		return nil
-	case (m.Await == nil || *m.Await != *a) && v.State.FeatureLevel() >= raftfsm.AwaitLevel:
+	case m.Await == nil || *m.Await != *a:
 		return steps.Await{Await: a, Reason: candidates.AwaitReason(v, a)}
 	case a.UntilMs == 0:
 		return steps.Measure{

@@ -248,9 +248,7 @@ func MayHandOver(v observed.View, f *raftfsm.Failover) bool {
 func newReplacement(v observed.View, sel candidates.Selection, why string) steps.Begin {
 	f := v.Master.Failover
 	b := NewBegin(v, sel, f.Kind, frozen.ReplacementReason(f.OriginalReason(), f.Epoch, why))
-	if v.State.FeatureLevel() >= raftfsm.TypedReasonsLevel {
-		b.FirstReason, b.NoData = f.OriginalReason(), f.FoundNoData()
-	}
+	b.FirstReason, b.NoData = f.OriginalReason(), f.FoundNoData()
 	b.Replaces, b.LostRunID = f.Epoch, f.LostRunID
 	if b.LostRunID == "" && !v.Master.IsODown() {
 		// the master has meanwhile come back without its data

@@ -13,7 +13,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/backoff"
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -112,12 +111,8 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	}
 	b := NewBegin(v, sel, raftfsm.KindAutomatic, reason)
 	b.LostRunID = lostRunID
-	switch {
-	case candidates.BestRelation(v, sel) != lineage.Empty:
-	case v.State.FeatureLevel() >= raftfsm.TypedReasonsLevel:
+	if candidates.BestRelation(v, sel) == lineage.Empty {
 		b.NoData, b.Reason = true, reason+"; no instance is known to have any data"
-	default:
-		b.Reason = frozen.NoDataReason(reason)
 	}
 	return b
 }
@@ -189,7 +184,7 @@ func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKi
 	m := v.Master
 	b := steps.Begin{
 		Kind: kind, Generation: m.Generation, From: m.Address, To: sel.Best,
-		Candidates: candidatesForLevel(v, sel.Candidates), Reason: reason,
+		Candidates: sel.Candidates, Reason: reason,
 		OldOffset: -1, OldOffsetAgeMs: -1, OldReplID: v.MasterRecord().ReplID,
 	}
 	if o, ok := v.Observe(m.Address); ok && o.Info != nil && !isOutdated(o.Info, v.MasterRecord()) {
@@ -198,9 +193,7 @@ func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKi
 	}
 	candidate, _ := v.Info(sel.Best)
 	b.InSync = lineage.HasAcknowledgedWrites(v, sel.Best, candidate)
-	if v.State.FeatureLevel() >= raftfsm.QuarantineLevel {
-		b.Dropped = candidates.DroppedWrites(v, sel.Best)
-	}
+	b.Dropped = candidates.DroppedWrites(v, sel.Best)
 	return b
 }
 
@@ -208,17 +201,4 @@ func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKi
 // leader promoted it and this node has not read it since.
 func isOutdated(i *detector.Info, fact raftfsm.Instance) bool {
 	return i.Role == raftfsm.RoleReplica && fact.Role == raftfsm.RoleMaster && i.ReplID != fact.ReplID
-}
-
-// candidatesForLevel returns the candidates unchanged or, if the cluster's feature level cannot
-// record replication lag, a copy with the lag set to -1.
-func candidatesForLevel(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
-	if v.State.FeatureLevel() >= raftfsm.SwitchoverLevel {
-		return all
-	}
-	out := slices.Clone(all)
-	for i := range out {
-		out[i].BehindBytes, out[i].BehindMs = -1, -1
-	}
-	return out
 }

@@ -19,14 +19,14 @@ import (
 
 // detachRemoteReplica returns the step that detaches a replica in another zone from a master that is
 // down, or nil if none needs that. Call it only if no replica can be promoted automatically. A replica
-// that was detached below [raftfsm.DetachLevel] gets its record here too.
+// that was detached without a record, as v0.14.0 did, gets its record here too.
 func detachRemoteReplica(v observed.View) steps.Step {
-	m, recordable := v.Master, v.State.FeatureLevel() >= raftfsm.DetachLevel
+	m := v.Master
 	for _, in := range v.Replicas() {
 		if !m.NeedsManualFailover(in.Addr) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
-		record := recordable && !in.Detached
+		record := !in.Detached
 		i, fresh := v.Info(in.Addr)
 		isolated := fresh && i.ReplicatesFromUnusedAddr() && i.Keys > 0 && m.IsMember(in.Addr)
 		if isolated && record || topology.AwaitsFailedMaster(v, in.Addr) {

@@ -79,21 +79,19 @@ func PreflightHarmless(v observed.View, to raftfsm.Addr) (candidates.Selection, 
 // switchoverBlockers returns the blockers of a switchover with the given selection.
 func switchoverBlockers(v observed.View, sel candidates.Selection, to raftfsm.Addr) []Blocker {
 	blockers := commonBlockers(v)
-	if v.State.FeatureLevel() < raftfsm.SwitchoverLevel {
-		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(
-			"a switchover needs feature level %d, but the cluster is at level %d: %s",
-			raftfsm.SwitchoverLevel, v.State.FeatureLevel(), v.State.UpgradeAdvice(raftfsm.SwitchoverLevel))})
-	}
 	if b, blocked := masterBlocker(v); blocked {
 		blockers = append(blockers, b)
 	}
 	return append(blockers, noCandidateBlockers(v, sel, to)...)
 }
 
-// commonBlockers returns the blockers that apply to both failovers and switchovers: a hold, and an
-// open failover that has not switched the master yet.
+// commonBlockers returns the blockers that apply to both failovers and switchovers: a feature level
+// that is too low, a hold, and an open failover that has not switched the master yet.
 func commonBlockers(v observed.View) []Blocker {
 	var out []Blocker
+	if err := v.State.RequireLevel(raftfsm.MinLevel); err != nil {
+		out = append(out, Blocker{BlockFeatureLevel, err.Error()})
+	}
 	m := v.Master
 	if m.Hold != nil {
 		out = append(out, Blocker{BlockHeld, "the master is held: " + m.Hold.Reason})

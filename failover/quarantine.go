@@ -103,7 +103,7 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 // nil if that is already recorded, if offsets support the choice, or if no other instance can have keys.
 func recordGuess(v observed.View, chosen raftfsm.Addr) steps.Step {
 	best, _ := v.Info(chosen)
-	if v.Master.Guessed || v.State.FeatureLevel() < raftfsm.QuarantineLevel || best == nil {
+	if v.Master.Guessed || best == nil {
 		return nil
 	}
 	for _, in := range v.Instances() {

@@ -63,7 +63,7 @@ func (e Event) Announced() Event {
 }
 
 // fillAnnouncedIPs records in e, an event about m, the IP addresses that clients are currently
-// given in place of host names. Below [resolvedHostsLevel] no IP addresses are committed, so the
+// given in place of host names. Below feature level 2 no IP addresses are committed, so the
 // fields stay empty.
 func (d *draft) fillAnnouncedIPs(m *Master, e *Event) {
 	t := d.s.Settings()

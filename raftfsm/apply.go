@@ -86,7 +86,8 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 	if term := d.header.GetTerm(); term != 0 && term < d.s.term {
 		return refuse(StaleTerm, "the command is from term %d, but term %d has started since", term, d.s.term)
 	}
-	if err := d.s.CheckLevel(c); err != nil {
+	// LevelOf is not checked here, because it describes today's proposals, and stored entries may be older.
+	if err := d.s.RequireLevel(d.header.GetLevel()); err != nil {
 		return refuse(LevelTooHigh, "%v", err)
 	}
 	if status := d.checkPrecondition(c); status.code != OK {
@@ -270,12 +271,12 @@ func (d *draft) commit() {
 		if d.s.level >= membershipLevel {
 			m.markMembers(before)
 		}
-		if d.s.level >= AddressReuseLevel {
+		if d.s.level >= addressReuseLevel {
 			m.clearReplacedFlags()
 		}
 		m.expireWaivers(before)
 		m.expirePredatesRestore()
-		if d.s.level >= DataEvidenceLevel {
+		if d.s.level >= dataEvidenceLevel {
 			m.expireGuess()
 		}
 		d.reindexInstances(before, m)

@@ -34,11 +34,11 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		in, known := e.Instance(a)
 		candidate := e.Failover != nil && e.Failover.To == a
 		needed := a == e.Address || candidate || e.Restored || in.Isolated() ||
-			d.s.level >= DataEvidenceLevel && e.PredatesGuess(in)
+			d.s.level >= dataEvidenceLevel && e.PredatesGuess(in)
 		if known && in.Unconfirmed && !needed {
 			d.dropInstance(e, a, "")
 		}
-		if d.s.level >= PerAddressConflictsLevel &&
+		if d.s.level >= perAddressConflictsLevel &&
 			slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
@@ -54,7 +54,7 @@ const (
 	maxInstances = 256
 	// maxConflicts equals the number of replicas that a node reads from a master's list.
 	maxConflicts = 1024
-	// legacyMaxConflicts replaces maxConflicts below [PerAddressConflictsLevel].
+	// legacyMaxConflicts replaces maxConflicts below [perAddressConflictsLevel].
 	legacyMaxConflicts = 64
 )
 
@@ -129,7 +129,7 @@ func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 // ReplicaMoved reports whether the address a, a replica in the group owner, now belongs to the
 // group m. That is the case if a different process has taken over the address and has m's data. If
 // the process rejects owner's credentials, its data is unknown, and it is enough that m has already
-// recorded a conflict with owner over the address. Nothing moves below [AddressReuseLevel].
+// recorded a conflict with owner over the address. Nothing moves below [addressReuseLevel].
 //
 // The caller must check that m's master currently lists the address and that owner's master does
 // not.
@@ -137,7 +137,7 @@ func (s *State) ReplicaMoved(a Addr, owner, m *Master) bool {
 	in := owner.InstanceRef(a)
 	needed := a == owner.Address || owner.Failover != nil && !owner.Failover.Switched && owner.Failover.To == a
 	switch {
-	case s.level < AddressReuseLevel || owner.Name == m.Name || in == nil || needed:
+	case s.level < addressReuseLevel || owner.Name == m.Name || in == nil || needed:
 		return false
 	case s.rejectsAuthOfQuorum(owner, a):
 		return slices.Contains(m.Conflicts, Conflict{Addr: a, Other: owner.Name})
@@ -164,7 +164,7 @@ func (s *State) rejectsAuthOfQuorum(m *Master, a Addr) bool {
 // oldest conflict is dropped; below [evictionLevel], the new one is.
 func (d *draft) recordConflict(m *Master, note Conflict, why string) {
 	a, most := note.Addr, maxConflicts
-	if d.s.level < PerAddressConflictsLevel {
+	if d.s.level < perAddressConflictsLevel {
 		note.Of, most = Addr{}, legacyMaxConflicts
 	}
 	i := slices.IndexFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a })
@@ -221,7 +221,7 @@ func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.Instance
 	}
 	if before.Role != RoleUnknown && before.Role != after.Role {
 		e := Event{Detail: frozen.RoleChange(RoleName(after.Role))}
-		if d.s.level >= TypedReasonsLevel {
+		if d.s.level >= typedReasonsLevel {
 			e.ReportedRole = after.Role
 		}
 		d.emitOn(m, EventRoleChange, before.Addr, e)
@@ -290,7 +290,7 @@ func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) I
 	if d.s.level >= roleBeforeRestartLevel {
 		out.RoleBefore = m.roleLostInRestart(in, out)
 	}
-	if d.s.level >= AddressReuseLevel {
+	if d.s.level >= addressReuseLevel {
 		out.Replaced = m.processReplaced(in, out)
 	}
 	out.SafeStartRunID = m.lastSafeStart(in, out, f.GetSafeStart())

@@ -77,7 +77,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(StaleEpoch, "no failover of %s with epoch %d can be replaced", m.Name, c.GetReplaces())
 	case c.GetReplaces() == 0 && open != nil && !open.Switched:
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, open.Epoch)
-	case m.Hold != nil && !(automatic && m.IsODown() && d.s.level >= HeldFailoverLevel):
+	case m.Hold != nil && !(automatic && m.IsODown() && d.s.level >= heldFailoverLevel):
 		return refuse(Paused, "master %s is held: %s", m.Name, m.Hold.Reason)
 	case automatic && m.Pause != nil:
 		return refuse(Paused, "master %s is paused: %s", m.Name, m.Pause.Reason)

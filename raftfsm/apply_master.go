@@ -222,7 +222,7 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
-	if d.s.level >= FormerCredentialsLevel {
+	if d.s.level >= formerCredentialsLevel {
 		opts = opts.withFormerCredentials(m.Options, c.GetKeepFormerLogin())
 	} else if opts.AuthPass != m.Options.AuthPass && opts.FormerAuthPass == m.Options.FormerAuthPass {
 		opts.FormerAuthPass = m.Options.AuthPass
@@ -323,7 +323,7 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	}
 	e := d.edit(m.Name)
 	d.dropInstance(e, a, "")
-	if d.s.level >= PerAddressConflictsLevel {
+	if d.s.level >= perAddressConflictsLevel {
 		d.clearResolvedConflicts(e)
 	}
 	return accept()
@@ -436,9 +436,9 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 		e.Sync = &set
 	}
 	switch {
-	case c.GetFinishRestore() != "" && d.s.level >= ReplacedDataLevel:
+	case c.GetFinishRestore() != "" && d.s.level >= replacedDataLevel:
 		d.recordDataRestore(e)
-	case (moves || e.Enforce) && d.s.level >= QuarantineLevel:
+	case (moves || e.Enforce) && d.s.level >= quarantineLevel:
 		d.waiveOthers(e, m)
 	}
 	return accept()
@@ -508,7 +508,7 @@ func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 	e := d.edit(m.Name)
 	d.adoptMaster(e, to, truncateText(c.GetReason()))
 	// The replication ID of the branch may not be recorded for the instance yet.
-	if b := branchOf(c.GetBranch()); d.s.level >= DataEvidenceLevel && b.Master == to {
+	if b := branchOf(c.GetBranch()); d.s.level >= dataEvidenceLevel && b.Master == to {
 		e.appendBranch(b, d.s.level)
 	}
 	return accept()

@@ -153,14 +153,14 @@ func (d *draft) updateODown(m *Master) {
 
 // clearResolvedConflicts removes conflicts within the group whose reason is gone, so that their
 // addresses can join. For example, if a replica is down, its process may have moved to an address
-// that was rejected as its duplicate. Below [PerAddressConflictsLevel], all conflicts within the
+// that was rejected as its duplicate. Below [perAddressConflictsLevel], all conflicts within the
 // group are removed as soon as a quorum considers any replica down.
 func (d *draft) clearResolvedConflicts(m *Master) {
 	own := func(c Conflict) bool { return c.Other == m.Name }
 	if !slices.ContainsFunc(m.Conflicts, own) {
 		return
 	}
-	if d.s.level >= PerAddressConflictsLevel {
+	if d.s.level >= perAddressConflictsLevel {
 		m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool {
 			return own(c) && d.conflictResolved(m, c)
 		})

@@ -15,7 +15,7 @@ import (
 func (l *log) longFailover() {
 	l.t.Helper()
 	apply := func(c *raftlogv1.Command) (res raftfsm.Result) {
-		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a"}
+		c.Header = &raftlogv1.Header{Level: releasedLevelOf(c), Proposer: "a"}
 		l.index++
 		if l.state, res = raftfsm.Apply(l.state, l.index, c); res.Code != raftfsm.OK {
 			l.t.Fatalf("got %v; want it accepted", res)

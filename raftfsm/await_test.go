@@ -60,8 +60,8 @@ func TestAwaitIsRecordedOnceAndClearedWhenAMasterServes(t *testing.T) {
 // level.
 func TestAwaitEventWordingDependsOnFeatureLevel(t *testing.T) {
 	for level, want := range map[uint32]string{
-		raftfsm.TypedReasonsLevel - 1: "10.0.0.1:2 lacks the writes of the last 20s, and is promoted at 1970-01-01T00:01:00Z",
-		raftfsm.TypedReasonsLevel:     "10.0.0.1:2 is missing the last 20s of writes and will be promoted at 1970-01-01T00:01:00Z",
+		11: "10.0.0.1:2 lacks the writes of the last 20s, and is promoted at 1970-01-01T00:01:00Z",
+		12: "10.0.0.1:2 is missing the last 20s of writes and will be promoted at 1970-01-01T00:01:00Z",
 	} {
 		l := groupAtLevel(t, level)
 		since := l.index

@@ -13,15 +13,10 @@ import (
 // The node must stop, because skipping the entry would make its state diverge.
 var ErrTooNew = errors.New("written at a newer feature level")
 
-// Encode returns the log entry for a command. It rejects a command that [Decode] would reject, and
-// one that needs a higher level than its header states, which older nodes would misinterpret.
+// Encode returns the log entry for a command. It rejects a command that [Decode] would reject.
 func Encode(c *raftlogv1.Command) ([]byte, error) {
 	if err := checkSupported(c); err != nil {
 		return nil, err
-	}
-	if need, feature := featureOf(c); c.GetHeader().GetLevel() < need {
-		return nil, fmt.Errorf("encode command: its header has level %d, but level %d is needed for %s",
-			c.GetHeader().GetLevel(), need, feature)
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)
 	if err != nil {

@@ -12,15 +12,10 @@ func (m *Master) Isolated(a Addr) bool {
 	return in != nil && in.Isolated()
 }
 
-// MayBeDetached reports whether the replica at a counts as detached while it replicates from
-// [QuarantineAddr]. Below [DetachLevel] there is no record, so that applies to every replica that
-// the leader may detach.
-func (s *State) MayBeDetached(m *Master, a Addr) bool {
+// Detached reports whether the replica at a is detached.
+func (m *Master) Detached(a Addr) bool {
 	in := m.InstanceRef(a)
-	if in == nil || s.level >= DetachLevel {
-		return in != nil && in.Detached
-	}
-	return a != m.Address && in.Quarantine == nil && m.NeedsManualFailover(a)
+	return in != nil && in.Detached
 }
 
 // setDetached records that a replica is detached, or that it no longer is. A quarantined replica

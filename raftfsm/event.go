@@ -108,7 +108,7 @@ type Event struct {
 	InstanceIP, MasterIP, FromIP, ToIP string
 
 	Cause Cause
-	// ReportedRole is the new role in a role change, from [TypedReasonsLevel] on. See
+	// ReportedRole is the new role in a role change, from [typedReasonsLevel] on. See
 	// [Event.ReportsOwnRole].
 	ReportedRole Role
 	// Detail is the end of Sentinel's payload, such as "#quorum 2/2", or a reason.

@@ -40,9 +40,9 @@ type Failover struct {
 	// Kept describes where the old master's unreplicated writes were saved. It is empty if none
 	// were saved.
 	Kept string
-	// KeptFiles lists the files that Kept describes. It is empty before [TypedReasonsLevel].
+	// KeptFiles lists the files that Kept describes. It is empty before [typedReasonsLevel].
 	KeptFiles KeptFiles
-	// NoData and FirstReason are set from [TypedReasonsLevel] on. Read them with
+	// NoData and FirstReason are set from [typedReasonsLevel] on. Read them with
 	// [Failover.FoundNoData] and [Failover.OriginalReason].
 	NoData      bool
 	FirstReason string

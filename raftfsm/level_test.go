@@ -3,177 +3,41 @@ package raftfsm_test
 import (
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		level uint32
-		make  func(l *log) *raftlogv1.Command
-	}{
-		{"monitor", 1, func(*log) *raftlogv1.Command { return monitor("n", 9) }},
-		{"monitor with an epoch", 2, func(*log) *raftlogv1.Command { return monitorImported("n", 1, 9) }},
-		{"monitor with replicas", 2, func(*log) *raftlogv1.Command { return monitorImported("n", 0, 9, 10) }},
-		{"monitor with a timed pause", 2, func(*log) *raftlogv1.Command { return pausedUntil("n", 9, 77) }},
-		{"resume that overrides a check", 2, func(l *log) *raftlogv1.Command {
-			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "why"}}})
-			return resumed("m", "x is missing")
-		}},
-		{"configure", 2, func(*log) *raftlogv1.Command { return configure("announce-hostnames", "yes") }},
-		{"resolve hosts", 2, func(l *log) *raftlogv1.Command { return l.resolve("m", 901, "10.1.0.1") }},
-		{"correct", 2, func(l *log) *raftlogv1.Command { return l.correct("m", 902, raftfsm.CorrectionDemoted) }},
-		{"monitor with a cooldown", 3, func(*log) *raftlogv1.Command {
-			return monitor("n", 9, "Failover-Cooldown", "1")
-		}},
-		{"set a cooldown", 3, func(*log) *raftlogv1.Command { return set("m", "failover-cooldown", "1") }},
-		{"configure the brake", 3, func(*log) *raftlogv1.Command { return configure("Failover-Brake", "60") }},
-		{"maintain", 3, func(*log) *raftlogv1.Command { return maintain(902, "why") }},
-		{"switchover", 3, func(l *log) *raftlogv1.Command { return l.beginSwitchover("m", 902) }},
-		{"correct a loss", 3, func(l *log) *raftlogv1.Command {
-			return l.correctLoss("m", 902, 1, raftfsm.LossExact, 7)
-		}},
-		{"drain a node", 4, func(*log) *raftlogv1.Command { return drain("b", "why") }},
-		{"configure dead node removal", 4, func(*log) *raftlogv1.Command {
-			return configure("Remove-Dead-Nodes-After", "60", "failover-brake", "60")
-		}},
-		{"correct a replica that another cluster took", 5, func(l *log) *raftlogv1.Command {
-			c := l.correct("m", 902, raftfsm.CorrectionRepointed)
-			c.GetCorrect().Taken = true
-			return c
-		}},
-		{"record active Sentinels", 5, func(l *log) *raftlogv1.Command {
-			return l.correct("m", 901, raftfsm.CorrectionSentinels)
-		}},
-		{"restore", 4, func(l *log) *raftlogv1.Command { return restore(l.backup(), "era-2", true) }},
-		{"monitor with a password that is not UTF-8", 5, func(*log) *raftlogv1.Command {
-			return monitor("n", 9, "auth-pass", "p\xe9ss")
-		}},
-		{"set such a password", 5, func(*log) *raftlogv1.Command { return set("m", "auth-pass", "p\xe9ss") }},
-		{"monitor with restart-guard", 6, func(*log) *raftlogv1.Command {
-			return monitor("n", 9, "restart-guard", "no")
-		}},
-		{"set crash-after-milliseconds", 6, func(*log) *raftlogv1.Command {
-			return set("m", "crash-after-milliseconds", "200")
-		}},
-		{"failover of a master that lost its data", 6, func(l *log) *raftlogv1.Command {
-			return l.begin("m", 902, func(b *raftlogv1.BeginFailover) { b.LostRunId = "run" })
-		}},
-		{"monitor with a fence", 7, func(*log) *raftlogv1.Command { return monitor("n", 9, "fence", "on") }},
-		{"set keep-lost-writes", 7, func(*log) *raftlogv1.Command {
-			return set("m", "keep-lost-writes", "on")
-		}},
-		{"fence", 7, func(l *log) *raftlogv1.Command { return l.fence("m", 902) }},
-		{"correct with saved lost writes", 7, func(l *log) *raftlogv1.Command {
-			c := l.correctLoss("m", 902, 1, raftfsm.LossExact, 7)
-			c.GetCorrect().Kept = "12 commands in a file"
-			return c
-		}},
-		{"monitor an unverified master", 9, func(*log) *raftlogv1.Command { return unverified("n", 9) }},
-		{"monitor with a joined emoji as its name", 10, func(*log) *raftlogv1.Command {
-			return monitor("👩\u200d💻", 9)
-		}},
-		{"mark a drill", 11, func(l *log) *raftlogv1.Command {
-			if l.master("m").Failover == nil {
-				l.ok(l.begin("m", 902, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced }))
-			}
-			return markDrill("m", l.master("m").Failover.Epoch)
-		}},
-		{"a precondition", raftfsm.PreconditionLevel, func(*log) *raftlogv1.Command {
-			c := maintain(902, "why")
-			c.Precondition = &raftlogv1.Precondition{Replaces: new("")}
-			return c
-		}},
-		{"delivered", 2, func(*log) *raftlogv1.Command { return deliver(1, 0) }},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			l := newLogAt(t, raftfsm.BaseLevel)
-			l.ok(monitor("m", 901))
-			l.ok(l.facts("m", 902))
-			if got := raftfsm.LevelOf(c.make(l)); got != c.level {
-				t.Fatalf("level %d, want %d", got, c.level)
-			}
-			if c.level > 1 {
-				res := l.apply(c.make(l))
-				if res.Code != raftfsm.LevelTooHigh ||
-					!strings.Contains(res.Detail, "every node supports it, so try again in a second") {
-					t.Fatalf("at level 1: code %d: %s; want code %d, and to try again in a second", res.Code,
-						res.Detail, raftfsm.LevelTooHigh)
-				}
-				low := c.make(l)
-				low.Header = &raftlogv1.Header{Level: 1}
-				if _, err := raftfsm.Encode(low); err == nil {
-					t.Error("the command was encoded with a level 1 header, which an old node would misread")
-				}
-			}
-			l.ok(raise(max(c.level, 2)))
-			if res := l.ok(c.make(l)); !res.Changed {
-				t.Error("the command did not change the state")
-			}
-		})
+func TestOnlyCommandsThatKeepTheClusterRunningAreProposedBelowMinLevel(t *testing.T) {
+	allowed := []protoreflect.Name{
+		"mark", "found_cluster", "register_node", "set_feature_level", "report", "expire_reports",
 	}
-}
-
-// An option needs the same level for a new and for an existing master. Options that are not listed
-// need no level.
-func TestLevelsOfOptions(t *testing.T) {
-	levels := map[string]uint32{
-		"failover-cooldown": 3, "crash-after-milliseconds": 6, "restart-guard": 6, "fence": 7,
-		"max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
-		"quarantine": 12, "sync-replication": 12, "announce-proxy": 12,
-		"home-zone": 12, "failback-after-milliseconds": 12, "cross-zone-failover": 12,
-		"replicate-users": 13, "config-rewrite": 14,
-	}
-	for _, o := range raftfsm.OptionTable() {
-		want := max(levels[o.Name], 1)
-		if of := raftfsm.LevelOf(monitor("m", 1, strings.ToUpper(o.Name), "1")); of != want {
-			t.Errorf("monitor with %s: level %d, want %d", o.Name, of, want)
+	below, at := newLogAt(t, raftfsm.MinLevel-1).state, newLogAt(t, raftfsm.MinLevel).state
+	ops := new(raftlogv1.Command).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
+	for i := range ops.Len() {
+		op, c := ops.Get(i), &raftlogv1.Command{}
+		c.ProtoReflect().Mutable(op)
+		if err, want := below.CheckLevel(c), slices.Contains(allowed, op.Name()); (err == nil) != want {
+			t.Errorf("%s below MinLevel: got %v; want it allowed: %t", op.Name(), err, want)
 		}
-		if of := raftfsm.LevelOf(set("m", o.Name, "1")); of != want {
-			t.Errorf("set %s: level %d, want %d", o.Name, of, want)
+		if err := at.CheckLevel(c); err != nil {
+			t.Errorf("%s at MinLevel: %v", op.Name(), err)
 		}
 	}
 }
 
-// Of several features, a refusal names the one that needs the highest level.
-func TestLevelErrorNamesTheNewestFeature(t *testing.T) {
-	login := func(options ...string) *raftlogv1.Command {
-		c := set("m", options...)
-		c.GetSet().KeepFormerLogin = true
-		return c
-	}
-	const raw = "p\xe9ss"
-	for _, c := range []struct {
-		command *raftlogv1.Command
-		want    string
-	}{
-		{
-			set("m", "restart-guard", "no", "keep-lost-writes", "on", "fence", "on"),
-			"level 7 is needed for the option fence",
-		},
-		{
-			set("m", "auth-pass", raw, "crash-after-milliseconds", "200", "restart-guard", "no"),
-			"level 6 is needed for the option crash-after-milliseconds",
-		},
-		{login("crash-after-milliseconds", "200"), "level 6 is needed for the option crash-after-milliseconds"},
-		{
-			login("auth-pass", raw, "failover-cooldown", "1"),
-			"level 5 is needed for setting credentials that Redis does not accept yet",
-		},
-		{set("m", "failover-cooldown", "1", "auth-pass", raw), "level 5 is needed for a password that is not UTF-8"},
-		{
-			monitor("m", 1, "failover-cooldown", "1", "auth-pass", raw),
-			"level 5 is needed for a password that is not UTF-8",
-		},
-	} {
-		if err := raftfsm.New().CheckLevel(c.command); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("got %v; want %s", err, c.want)
-		}
-	}
+// Apply goes by the level in the header, because a stored entry may be older than MinLevel.
+func TestApplyChecksOnlyTheHeaderLevel(t *testing.T) {
+	l := newLogAt(t, 4)
+	l.ok(monitor("m", 1))
+	c := monitor("n", 2)
+	c.Header = &raftlogv1.Header{Level: 5}
+	l.refused(raftfsm.LevelTooHigh, c)
 }
 
 func TestCheckLevelChecksTheHeaderLevel(t *testing.T) {
@@ -198,25 +62,22 @@ func TestUpgradeAdviceNamesOutdatedNodes(t *testing.T) {
 		level uint32
 		want  string
 	}{
-		{"a", 1, "upgrade node-a first"},
-		{"b", 2, "upgrade node-a first"},
-		{"c", 1, "upgrade node-a, node-c first"},
-		{"a", 2, "upgrade node-c first"},
+		{"a", 1, "upgrade or remove node-a first"},
+		{"b", 2, "upgrade or remove node-a first"},
+		{"c", 1, "upgrade or remove node-a, node-c first"},
+		{"a", 2, "upgrade or remove node-c first"},
 		{"c", 2, "every node supports it, so try again in a second"},
 	} {
 		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 			RaftId: c.id, NodeId: "node-" + c.id, MaxLevel: c.level,
 		}}})
-		if err := l.state.CheckLevel(configure("failover-brake", "60")); err == nil {
-			t.Error("CheckLevel accepted a command above the feature level")
-		}
-		if got := l.state.UpgradeAdvice(2); got != c.want {
-			t.Errorf("%s at %d: %q, want %q", c.id, c.level, got, c.want)
+		if err := l.state.RequireLevel(2); err == nil || !strings.HasSuffix(err.Error(), c.want) {
+			t.Errorf("%s at %d: got %v, want %q", c.id, c.level, err, c.want)
 		}
 	}
 	l.servers("a", "b", "c", "d")
-	if got := l.state.UpgradeAdvice(2); got != "upgrade every node first" {
-		t.Errorf("with an unregistered voter: %q; want upgrade every node first", got)
+	if err := l.state.RequireLevel(2); err == nil || !strings.HasSuffix(err.Error(), "upgrade every node first") {
+		t.Errorf("with an unregistered voter: got %v; want upgrade every node first", err)
 	}
 }
 

@@ -31,7 +31,7 @@ type Branch struct {
 	// Keys are the keys that the history began with.
 	Keys KeyCount
 	// Size is the memory use in bytes, or 0 if it is unknown, and Libraries is the number of function
-	// libraries that the history began with. Both are 0 below [DataEvidenceLevel].
+	// libraries that the history began with. Both are 0 below [dataEvidenceLevel].
 	Size, Libraries int64
 	// Dropped is the period of the parent's writes that the history is missing.
 	Dropped Dropped
@@ -108,7 +108,7 @@ func (m *Master) appendBranch(b Branch, level uint32) {
 	if b.ReplID == "" || b.ReplID == m.Lineage.Last().ReplID {
 		return
 	}
-	if level < DataEvidenceLevel { // nodes of earlier releases cannot store them
+	if level < dataEvidenceLevel { // nodes of earlier releases cannot store them
 		b.Size, b.Libraries = 0, 0
 	}
 	kept := m.Lineage[max(0, len(m.Lineage)+1-maxLineage):]

@@ -73,7 +73,7 @@ func (l *log) servers(ids ...string) {
 func (l *log) apply(c *raftlogv1.Command) raftfsm.Result {
 	l.t.Helper()
 	if c.Header == nil {
-		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a", ProposedAtMs: int64(l.index) * 10}
+		c.Header = &raftlogv1.Header{Level: releasedLevelOf(c), Proposer: "a", ProposedAtMs: int64(l.index) * 10}
 	}
 	data, err := raftfsm.Encode(c)
 	if err != nil {
@@ -219,7 +219,7 @@ func (l *log) reportOf(node string, r *raftlogv1.Report) *raftlogv1.Command {
 // slow for thousands of masters.
 func (l *log) applyUnchecked(c *raftlogv1.Command) raftfsm.Result {
 	l.t.Helper()
-	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
+	c.Header = &raftlogv1.Header{Level: releasedLevelOf(c)}
 	l.index++
 	next, res := raftfsm.Apply(l.state, l.index, c)
 	if res.Code != raftfsm.OK {

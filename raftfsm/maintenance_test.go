@@ -90,7 +90,7 @@ func TestMaintenanceWithAStaleRevisionIsRefused(t *testing.T) {
 func TestCooldownDelaysRepeatedAutomaticFailovers(t *testing.T) {
 	var l *log
 	at := func(c *raftlogv1.Command, ms int64) *raftlogv1.Command {
-		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a", ProposedAtMs: ms}
+		c.Header = &raftlogv1.Header{Level: releasedLevelOf(c), Proposer: "a", ProposedAtMs: ms}
 		return c
 	}
 	port := func() (from, to int) {
@@ -159,7 +159,7 @@ func TestCooldownDelaysRepeatedAutomaticFailovers(t *testing.T) {
 func TestCooldownSurvivesDroppedHistoryAndSnapshot(t *testing.T) {
 	l := groupOfThree(t)
 	ms := func(c *raftlogv1.Command, ms int64) *raftlogv1.Command {
-		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a", ProposedAtMs: ms}
+		c.Header = &raftlogv1.Header{Level: releasedLevelOf(c), Proposer: "a", ProposedAtMs: ms}
 		return c
 	}
 	due := func(port int) {

@@ -9,7 +9,7 @@ import (
 )
 
 // zeroWidthJoiner combines several emoji into one. Master names may contain it from
-// [emojiNamesLevel] on.
+// feature level 10 on.
 const zeroWidthJoiner = '\u200d'
 
 // strayJoiner matches a zero-width joiner that is not followed by a symbol. It would let two

@@ -89,8 +89,6 @@ type Option struct {
 	Field string
 	// Default is the value if the option is not set. It is empty if there is no default.
 	Default string
-	// Level is the feature level that the option needs, or 0 if every level supports it.
-	Level uint32
 	// Detection is set if the option affects failure detection. Changing it begins a new
 	// generation.
 	Detection bool
@@ -108,6 +106,9 @@ type Option struct {
 	// how values are parsed.
 	Pointer func(*Options) any
 
+	// omitDefault is set if the default value is not stored. Every new option needs it, so that snapshots
+	// stay the same as before the option existed.
+	omitDefault bool
 	// minValue is the minimum of a numeric option. If zeroDisables is set, 0 is also allowed and
 	// turns the option off.
 	minValue     int64
@@ -318,9 +319,7 @@ func (o Options) Values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for _, opt := range optionTable {
 		for _, v := range opt.Values(&o) {
-			// An option from a later level is omitted at its default, so that snapshots stay the
-			// same as before the option existed.
-			if v != "" && (opt.Level == 0 || v != opt.Default) {
+			if v != "" && (!opt.omitDefault || v != opt.Default) {
 				out = append(out, OptionValue(opt.Name, v))
 			}
 		}

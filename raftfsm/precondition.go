@@ -8,7 +8,7 @@ import (
 
 // PreconditionFor returns the precondition for a command that was derived from this state. If
 // revision is not 0, the named master must also be at that revision. The result is nil if the
-// command needs no precondition, or if the cluster is below [PreconditionLevel].
+// command needs no precondition.
 func (s *State) PreconditionFor(c *raftlogv1.Command, master string, revision uint64) *raftlogv1.Precondition {
 	p := &raftlogv1.Precondition{}
 	if value, ok := s.valueReplacedBy(c); ok {
@@ -17,7 +17,7 @@ func (s *State) PreconditionFor(c *raftlogv1.Command, master string, revision ui
 	if master != "" && revision != 0 {
 		p.Master, p.Revision = master, revision
 	}
-	if s.level < PreconditionLevel || p.Replaces == nil && p.GetRevision() == 0 {
+	if p.Replaces == nil && p.GetRevision() == 0 {
 		return nil
 	}
 	return p

@@ -143,11 +143,11 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 			}
 			return l.guess(name, port)
 		case 4:
-			if l.state.FeatureLevel() >= raftfsm.DetachLevel {
+			if l.state.FeatureLevel() >= 13 {
 				return l.detach(name, port, x >= 180)
 			}
 		case 5:
-			if l.state.FeatureLevel() >= raftfsm.SuitabilityLevel && x >= 120 {
+			if l.state.FeatureLevel() >= 13 && x >= 120 {
 				return l.compatibility(name, port, &raftlogv1.Compatibility{
 					RedisVersion: fmt.Sprint(x%3, ".0.0"), ValkeyVersion: "8.1.0", Modules: "json", ModulesKnown: true,
 					ErrorReplies: int64(x), Exposed: true, Skipped: raftfsm.SkippedWrites(x % 3),
@@ -313,7 +313,7 @@ func (l *log) check(before *raftfsm.State) {
 		l.checkSyncSet(m)
 		for _, in := range m.Instances {
 			if in.Quarantine != nil &&
-				(in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < raftfsm.QuarantineLevel) {
+				(in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < 12) {
 				l.t.Fatalf("%s must not be quarantined: %+v", in.Addr, m)
 			}
 			if m.RedisUsers != nil && !m.Options.ReplicateUsers {

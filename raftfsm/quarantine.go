@@ -74,10 +74,10 @@ func (m *Master) Quarantined(a Addr) bool {
 }
 
 // MayQuarantine reports whether the open failover of m, if any, allows a quarantine of the replica at a.
-// Until the switch, it forbids that for its candidate, and below [DataEvidenceLevel] for every replica.
+// Until the switch, it forbids that for its candidate, and below [dataEvidenceLevel] for every replica.
 func (s *State) MayQuarantine(m *Master, a Addr) bool {
 	f := m.Failover
-	return f == nil || f.Switched || f.To != a && s.level >= DataEvidenceLevel
+	return f == nil || f.Switched || f.To != a && s.level >= dataEvidenceLevel
 }
 
 // Reason describes the evidence for operators, or returns "" for an unknown cause. The text is the
@@ -138,7 +138,7 @@ func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	in.Quarantine, in.Waiver, in.Member, in.Unconfirmed = q, WaiverNone, true, false
 	in.Detached = false
 	d.putInstance(e, in)
-	if d.s.level < DataEvidenceLevel {
+	if d.s.level < dataEvidenceLevel {
 		e.Guessed = false
 	}
 	d.emitOn(e, EventQuarantine, a, Event{Detail: q.Reason()})

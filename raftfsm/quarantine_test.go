@@ -205,7 +205,7 @@ func TestDataSizeIsStoredFromLevel13(t *testing.T) {
 	if got := recordedSize("h2"); got != 0 {
 		t.Errorf("level 12 has stored the size %d, which its nodes do not know", got)
 	}
-	l.ok(raise(raftfsm.DataEvidenceLevel))
+	l.ok(raise(13))
 	if got := recordedSize("h3"); got != 1<<20 {
 		t.Errorf("got the size %d, want %d", got, 1<<20)
 	}

@@ -7,7 +7,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// The methods in this file read the typed fields of [TypedReasonsLevel], and fall back to the
+// The methods in this file read the typed fields of [typedReasonsLevel], and fall back to the
 // frozen sentence for records of earlier levels.
 
 // FoundNoData reports whether the failover selected an empty candidate because no instance was
@@ -35,10 +35,10 @@ func (e Event) ReportsOwnRole() bool {
 	return e.Detail == frozen.RoleChange(RoleName(e.Role))
 }
 
-// textForLevel returns frozenText below [TypedReasonsLevel], and current from that level on. Nodes
+// textForLevel returns frozenText below [typedReasonsLevel], and current from that level on. Nodes
 // of older releases write the frozen text into the state, and all nodes must write the same text.
 func (d *draft) textForLevel(frozenText, current string) string {
-	if d.s.level < TypedReasonsLevel {
+	if d.s.level < typedReasonsLevel {
 		return frozenText
 	}
 	return current

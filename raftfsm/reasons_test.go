@@ -73,7 +73,7 @@ func (l *log) keep(files raftfsm.KeptFiles) *raftlogv1.Command {
 }
 
 func TestTypedReasonsSurviveASnapshot(t *testing.T) {
-	l := groupAtLevel(t, raftfsm.TypedReasonsLevel)
+	l := groupAtLevel(t, 12)
 	l.ok(l.begin("m", 2, byCommand, func(b *raftlogv1.BeginFailover) {
 		b.Reason, b.FirstReason, b.NoData = "any wording", "the first reason", true
 	}))
@@ -93,7 +93,7 @@ func TestTypedReasonsSurviveASnapshot(t *testing.T) {
 }
 
 func TestRoleChangeEventHasATypedRoleFromItsLevel(t *testing.T) {
-	for _, level := range []uint32{raftfsm.TypedReasonsLevel - 1, raftfsm.TypedReasonsLevel} {
+	for _, level := range []uint32{11, 12} {
 		l := groupAtLevel(t, level)
 		for _, role := range []raftfsm.Role{raftfsm.RoleMaster, raftfsm.RoleReplica} {
 			before := l.index
@@ -110,7 +110,7 @@ func TestRoleChangeEventHasATypedRoleFromItsLevel(t *testing.T) {
 			}
 			typed := change.ReportedRole == role
 			if change.Kind == "" || change.ReportsOwnRole() != (role == raftfsm.RoleReplica) ||
-				typed != (level >= raftfsm.TypedReasonsLevel) {
+				typed != (level >= 12) {
 				t.Errorf("level %d, the replica reports role %s: got %+v", level, role, change)
 			}
 		}

@@ -30,7 +30,6 @@ type RedisUsers struct {
 	SourceEpoch uint64
 	// Deviations are the users that the source listed differently after it had received them.
 	Deviations []UserDeviation
-	// Commands and Reinstated are zero before [UserHistoryLevel].
 	Commands   CommandRules
 	Reinstated []ReinstatedUser
 }

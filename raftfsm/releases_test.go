@@ -66,10 +66,10 @@ func randomLog(t *testing.T, seed uint64, from, to uint32) (entries [][]byte, st
 	l.servers("a", "b", "c")
 	states = append(states, l.state)
 	apply := func(c *raftlogv1.Command) {
-		if raftfsm.LevelOf(c) > to || c.GetSetFeatureLevel().GetLevel() > to {
+		if releasedLevelOf(c) > to || c.GetSetFeatureLevel().GetLevel() > to {
 			return
 		}
-		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a", ProposedAtMs: int64(l.index) * 10}
+		c.Header = &raftlogv1.Header{Level: releasedLevelOf(c), Proposer: "a", ProposedAtMs: int64(l.index) * 10}
 		entry, err := raftfsm.Encode(c)
 		if err != nil {
 			t.Fatal(err)

@@ -100,7 +100,7 @@ func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 			c.GetClusterName(), d.s.cluster.Name)
 	case c.GetLevel() > d.s.level:
 		return refuse(LevelTooHigh, "the backup needs feature level %d, but the cluster is at level %d: %s",
-			c.GetLevel(), d.s.level, d.s.UpgradeAdvice(c.GetLevel()))
+			c.GetLevel(), d.s.level, d.s.upgradeAdvice(c.GetLevel()))
 	case c.GetEpoch() > maxEpoch:
 		return refuse(InvalidArgument, "the backup's epoch is %d; at most %d is allowed", c.GetEpoch(),
 			uint64(maxEpoch))
@@ -195,7 +195,7 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 			f.SwitchedIndex = d.index
 		}
 	}
-	if d.s.level >= InheritLimitsLevel {
+	if d.s.level >= inheritLimitsLevel {
 		d.inheritLimits(m)
 	}
 	m.Generation, m.Epoch = d.index, leapEpoch(d.s.epoch, c.GetEpoch())

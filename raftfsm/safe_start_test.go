@@ -32,9 +32,6 @@ func TestSafeStartIsKeptUntilAStartContradictsIt(t *testing.T) {
 		c := l.facts("m", 901)
 		f := c.GetStateFacts().GetInstances()[0]
 		f.RunId, f.Role, f.SafeStart = step.runID, step.role, step.safeStart
-		if got := raftfsm.LevelOf(c); step.safeStart && got != raftfsm.SafeStartLevel {
-			t.Errorf("%s needs level %d, want %d", step.what, got, raftfsm.SafeStartLevel)
-		}
 		l.ok(c)
 		l = l.reload()
 		if got := l.master("m").InstanceRef(raftfsm.AddrOf(addr(901))).SafeStartRunID; got != step.want {

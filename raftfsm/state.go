@@ -144,7 +144,7 @@ type Master struct {
 	// Lineage records where the master's data came from.
 	Lineage Lineage
 	// Guessed is set when a master is chosen by key count alone. It is cleared once every replica
-	// is quarantined or has been in sync; below [DataEvidenceLevel], by the first quarantine.
+	// is quarantined or has been in sync; below [dataEvidenceLevel], by the first quarantine.
 	Guessed bool
 	// LastRestore identifies the data of the last data restore.
 	LastRestore DataRestore
@@ -271,7 +271,7 @@ type Conflict struct {
 	Addr  Addr
 	Other string
 	// Of is the instance of this group that Addr is a second address of. It is zero for other
-	// conflicts, and below [PerAddressConflictsLevel].
+	// conflicts, and below [perAddressConflictsLevel].
 	Of Addr
 }
 

@@ -11,7 +11,7 @@ import (
 
 // Compatibility records which replicated commands an instance can execute, and whether it has skipped any. A
 // replica acknowledges a command even if it rejects it, so offsets do not show that. The record is kept up
-// to date only in synchronous mode, and is zero below [SuitabilityLevel].
+// to date only in synchronous mode.
 type Compatibility struct {
 	// RunID identifies the process that Release, Modules and ErrorReplies describe.
 	RunID   string

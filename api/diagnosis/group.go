@@ -85,7 +85,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 		refused: refused, memoryLimits: limits, missingUsers: g.MissingUsers, usersComparedAt: usersComparedAt,
 		holders:           holders,
 		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
-		sentinelsRecorded: sentinels != "" && (last.sentinelsRecorded || s.recordSentinels(ctx, st, m, sentinels)),
+		sentinelsRecorded: sentinels != "" && (last.sentinelsRecorded || s.recordSentinels(ctx, m, sentinels)),
 	}
 }
 
@@ -142,14 +142,11 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 	return limits
 }
 
-// recordSentinels logs that Sentinels are active on a group and, if the cluster's feature level
-// allows, commits an event. It returns false if the proposal failed and should be retried.
-func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, sentinels string) bool {
+// recordSentinels logs that Sentinels are active on a group and commits an event. It
+// returns false if the proposal failed and should be retried.
+func (s *Service) recordSentinels(ctx context.Context, m *raftfsm.Master, sentinels string) bool {
 	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name,
 		"sentinels", sentinels)
-	if st.FeatureLevel() < raftfsm.SentinelsActiveLevel {
-		return true
-	}
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{

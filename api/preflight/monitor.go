@@ -28,8 +28,8 @@ func (c *Checker) CheckMonitor(
 	if err := c.checkNewMaster(ctx, st, v, monitor.GetName(), raftfsm.AddrOf(monitor.GetAddress()), o); err != nil {
 		return err
 	}
-	monitor.Unverified = v.unverified && st.FeatureLevel() >= raftfsm.UnverifiedLevel
-	c.pauseIfSentinelsActive(ctx, st, v, monitor, o)
+	monitor.Unverified = v.unverified
+	c.pauseIfSentinelsActive(ctx, v, monitor, o)
 	return nil
 }
 
@@ -95,7 +95,7 @@ func (c *Checker) checkNewMaster(
 	if err := checkNotMonitored(st, name, a, seen.Info.RunID); err != nil {
 		return err
 	}
-	if seen.Info.ReplicatesFromUnusedAddr() && st.FeatureLevel() >= raftfsm.UnverifiedLevel {
+	if seen.Info.ReplicatesFromUnusedAddr() {
 		v.warn("%s is a replica of the unused address %s, so it is read-only until the cluster has promoted it",
 			a, raftfsm.QuarantineAddr)
 		v.unverified = true
@@ -103,7 +103,7 @@ func (c *Checker) checkNewMaster(
 	}
 	if seen.Info.Role == raftfsm.RoleReplica {
 		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
-		if err == nil && st.FeatureLevel() >= raftfsm.UnverifiedLevel {
+		if err == nil {
 			if _, err = c.Inspector.Inspect(ctx, next, o); err != nil {
 				v.warn(
 					"%s is a replica of %s, which does not respond. That instance is used as the master once it responds; otherwise %s becomes the master. Error: %v",
@@ -211,31 +211,17 @@ func checkLoopbackMaster(v *Report, a raftfsm.Addr, in *detector.Info) error {
 
 // pauseIfSentinelsActive modifies the command so that a new master starts paused if Redis Sentinels
 // monitor it. A pause that the caller requested is kept but made indefinite, because a timed pause
-// expires without safety checks. The expiry is also removed below [raftfsm.MonitorTimedPauseLevel].
-func (c *Checker) pauseIfSentinelsActive(
-	ctx context.Context,
-	st *raftfsm.State,
-	v *Report,
-	m *raftlogv1.Monitor,
-	o raftfsm.Options,
-) {
+// expires without safety checks.
+func (c *Checker) pauseIfSentinelsActive(ctx context.Context, v *Report, m *raftlogv1.Monitor, o raftfsm.Options) {
 	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
 		m.PausedReason = SentinelsPauseReason(IdentifySentinels(ctx, c.Inspector, raftfsm.AddrOf(m.GetAddress()),
 			o, v.sentinels))
 		v.warn("%s was added in the paused state: %s", m.GetName(), m.GetPausedReason())
 	}
-	switch {
-	case m.GetPausedUntilMs() == 0:
-	case len(v.sentinels) > 0:
+	if len(v.sentinels) > 0 && m.GetPausedUntilMs() != 0 {
 		m.PausedUntilMs = 0
 		v.warn(
 			"%s is paused indefinitely, not for the requested duration, because Redis Sentinels are still monitoring it",
-			m.GetName(),
-		)
-	case st.FeatureLevel() < raftfsm.MonitorTimedPauseLevel:
-		m.PausedUntilMs = 0
-		v.warn(
-			"%s is paused indefinitely, not for the requested duration, because some nodes do not support adding a master with a timed pause",
 			m.GetName(),
 		)
 	}

@@ -27,9 +27,7 @@ func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report,
 		}
 	}
 	err := c.checkReadyToResume(ctx, v, m, master)
-	if st.FeatureLevel() >= raftfsm.ResumeOverridesLevel {
-		r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
-	}
+	r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
 	return err
 }
 

@@ -174,7 +174,7 @@ func (c *Checker) checkOptionPermissions(
 
 // canFallBack reports whether the nodes can keep using the current or the former credentials on
 // the instances that reject the new ones. For the former credentials, it sets KeepFormerLogin in
-// the command. It always returns false below [raftfsm.FormerCredentialsLevel].
+// the command.
 //
 // New credentials are rejected temporarily if user and password are changed in separate steps, or
 // are changed in sentineld before they are changed in Redis.
@@ -184,9 +184,6 @@ func (c *Checker) canFallBack(
 	set *raftlogv1.Set,
 	rejecting []raftfsm.Instance,
 ) bool {
-	if c.State().FeatureLevel() < raftfsm.FormerCredentialsLevel {
-		return false
-	}
 	// The probes show which credentials are in use on an instance that cannot be inspected now.
 	needsFormer := func(o detector.Observation) bool { return o.AuthRejected || o.FormerLogin }
 	if !c.anyRejects(ctx, rejecting, m.Options, needsFormer) {

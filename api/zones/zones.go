@@ -16,11 +16,6 @@ import (
 
 // Require returns an error unless the zone has a pattern, a node, an instance or a drain.
 func Require(st *raftfsm.State, zone string) error {
-	if st.FeatureLevel() < raftfsm.ZonesLevel {
-		return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL,
-			"zones need feature level %d, but the cluster is at level %d: %s", raftfsm.ZonesLevel, st.FeatureLevel(),
-			st.UpgradeAdvice(raftfsm.ZonesLevel))
-	}
 	known := st.ZoneNames()
 	if slices.Contains(known, zone) {
 		return nil

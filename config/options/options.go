@@ -126,21 +126,11 @@ func Put(to *sentinelv1.MasterOptions, from raftfsm.Options, names ...string) (f
 	return fields
 }
 
-// ClearDefaults unsets the options that have their default value and need at least the given feature
-// level. A cluster below an option's level refuses even its default.
-func ClearDefaults(o *sentinelv1.MasterOptions, level uint32) {
-	for _, opt := range table {
-		if opt.Level >= level && opt.displayValue(o) == opt.Default {
-			o.ProtoReflect().Clear(opt.field)
-		}
-	}
-}
-
 // IgnoredWarnings returns a warning for each option of a new master that is missing from the response.
 // An older node drops the fields that it does not know, instead of refusing the request.
 func IgnoredWarnings(sent *sentinelv1.MasterOptions, created *sentinelv1.Master) (warnings []string) {
 	for _, opt := range table {
-		if created == nil || opt.Level <= raftfsm.BaseLevel {
+		if created == nil || opt.Secret || opt.Repeated { // A response does not show these as they were sent.
 			continue
 		}
 		value, requested := opt.Value(sent)

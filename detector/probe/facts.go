@@ -275,7 +275,7 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 		}
 	}
 	for _, c := range m.Conflicts {
-		if listed != nil && !listed[c.Addr] && s.FeatureLevel() >= raftfsm.PerAddressConflictsLevel {
+		if listed != nil && !listed[c.Addr] {
 			out.Gone = append(out.Gone, c.Addr.Proto())
 		}
 	}
@@ -386,18 +386,14 @@ func (s *snapshot) facts() raftfsm.Instance {
 	if s.syncedReplID != "" && s.plan.isGroupReplID(s.syncedReplID) {
 		in.SyncedReplID = s.syncedReplID
 	}
-	if s.plan.recordsZone {
-		in.ReportedZone = info.Zone
-	}
-	if s.plan.recordsPriority && info.Role == raftfsm.RoleReplica {
+	in.ReportedZone = info.Zone
+	if info.Role == raftfsm.RoleReplica {
 		in.ZeroPriority = info.Priority == 0
 	}
-	if s.plan.recordsSafeStart && s.startedSafely {
+	if s.startedSafely {
 		in.SafeStartRunID = info.RunID
 	}
-	if s.plan.recordsKeptReplID {
-		in.KeptReplID = s.keptReplID(info)
-	}
+	in.KeptReplID = s.keptReplID(info)
 	return in
 }
 
@@ -411,7 +407,7 @@ func (s *snapshot) mayDifferFromState() bool {
 // history, or nil if it needs none.
 func (s *snapshot) missingBranch() *raftlogv1.Branch {
 	b, missing := s.obs.Branch(s.plan.group.Lineage)
-	if !missing || !s.plan.recordsLineage {
+	if !missing {
 		return nil
 	}
 	return b.Proto()

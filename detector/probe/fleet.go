@@ -58,8 +58,6 @@ type Fleet struct {
 	// demand is the total probe rate that the plans request, in probes per 1000 seconds. Only the
 	// goroutine that runs [Fleet.followState] uses it.
 	demand int64
-	// featureLevel is the state's feature level. It belongs to the same goroutine as demand.
-	featureLevel uint32
 	// shortestDownAfter is the shortest down-after of any plan so far.
 	shortestDownAfter atomic.Int64
 	// stretch is the factor by which the demand exceeds the probe budget, in thousandths. It is at
@@ -273,5 +271,5 @@ func (f *Fleet) Stuck() time.Duration {
 }
 
 func newHeader(c Cluster) *raftlogv1.Header {
-	return &raftlogv1.Header{Level: raftfsm.BaseLevel, Proposer: c.RaftID(), ProposedAtMs: time.Now().UnixMilli()}
+	return &raftlogv1.Header{Proposer: c.RaftID(), ProposedAtMs: time.Now().UnixMilli()}
 }

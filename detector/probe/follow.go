@@ -26,12 +26,10 @@ func (f *Fleet) followState(ctx context.Context) {
 		f.loop.Step()
 		changed := f.opts.Cluster.Changed()
 		s := f.opts.Cluster.State()
-		if s.Index() < revision || s.Cluster().ID != cluster || s.FeatureLevel() != f.featureLevel {
-			// The state was restored or recovered, or the feature level changed, so rebuild all
-			// plans.
+		if s.Index() < revision || s.Cluster().ID != cluster {
+			// The state was restored or recovered, so rebuild all plans.
 			revision = 0
 		}
-		f.featureLevel = s.FeatureLevel()
 		f.syncGroups(known, s, revision)
 		revision, cluster = s.Index(), s.Cluster().ID
 		f.loop.Rest()
@@ -111,7 +109,7 @@ func (f *Fleet) syncGroup(known groups, s *raftfsm.State, name string) {
 // syncInstance starts a prober for the instance a of group m, or updates the plan of its prober.
 // members is the number of removals from the group, not its size; see [plan.removals].
 func (f *Fleet) syncInstance(m *raftfsm.Master, a raftfsm.Addr, members uint64) {
-	p := f.planFor(m, a, members)
+	p := planFor(m, a, members)
 	f.demand += p.rate()
 	f.shortestDownAfter.Store(min(f.shortestDownAfter.Load(), int64(p.limits.DownAfter)))
 	if pr, ok := f.probers.lookup(a); ok {

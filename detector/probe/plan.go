@@ -28,17 +28,6 @@ type plan struct {
 	// removals counts the removals from the group, so that an older replica list cannot add a
 	// removed instance again. It is set only for the master.
 	removals uint64
-	// recordsKeptReplID is true if the feature level lets the state record which history an AOF
-	// contains.
-	recordsKeptReplID bool
-	// recordsLineage is true if the feature level lets the state record the master's lineage.
-	recordsLineage bool
-	// recordsZone is true if the feature level lets the state record the zone that an instance reports.
-	recordsZone bool
-	// recordsSafeStart is true if the feature level lets the state record how a process started.
-	recordsSafeStart bool
-	// recordsPriority is true if the feature level lets the state record that a replica has priority 0.
-	recordsPriority bool
 	// restartGuarded is true if the instance is the master and the restart guard would replace it
 	// after a restart without data.
 	restartGuarded bool
@@ -46,25 +35,20 @@ type plan struct {
 
 // planFor returns the plan for the instance a, which must belong to group m. members is the number
 // of removals from the group; see [plan.removals].
-func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
+func planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 	p := &plan{
-		group:             m,
-		target:            redisconn.TargetOf(m, a),
-		limits:            detector.Limits{DownAfter: m.Options.DownAfter},
-		isMaster:          a == m.Address,
-		failoverLikely:    m.Failover != nil || masterHasDownVote(m),
-		recordsKeptReplID: f.featureLevel >= raftfsm.AOFTrackingLevel,
-		recordsLineage:    f.featureLevel >= raftfsm.QuarantineLevel,
-		recordsZone:       f.featureLevel >= raftfsm.ZonesLevel,
-		recordsSafeStart:  f.featureLevel >= raftfsm.SafeStartLevel,
-		recordsPriority:   f.featureLevel >= raftfsm.ZeroPriorityLevel,
+		group:          m,
+		target:         redisconn.TargetOf(m, a),
+		limits:         detector.Limits{DownAfter: m.Options.DownAfter},
+		isMaster:       a == m.Address,
+		failoverLikely: m.Failover != nil || masterHasDownVote(m),
 	}
 	// Both exist, because only members of a group are probed.
 	p.record, p.masterRecord = m.InstanceRef(a), m.InstanceRef(m.Address)
 	if p.isMaster {
 		p.removals = members
 		p.limits.Reboot, p.limits.Crash = m.Options.MasterRebootDownAfter, m.Options.CrashAfter
-		p.restartGuarded = m.Options.RestartGuard && !m.PausedOrHeld() && f.featureLevel >= raftfsm.RestartGuardLevel
+		p.restartGuarded = m.Options.RestartGuard && !m.PausedOrHeld()
 	}
 	return p
 }

@@ -129,7 +129,7 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 // has an isolated member of the in-sync set.
 func replicatesFromOutsider(v observed.View, a, follows raftfsm.Addr, i *detector.Info) bool {
 	isolated := follows == raftfsm.QuarantineAddr &&
-		(v.State.MayBeDetached(v.Master, a) || lineage.IsIntactMember(v, a, i) || awaitsMaster(v, a, i) ||
+		(v.Master.Detached(a) || lineage.IsIntactMember(v, a, i) || awaitsMaster(v, a, i) ||
 			lineage.HasHandedOver(v, a, i))
 	if follows == v.Master.Address || isolated {
 		return false

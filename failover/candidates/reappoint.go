@@ -6,7 +6,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // BestRelation returns how the data of the selected replica relates to the group's data, or None if
@@ -85,7 +84,7 @@ func HoldObstacle(v observed.View, sel Selection) string {
 // the master is down.
 func HoldEndsIfMasterDown(v observed.View) bool {
 	m := v.Master
-	return m.Hold != nil && m.Pause == nil && !m.Restored && v.State.FeatureLevel() >= raftfsm.HeldFailoverLevel
+	return m.Hold != nil && m.Pause == nil && !m.Restored
 }
 
 // bestHasCurrentData reports whether the selected replica has the master's current history.

@@ -43,7 +43,7 @@ func TestDiscardableDataHasReasonAndIsNotQuarantined(t *testing.T) {
 	} {
 		e := sameAmount()
 		c.change(&e)
-		if got := Decide(e); got != c.want || Quarantine(e, raftfsm.Level) != nil {
+		if got := Decide(e); got != c.want || Quarantine(e) != nil {
 			t.Errorf("%s: got reason %d, want %d and no quarantine", name, got, c.want)
 		}
 	}
@@ -77,11 +77,8 @@ func TestCausesOfAQuarantine(t *testing.T) {
 	} {
 		e := sameAmount()
 		c.change(&e)
-		if q := Quarantine(e, raftfsm.Level); q == nil || q.Cause != c.want {
+		if q := Quarantine(e); q == nil || q.Cause != c.want {
 			t.Errorf("%s: got %+v, want the cause %v", name, q, c.want)
-		}
-		if q := Quarantine(e, raftfsm.QuarantineLevel); q == nil || q.Cause > raftfsm.QuarantineGuessedMaster {
-			t.Errorf("%s: got %+v, want a cause that level %d can store", name, q, raftfsm.QuarantineLevel)
 		}
 	}
 }
@@ -100,7 +97,7 @@ func TestSurplusMayHaveExpired(t *testing.T) {
 		e := sameAmount()
 		e.Data.Keys, e.Data.Expiring = 1500, 500
 		c.change(&e)
-		if q := Quarantine(e, raftfsm.Level); q == nil || q.MayHaveExpired != c.want {
+		if q := Quarantine(e); q == nil || q.MayHaveExpired != c.want {
 			t.Errorf("%s: got %+v, want MayHaveExpired %t", name, q, c.want)
 		}
 	}

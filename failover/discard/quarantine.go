@@ -3,18 +3,17 @@ package discard
 import "github.com/raftsentinel/raftsentinel/raftfsm"
 
 // Quarantine returns the record for an instance whose data [Decide] keeps, and nil for any other. The record
-// names the strongest evidence that the cluster's feature level can store.
-func Quarantine(e Evidence, level uint32) *raftfsm.Quarantine {
+// names the strongest evidence.
+func Quarantine(e Evidence) *raftfsm.Quarantine {
 	if Decide(e) != None {
 		return nil
 	}
 	q := &raftfsm.Quarantine{Keys: e.Data.Keys, MasterKeys: e.Baseline.Keys.Total}
-	extended := level >= raftfsm.DataEvidenceLevel
-	q.MayHaveExpired = extended && e.surplusMayHaveExpired()
+	q.MayHaveExpired = e.surplusMayHaveExpired()
 	switch {
-	case level >= raftfsm.ReplacedDataLevel && e.PredatesRestore && !e.MasterRestored:
+	case e.PredatesRestore && !e.MasterRestored:
 		q.Cause = raftfsm.QuarantineReplacedData
-	case extended && e.wasRepaired():
+	case e.wasRepaired():
 		q.Cause, q.MasterKeys = raftfsm.QuarantineRepaired, e.SuccessorKeys
 	case e.MasterEmpty:
 		q.Cause, q.MasterKeys = raftfsm.QuarantineEmptyMaster, 0
@@ -26,7 +25,7 @@ func Quarantine(e Evidence, level uint32) *raftfsm.Quarantine {
 		q.Cause = raftfsm.QuarantineGuessedMaster
 	case e.Position == Ahead || e.InSyncSet:
 		q.Cause = raftfsm.QuarantineMasterRestarted
-	case extended && e.Data.Keys <= e.Baseline.Keys.Total:
+	case e.Data.Keys <= e.Baseline.Keys.Total:
 		q.Cause = raftfsm.QuarantineMoreData
 	default:
 		q.Cause = raftfsm.QuarantineMoreKeys

@@ -65,13 +65,9 @@ func (d *duties) runResolver(ctx context.Context) {
 }
 
 // resolveGroups looks up the host names of the changed groups, or of all groups, commits the
-// addresses that differ, and waits for both. It does nothing if the cluster's feature level is too
-// low.
+// addresses that differ, and waits for both.
 func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 	st := r.d.e.o.Cluster.State()
-	if st.CheckLevel(resolveCommand("", 0, nil)) != nil {
-		return
-	}
 	hosts := map[string][]string{}
 	note := func(m *raftfsm.Master) {
 		for _, in := range m.Instances {

@@ -71,7 +71,7 @@ func Remember(v observed.View) observed.Fence {
 // be on the other side of a partition.
 func LimitWrites(v observed.View) steps.Step {
 	m := v.Master
-	if v.State.FeatureLevel() < raftfsm.FenceLevel || m.Failover != nil && !m.Failover.Switched || v.MasterInDoubt() {
+	if m.Failover != nil && !m.Failover.Switched || v.MasterInDoubt() {
 		return nil
 	}
 	if !m.Options.Fence {
@@ -255,7 +255,7 @@ func hasDisconnectedReplica(v observed.View) bool {
 func WatchLinks(v observed.View, step steps.Step) steps.Step {
 	rest, idle := step.(steps.Rest)
 	m := v.Master
-	if !idle || !m.Options.Fence || v.State.FeatureLevel() < raftfsm.FenceLevel || !v.Responds(m.Address) {
+	if !idle || !m.Options.Fence || !v.Responds(m.Address) {
 		return step
 	}
 	o, _ := v.Observe(m.Address)

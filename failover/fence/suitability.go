@@ -19,7 +19,7 @@ const ResyncInterval = 5 * time.Second
 // RecordCompatibility returns the step that commits the changes in the instances' [raftfsm.Compatibility], or
 // nil if there are none. It ignores a reading of any process other than the one that the state records.
 func RecordCompatibility(v observed.View) steps.Step {
-	if v.Master.Sync == nil || v.Predicted || v.State.FeatureLevel() < raftfsm.SuitabilityLevel {
+	if v.Master.Sync == nil || v.Predicted {
 		return nil
 	}
 	var changed []steps.InstanceCompatibility

@@ -124,13 +124,11 @@ func (l branches) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 }
 
 // MasterBranch returns the branch that the lineage is missing according to a new reading of the
-// committed master. It returns false if there is none, or if the state does not record lineages
-// yet.
+// committed master. It returns false if there is none.
 func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(v.Master.Address)
 	o = o.WithInfo(master, v.Now)
-	b, missing := o.Branch(v.Master.Lineage)
-	return b, missing && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
+	return o.Branch(v.Master.Lineage)
 }
 
 // NewBranch returns the branch that a failover's candidate has begun by being promoted, or false if
@@ -150,7 +148,7 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	if mayHaveLaterWrites && promoted.AOF && branches(v.Master.Lineage).hasUnknownParent(b) {
 		b.Parent = raftfsm.Position{ReplID: replaced, Offset: -1}
 	}
-	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
+	return b, ok
 }
 
 // wasReadInHistory reports whether this node has read the current or the previous process at a in the history replID.

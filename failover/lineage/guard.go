@@ -91,12 +91,11 @@ func findGuardedLoss(v observed.View) RestartLoss {
 }
 
 // GuardEnabled reports whether the restart guard, which replaces a master that restarted without
-// its data, applies to the group. Besides the option restart-guard, it needs a sufficient feature
-// level. It is off for a restored group, and while the master is in maintenance mode.
+// its data, applies to the group. It is off for a restored group, and while the master is
+// in maintenance mode.
 func GuardEnabled(v observed.View) bool {
 	m := v.Master
-	return m.Options.RestartGuard && v.State.FeatureLevel() >= raftfsm.RestartGuardLevel && !m.Restored &&
-		!m.InMaintenance(m.Address)
+	return m.Options.RestartGuard && !m.Restored && !m.InMaintenance(m.Address)
 }
 
 // inGuardWindow reports whether the restart guard is enabled and may act now. It may act for
@@ -269,8 +268,7 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	}
 	in, _ := v.Master.Instance(f.To)
 	restarted := master.Role == raftfsm.RoleMaster && !master.Loading && master.ReplID != f.OldReplID
-	return restarted && candidate != nil &&
-		hasDataLostByMaster(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
+	return restarted && candidate != nil && hasDataLostByMaster(v, in, candidate, f.Dropped.None())
 }
 
 // ReplacesLossyMaster reports whether f is a failover that has not switched yet, and that replaces

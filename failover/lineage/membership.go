@@ -38,10 +38,9 @@ func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool
 
 // ProcessReplaced reports whether a new process has taken over the address of an instance and shows
 // none of the group's data. The process is either a member that lost its data in a restart, or an
-// unrelated Redis. The result is always false below [raftfsm.AddressReuseLevel].
+// unrelated Redis.
 func ProcessReplaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return v.State.FeatureLevel() >= raftfsm.AddressReuseLevel && (in.Replaced || i.Restarted(in.RunID)) &&
-		!HasGroupHistory(v, i)
+	return (in.Replaced || i.Restarted(in.RunID)) && !HasGroupHistory(v, i)
 }
 
 // AddressReused reports whether the address of an instance now belongs to an unrelated Redis. That
@@ -73,7 +72,7 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
 	case i == nil || HasGroupHistory(v, i), NeverLinked(v, in, i), HasFirstSync(v, in, i):
 		return false
-	case MaintainedByCluster(v, in), AddressReused(v, in, i):
+	case MaintainedByCluster(in), AddressReused(v, in, i):
 		return true
 	case IsUnassigned(v, i):
 		return false
@@ -84,19 +83,16 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 
 // MaintainedByCluster reports whether the cluster, and not an operator, has put an instance into
 // maintenance mode.
-func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
-	return v.State.FeatureLevel() >= raftfsm.ForeignMaintenanceLevel && in.Maintenance != nil &&
-		in.Maintenance.Actor == ""
+func MaintainedByCluster(in raftfsm.Instance) bool {
+	return in.Maintenance != nil && in.Maintenance.Actor == ""
 }
 
 // TakenByOutsideMaster reports whether a replica that was once in sync in this group has resynced,
-// or is resyncing, from a master outside the group. It is always false below
-// [raftfsm.ForeignMaintenanceLevel].
+// or is resyncing, from a master outside the group.
 func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	if _, member := v.Master.Instance(at); member || err != nil ||
-		v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.SyncedReplID == "" {
+	if _, member := v.Master.Instance(at); member || err != nil || in.SyncedReplID == "" {
 		return false
 	}
 	if master, _ := v.Info(v.Master.Address); i.SyncInProgress && master != nil {

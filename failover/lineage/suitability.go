@@ -13,7 +13,6 @@ import (
 // that this node has read.
 //
 // A reading can make a replica unsuitable immediately, but only a committed record makes it suitable again.
-// Below [raftfsm.SuitabilityLevel] there are no records, and the readings decide alone.
 func Unsuitability(v observed.View, a raftfsm.Addr, i *detector.Info) raftfsm.Unsuitability {
 	if v.Master.Sync == nil || a == v.Master.Address {
 		return raftfsm.Unsuitability{}

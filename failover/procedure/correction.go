@@ -45,7 +45,7 @@ type retryCorrection struct{ steps.Rest }
 func (x *execution) recordCorrection(
 	ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, o repointResult, c *raftlogv1.Correct,
 ) {
-	if o.reverted && x.cluster.State().FeatureLevel() >= raftfsm.RevertedPromotionLevel {
+	if o.reverted {
 		c.RevertedBytes = new(max(0, o.infoBefore.Offset-o.infoBefore.SecondOffset+1))
 	}
 	this := repointing{runID: o.infoBefore.RunID, master: m.Address}

@@ -290,14 +290,10 @@ func (x *execution) recordDemotion(ctx context.Context, m *raftfsm.Master, a raf
 			return stepErr
 		}
 	}
-	c := &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(detail), Kept: sanitize(o.kept)}
-	if x.cluster.State().FeatureLevel() >= raftfsm.TypedReasonsLevel {
-		c.KeptFiles = o.keptFiles.Proto()
-	}
-	if x.cluster.State().FeatureLevel() >= raftfsm.LossCorrectionLevel {
-		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
-	}
-	x.recordCorrection(ctx, m, a, o, c)
+	x.recordCorrection(ctx, m, a, o, &raftlogv1.Correct{
+		Kind: raftfsm.CorrectionDemoted, Detail: sanitize(detail), Kept: sanitize(o.kept),
+		KeptFiles: o.keptFiles.Proto(), Epoch: f.Epoch, Loss: &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes},
+	})
 	return stepErr
 }
 

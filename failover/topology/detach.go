@@ -44,7 +44,7 @@ func isUndecided(v observed.View) bool {
 // undecided group, which may be missing some of its data. It is false if quarantine is off.
 func losesDataWhileUndecided(v observed.View, a raftfsm.Addr) bool {
 	m := v.Master
-	if !isUndecided(v) || !QuarantineEnabled(v) || v.State.FeatureLevel() < raftfsm.DetachLevel {
+	if !isUndecided(v) || !v.Master.Options.Quarantine {
 		return false
 	}
 	in, _ := m.Instance(a)

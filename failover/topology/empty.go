@@ -8,24 +8,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // needsHold reports whether the group must be held so that a resync from an empty master does not
 // erase the instance. It is false if quarantine is enabled, or an operator has accepted the loss.
 func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded &&
+	return !v.Master.Options.Quarantine && in.Waiver != raftfsm.WaiverDiscarded &&
 		lineage.WouldEmpty(v, i, master) && !operatorChoseEmptyMaster(v, master)
 }
 
 // holdForEmpty returns the step that holds the group because a resync would erase the instance at
 // address a. It may return a Measure first: see [HoldIfFresh].
 func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step {
-	if v.State.FeatureLevel() < raftfsm.TypedReasonsLevel {
-		return HoldIfFresh(v, []raftfsm.Addr{a},
-			frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
-	}
 	step := HoldIfFresh(v, []raftfsm.Addr{a},
 		fmt.Sprintf("%s has %d keys, and would lose them in a full resync from the empty master %s",
 			a, i.Keys, v.Master.Address))

@@ -62,7 +62,7 @@ func LastCount(v observed.View, in raftfsm.Instance) (observed.Count, bool) {
 
 // countableInfo returns the last INFO of an instance whose keys may be counted, and nil for any other instance.
 func countableInfo(v observed.View, in raftfsm.Instance) *detector.Info {
-	if in.Quarantine == nil || v.Master.PausedOrHeld() || v.State.FeatureLevel() < raftfsm.DataEvidenceLevel {
+	if in.Quarantine == nil || v.Master.PausedOrHeld() {
 		return nil
 	}
 	if i, _ := v.Info(in.Addr); i != nil && i.ReplicatesFromUnusedAddr() && !i.Loading && i.Keys > 0 {

@@ -12,14 +12,14 @@ import (
 )
 
 // beginForeignMaintenance returns the step that puts a foreign instance into maintenance mode. It
-// returns nil if the instance is already in maintenance mode, or the feature level is too low. If
+// returns nil if the instance is already in maintenance mode. If
 // the master's INFO is older than the instance's, it returns a Measure instead, because the master
 // may have begun the history that the instance shows.
 func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)
 	switch {
-	case v.State.FeatureLevel() < raftfsm.ForeignMaintenanceLevel || in.Maintenance != nil:
+	case in.Maintenance != nil:
 		return nil
 	case master.InfoAt.Before(o.InfoAt):
 		return steps.Measure{
@@ -70,7 +70,7 @@ func EndForeignMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		i, _ := v.Info(in.Addr)
 		loaded := i != nil && !i.Loading
-		if loaded && lineage.MaintainedByCluster(v, in) && lineage.HasGroupHistory(v, i) &&
+		if loaded && lineage.MaintainedByCluster(in) && lineage.HasGroupHistory(v, i) &&
 			!lineage.TakenByOutsideMaster(v, in.Addr, i) {
 			return steps.EndMaintenance{Instance: in.Addr, UntilMs: in.Maintenance.UntilMs, Revision: v.Master.Revision}
 		}

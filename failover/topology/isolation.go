@@ -63,7 +63,7 @@ func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
 		return a == v.Master.Address || v.Master.Isolated(a)
 	}
 	if !v.Master.Quarantined(a) {
-		return v.State.MayBeDetached(v.Master, a) && AwaitsFailedMaster(v, a)
+		return v.Master.Detached(a) && AwaitsFailedMaster(v, a)
 	}
 	i, _ := v.Info(a)
 	return i != nil && !i.Loading && !i.ReplicatesFromUnusedAddr() && !IsSuspended(v.Master)
@@ -105,7 +105,7 @@ func ReattachReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) s
 	case !mayRepoint(v, in, i):
 	case released && !IsSuspended(m):
 		return "its quarantine has ended"
-	case !awaited && !v.State.MayBeDetached(m, a):
+	case !awaited && !m.Detached(a):
 	case i.History().SameHistory(master.History()) || continuesAfter(master, i):
 		return "it was detached, and the master has all of its data"
 	case awaited && in.Waiver == raftfsm.WaiverDiscarded && !IsSuspended(m):

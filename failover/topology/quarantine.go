@@ -14,11 +14,6 @@ import (
 // An instance whose data [discard.Decide] keeps is quarantined instead of resynced: it replicates from
 // [raftfsm.QuarantineAddr] until an operator decides.
 
-// QuarantineEnabled reports whether instances of the group may be quarantined.
-func QuarantineEnabled(v observed.View) bool {
-	return v.Master.Options.Quarantine && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
-}
-
 // NextQuarantine returns a Repoint, which its procedure turns into a quarantine, for the first
 // instance that needs one and satisfies among. It returns a Measure first if an INFO is stale. It
 // returns nil if no instance qualifies, quarantine is disabled, the group is suspended or the
@@ -53,7 +48,7 @@ func QuarantineBeforeAppointment(v observed.View) steps.Step {
 func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
-	if !QuarantineEnabled(v) || IsSuspended(m) || master == nil {
+	if !v.Master.Options.Quarantine || IsSuspended(m) || master == nil {
 		return nil
 	}
 	for _, in := range reachableFirst(v) {
@@ -126,7 +121,7 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 // dataToKeep returns the evidence if an instance must not resync from the master. It returns nil if the
 // instance may, or is not going to.
 func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
-	if !QuarantineEnabled(v) || !facesResync(v, in, i, master) {
+	if !v.Master.Options.Quarantine || !facesResync(v, in, i, master) {
 		return nil
 	}
 	e := lineage.EvidenceOf(lineage.WithMasterInfo(v, master), in, i)
@@ -140,7 +135,7 @@ func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) 
 			o, fresh := v.Info(kept.Addr)
 			return kept.Quarantine != nil && fresh && !o.Loading && replacesCopy(v, kept, o, in, i)
 		})
-	return discard.Quarantine(e, v.State.FeatureLevel())
+	return discard.Quarantine(e)
 }
 
 // facesResync reports whether an instance of the group is going to resync from the master, automatically or
@@ -151,10 +146,10 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 		return false
 	case lineage.TargetsMaster(v.Master, i):
 		return !isConnected(v, in.Addr, i, master) &&
-			!(lineage.MaintainedByCluster(v, in) && lineage.IsForeign(v, in, i))
+			!(lineage.MaintainedByCluster(in) && lineage.IsForeign(v, in, i))
 	}
 	// Maintenance mode only stops the cluster from repointing an instance.
-	detached := i.ReplicatesFromUnusedAddr() && v.State.MayBeDetached(v.Master, in.Addr)
+	detached := i.ReplicatesFromUnusedAddr() && v.Master.Detached(in.Addr)
 	reconnects := detached || resyncsAutomatically(v, in.Addr, i)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
 }

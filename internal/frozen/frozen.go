@@ -11,19 +11,16 @@ import (
 	"strings"
 )
 
-// Sentences in the replicated state. They must be written until the cluster reaches
-// raftfsm.TypedReasonsLevel.
+// Sentences in the replicated state. Records from before feature level 12 have no typed fields
+// for these facts.
 const (
 	noData      = "; no member has any data that is known of"
 	replaces    = "; replaces epoch "
 	emptyMaster = ", which has none"
 )
 
-// NoDataReason extends the reason of a failover whose candidate is empty because no instance was
-// known to have data.
-func NoDataReason(reason string) string { return reason + noData }
-
-// IsNoDataReason recognises the result of [NoDataReason], also as part of a [ReplacementReason].
+// IsNoDataReason recognises the reason of a failover whose candidate is empty because no instance was
+// known to have data, also as part of a [ReplacementReason].
 func IsNoDataReason(reason string) bool { return strings.Contains(reason, noData) }
 
 // ReplacementReason is the reason of a failover that replaces the one with the given epoch. first
@@ -39,16 +36,11 @@ func FirstReason(reason string) string {
 	return first
 }
 
-// EmptyMasterReason is the reason of a hold that keeps an instance with data from resyncing from an
-// empty master.
-func EmptyMasterReason(instance string, keys int64, master string) string {
-	return fmt.Sprintf("%s has %d keys, and would have to copy master %s%s", instance, keys, master, emptyMaster)
-}
-
-// IsEmptyMasterReason recognises the result of [EmptyMasterReason].
+// IsEmptyMasterReason recognises the reason of a hold that keeps an instance with data from resyncing
+// from an empty master.
 func IsEmptyMasterReason(reason string) bool { return strings.HasSuffix(reason, emptyMaster) }
 
-// Formats of the texts that raftfsm.Apply writes below raftfsm.TypedReasonsLevel. All versions must
+// Formats of the texts that raftfsm.Apply writes below feature level 12. All versions must
 // compute the same state.
 const (
 	AwaitCommand   = "%s lacks the writes of the last %v, and is promoted by order alone"

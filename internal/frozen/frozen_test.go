@@ -16,9 +16,7 @@ func TestReleasesCanParseWhatIsWritten(t *testing.T) {
 		check   func(s, part string) bool
 		part    string
 	}{
-		{frozen.NoDataReason("down"), strings.Contains, "; no member has any data that is known of"},
 		{frozen.ReplacementReason("down", 1, "failed"), strings.HasPrefix, "down; replaces epoch "},
-		{frozen.EmptyMasterReason("a:1", 5, "b:1"), strings.HasSuffix, ", which has none"},
 		{frozen.RoleChange("slave"), strings.HasSuffix, " slave"},
 		{kept, strings.Contains, "/m-1.resp;"},
 		{kept, strings.Contains, "the database of the first"},

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -71,17 +69,11 @@ func (n *Node) NotProbing(master string) []string {
 			reported.at = l.since
 		}
 		_, named := slices.BinarySearch(reported.Unjudged, master)
-		if named || reported.All || time.Since(reported.at) > probeReportTTL && reportsProbes(s, v.ID) {
+		if named || reported.All || time.Since(reported.at) > probeReportTTL {
 			out = append(out, v.ID)
 		}
 	}
 	return out
-}
-
-// reportsProbes reports whether a member runs a version that sends probe reports.
-func reportsProbes(s *raftfsm.State, id string) bool {
-	member, ok := s.Node(id)
-	return ok && member.MaxLevel >= raftfsm.ProbeReportsLevel
 }
 
 // reportProbes periodically sends this node's probe status to the leader, until ctx is done. It
@@ -98,10 +90,7 @@ func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
 			}
 			_, err := leader.TellProbes(ctx,
 				&peerv1.TellProbesRequest{RaftId: string(rp.server.self), Unjudged: p.Unjudged, All: p.All})
-			switch {
-			case status.Code(err) == codes.Unimplemented: // the leader runs an older version
-				return probeReportInterval, nil
-			case err != nil, p.All, len(p.Unjudged) > 0:
+			if err != nil || p.All || len(p.Unjudged) > 0 {
 				return probeReportRetryDelay, err
 			}
 			return probeReportInterval, nil

@@ -28,22 +28,30 @@ type registrar struct {
 	announced broadcast
 }
 
-// registration returns the command that registers this node's current name, addresses and version.
+// registration returns this node's current name, addresses and version.
 func (rg *registrar) registration() *raftlogv1.RegisterNode {
+	s := rg.server.state()
 	return &raftlogv1.RegisterNode{
 		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(),
 		Resp: rg.resp.Load().Proto(),
-		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level, Zone: rg.zone(rg.server.state()),
-		Repair: rg.repair(rg.server.state()),
+		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level, Zone: rg.zone(s),
+		Repair: rg.repair(s),
 	}
+}
+
+// command returns the registration as a log command. Its fields depend on the cluster's feature level, so
+// its header has that level. The level is read last, because it can only rise.
+func (rg *registrar) command() *raftlogv1.Command {
+	c := &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: rg.registration()}}
+	c.Header = &raftlogv1.Header{Level: rg.server.state().FeatureLevel()}
+	return c
 }
 
 // repair describes the repair that created this member, for its first registration. It returns nil if
 // there was none, or if the cluster cannot record it yet.
 func (rg *registrar) repair(s *raftfsm.State) *raftlogv1.NodeRepair {
 	r := rg.server.integrity.file.get().Repair
-	if _, registered := s.Node(string(rg.server.self)); r == nil || registered ||
-		s.FeatureLevel() < raftfsm.NodeRepairLevel {
+	if _, registered := s.Node(string(rg.server.self)); r == nil || registered || s.BelowMinLevel() {
 		return nil
 	}
 	return &raftlogv1.NodeRepair{
@@ -57,13 +65,16 @@ func (rg *registrar) repair(s *raftfsm.State) *raftlogv1.NodeRepair {
 	}
 }
 
-// zone returns the zone to register. It is empty until the cluster supports zones, because the feature
-// level can rise only after every voter has registered.
+// zone returns the zone to register. Below [raftfsm.MinLevel] the registered zone stays as it is, because
+// the level can rise only after every voter has registered, and an old level cannot record a zone.
 func (rg *registrar) zone(s *raftfsm.State) string {
-	if s.FeatureLevel() < raftfsm.ZonesLevel {
-		return ""
+	if !s.BelowMinLevel() {
+		return rg.o.Zone
 	}
-	return rg.o.Zone
+	if n, registered := s.Node(string(rg.server.self)); registered {
+		return n.Zone
+	}
+	return ""
 }
 
 // AnnounceRESP changes the address that this node announces for the Sentinel protocol. The zero
@@ -88,8 +99,7 @@ func (rg *registrar) keepRegistered(ctx context.Context) {
 		}
 		wait := (<-chan time.Time)(nil)
 		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.isRegistered(s) {
-			res, err := rg.proposer.propose(ctx,
-				&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: rg.registration()}})
+			res, err := rg.proposer.propose(ctx, rg.command())
 			if err == nil {
 				err = res.Err()
 			}

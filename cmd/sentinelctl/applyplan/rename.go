@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
-	"github.com/raftsentinel/raftsentinel/config/options"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -72,7 +71,6 @@ func recreateRequest(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMas
 		Name: m.GetName(), Address: m.GetAddress(), Options: proto.CloneOf(m.GetOptions()), Epoch: m.GetEpoch(),
 	}
 	q.Options.AuthPassSet = false
-	options.ClearDefaults(q.GetOptions(), raftfsm.ZonesLevel)
 	if p := m.GetPause(); p != nil && (p.GetUntil() == nil || now.Before(p.GetUntil().AsTime())) {
 		q.PausedReason, q.PausedUntil = cmp.Or(p.GetReason(), "the master was already paused before it was added back"),
 			p.GetUntil()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/config"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -43,16 +42,6 @@ func TestRenameNeedsZonesThatOutliveTheMaster(t *testing.T) {
 		if _, err := new(Change).ValidationRequest(holder); (err != nil) != wantError {
 			t.Errorf("%v: got %v", source, err)
 		}
-	}
-}
-
-func TestRecreateOmitsDefaultsThatNeedAFeatureLevel(t *testing.T) {
-	m := &sentinelv1.Master{Options: &sentinelv1.MasterOptions{
-		CrossZoneFailover: new("auto"), FailbackAfterMs: new(int64(0)), HomeZone: new("east"),
-	}}
-	got := recreateRequest(m, time.Time{}).GetOptions()
-	if got.CrossZoneFailover != nil || got.FailbackAfterMs != nil || got.GetHomeZone() != "east" {
-		t.Errorf("got %v; want only the home zone", got)
 	}
 }
 

@@ -348,7 +348,7 @@ func (d *Daemon) wire(o Options) error {
 		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.GRPC, UsersFile: d.usersFile,
 		Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
 		Deployment: d.deployment(), ReadMemory: d.fleet.ReadMemory,
-		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
+		FromNode: node.FromNode, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
 		return err

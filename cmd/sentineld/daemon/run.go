@@ -74,9 +74,11 @@ func (d *Daemon) Run(ctx context.Context) error {
 	start(&servers, serving, "watchdog", d.runWatchdog)
 	start(&workers, working, "node", d.node.Run)
 	start(&workers, working, "fleet", d.fleet.Run)
-	start(&workers, working, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
+	start(&workers, working, "executor", func(ctx context.Context) error {
+		return d.leadFromMinLevel(ctx, d.executor.Duties)
+	})
 	start(&workers, working, "redis users", func(ctx context.Context) error {
-		return d.node.Lead(ctx, d.replicator.Duties)
+		return d.leadFromMinLevel(ctx, d.replicator.Duties)
 	})
 	start(&workers, working, "files", d.diagnosis.Run)
 	start(&workers, working, "examinations", func(ctx context.Context) error {
@@ -132,3 +134,19 @@ func (d *Daemon) Run(ctx context.Context) error {
 
 // shutdown makes Run stop, as SIGTERM does. It may be called more than once.
 func (d *Daemon) shutdown() { d.haltOnce.Do(func() { close(d.halt) }) }
+
+// leadFromMinLevel is [node.Node.Lead] for duties that reconfigure Redis instances. They start only
+// once the cluster has reached [raftfsm.MinLevel], because below it their decisions cannot be committed.
+func (d *Daemon) leadFromMinLevel(ctx context.Context, duties func(ctx context.Context, term uint64) error) error {
+	for {
+		changed := d.node.Changed()
+		if !d.node.State().BelowMinLevel() {
+			return d.node.Lead(ctx, duties)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}

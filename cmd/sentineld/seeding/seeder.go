@@ -117,7 +117,7 @@ func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (
 		}
 		return true
 	}
-	// The proposal is refused until every node supports settings, and another node may be faster.
+	// The proposal is refused below raftfsm.MinLevel, and another node may be faster.
 	// The result is ignored, because the next call reads the state again.
 	_, _ = s.node.Propose(ctx, &raftlogv1.Command{
 		Header: &raftlogv1.Header{Actor: seedActor}, Op: &raftlogv1.Command_Configure{Configure: c},

@@ -140,17 +140,10 @@ func (g *Group) commitChanges(ctx context.Context, m *raftfsm.Master, master *in
 	return g.commit(ctx, m, c)
 }
 
-func (g *Group) recordsHistory() bool {
-	return g.env.Log.State().FeatureLevel() >= raftfsm.UserHistoryLevel
-}
-
-// commit commits a command of the master process, with the history that the feature level allows.
+// commit commits a command of the master process, with the origin of its command rules.
 func (g *Group) commit(ctx context.Context, m *raftfsm.Master, c *raftlogv1.SetRedisUsers) error {
-	if master := g.instances[m.Address]; g.recordsHistory() {
-		c.CommandRules = master.process.CommandRules(m, c, func() bool { return g.allList(master.listed.Users) })
-	} else {
-		c.Reinstated = nil
-	}
+	master := g.instances[m.Address]
+	c.CommandRules = master.process.CommandRules(m, c, func() bool { return g.allList(master.listed.Users) })
 	return g.env.Log.Commit(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRedisUsers{SetRedisUsers: c}})
 }
 
@@ -167,7 +160,7 @@ func (g *Group) allList(list redisacl.Users) bool {
 // updateCommandRules records the release of the source, and that changed command rules have reached every instance.
 func (g *Group) updateCommandRules(ctx context.Context) {
 	m := g.master()
-	if m == nil || m.RedisUsers == nil || g.instances[m.Address] == nil || !g.recordsHistory() {
+	if m == nil || m.RedisUsers == nil || g.instances[m.Address] == nil {
 		return
 	}
 	isDelivered := len(g.problems) == 0

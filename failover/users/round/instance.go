@@ -281,7 +281,7 @@ func (in *instance) carryOutPlan(ctx context.Context, m *raftfsm.Master) (users.
 		}
 		plan = in.process.Plan(m, in.listed.Users)
 	}
-	if c := in.history.Reinstate(m, in.process, plan, in.env.Scheduler.Now()); c != nil && in.group.recordsHistory() {
+	if c := in.history.Reinstate(m, in.process, plan, in.env.Scheduler.Now()); c != nil {
 		if err := in.report(ctx, c); err != nil {
 			return plan, err
 		}

@@ -1023,7 +1023,7 @@ type Instance struct {
 	Zone       string     `protobuf:"bytes,16,opt,name=zone,proto3" json:"zone,omitempty"`
 	ZoneSource ZoneSource `protobuf:"varint,17,opt,name=zone_source,json=zoneSource,proto3,enum=sentinel.v1.ZoneSource" json:"zone_source,omitempty"`
 	// Set while the cluster keeps the replica disconnected from a failed or replaced master, or
-	// during a hold. It is never set below feature level 13.
+	// during a hold.
 	Detached bool `protobuf:"varint,18,opt,name=detached,proto3" json:"detached,omitempty"`
 	// Set in synchronous mode if the replica may acknowledge writes without having them. It is not promoted
 	// automatically, and is in the in-sync set only while no suitable replica is.
