@@ -44,7 +44,7 @@ nodes:
   # If false, no nodes are deployed. List the external nodes that monitor this Redis in redis.endpoints.
   enabled: true
   # The sentineld image. The Redis pods also copy sentinelctl from it.
-  image: sentineld:0.16.0
+  image: sentineld:0.17.0
   # Pull policy for the image. If empty, the Kubernetes default is used.
   imagePullPolicy: ""
   # Number of nodes. Three nodes tolerate the loss of one, and five tolerate the loss of two.
