@@ -91,7 +91,7 @@ func TestShippedTemplatesRenderEvents(t *testing.T) {
 		{"slack", "+slave", ""},
 		{"alertmanager", "+odown", `[{"annotations":{"description":"To see what is blocking the failover, run: sentinelctl explain orders",` +
 			`"runbook_url":"` + runbook +
-			`a-master-is-down-and-nobody-takes-over","summary":"prod: Redis master orders at 10.0.0.1:6379 is down"},` +
+			`a-master-is-down-but-no-failover-happens","summary":"prod: Redis master orders at 10.0.0.1:6379 is down"},` +
 			`"endsAt":"2026-11-25T15:13:31.407Z",` + down + `,"startsAt":"2026-11-24T15:13:31.407Z"}]`},
 		{"alertmanager", "+hold", `[{"annotations":{"description":"\"<!channel>\" & more. To see the state of each instance, run: sentinelctl explain orders",` +
 			`"runbook_url":"` + runbook + `a-master-is-held",` +

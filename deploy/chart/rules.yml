@@ -60,7 +60,7 @@ groups:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is down, and no replica has been promoted'
           description: >-
             Clients cannot write. To see what is blocking the failover, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
 
       - alert: RedisMasterDownWithoutQuorum
@@ -76,7 +76,7 @@ groups:
           summary: '{{ $labels.job }}: a majority of sentineld nodes consider Redis master {{ $labels.master }} down, but its quorum is not reached'
           description: >-
             No failover can start. Start the nodes that are down, or lower the quorum. For the exact command, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
 
       - alert: RedisMasterHeld
@@ -111,7 +111,7 @@ groups:
         annotations:
           summary: '{{ or $labels.job "sentineld" }}: Prometheus receives no metrics from any sentineld node'
           description: 'Check that sentineld is running on the nodes (systemctl status sentineld), and that Prometheus can reach their http-port.'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-receives-no-metrics
 
       - alert: RedisFailoversAgainAndAgain
         expr: max by (job, master) (max_over_time(job:sentineld_finding:max{code="failovers_repeat"}[2m])) # covers the gap after a leader change
@@ -120,7 +120,7 @@ groups:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} was failed over three or more times within an hour'
           description: >-
             Each failover can lose writes. To see which nodes considered the master down, and why, run: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#unexpected-or-repeated-failovers
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#failovers_repeat
 
       - alert: RedisFailedOver
@@ -130,7 +130,7 @@ groups:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} went down, and a replica was promoted'
           description: >-
             To see the cause and any lost writes, run: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#unexpected-or-repeated-failovers
 
       - alert: RedisWritesLost
         expr: max by (job, master) (sentineld_master_last_failover_loss_bytes > 0 and time() - sentineld_master_last_failover_timestamp_seconds < 3600)
@@ -139,7 +139,7 @@ groups:
           summary: '{{ $labels.job }}: the last failover of Redis master {{ $labels.master }} lost at least {{ $value | humanize1024 }}B of writes'
           description: >-
             To see which instance had the writes, and whether they were saved, run: sentinelctl history --steps {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing-after-a-failover
 
       - alert: RedisSyncWritesMayBeLost
         expr: max by (job, master) (job:sentineld_finding:max{code="sync_reset"})
@@ -166,7 +166,7 @@ groups:
           summary: '{{ $labels.job }}: if Redis master {{ $labels.master }} failed now, no replica could take over'
           description: >-
             To see what is blocking a failover, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md
 
       - alert: RedisReplicaDown
@@ -177,7 +177,7 @@ groups:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} has had replicas down for an hour; currently down: {{ $value }}'
           description: >-
             Start the replicas. If a replica is permanently gone, remove it with sentinelctl forget. To list the replicas, run: sentinelctl replicas {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-former-master-does-not-come-back-as-a-replica
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-replica-is-down-or-a-former-master-does-not-rejoin
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#instance_silent
 
       - alert: RedisPasswordRejected
@@ -199,7 +199,7 @@ groups:
           summary: '{{ $labels.job }}: automatic failover of Redis master {{ $labels.master }} has been paused for more than four hours'
           description: >-
             If the maintenance work is done, run: sentinelctl resume {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#paused
 
       - alert: SentineldNodeMissing
@@ -209,7 +209,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: unreachable sentineld nodes: {{ $value }}'
           description: 'The cluster keeps working while a majority of the nodes is reachable. Start the missing nodes, or fix their network. To list them, run: sentinelctl nodes'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_silent
 
       - alert: SentineldVersionsDiffer
@@ -219,7 +219,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the sentineld nodes have been running different versions for a day'
           description: 'Finish the upgrade. New features stay disabled until every node supports them. To see the version of each node, run: sentinelctl nodes'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#versions_differ
 
       - alert: SentineldCertificateEnds
@@ -229,7 +229,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After the certificate expires, nodes and clients cannot connect. Replace the certificate file. The node reloads it without a restart.'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_certificate_ends
 
       - alert: SentineldDiskSlow
@@ -239,7 +239,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to write a Raft log entry'
           description: 'Every failover waits for a disk write on a majority of the nodes. Move the data directory (dir) to a dedicated or faster disk.'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#fsync_slow
 
       # Every problem that has no alert above. Suppressed for a cluster or master that is already paging.

@@ -20,7 +20,7 @@ tests:
             exp_annotations:
               summary: 's: Redis master m went down, and a replica was promoted'
               description: "To see the cause and any lost writes, run: sentinelctl history 'm'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#unexpected-or-repeated-failovers
       - alertname: RedisWritesLost
         eval_time: 10m
         exp_alerts:
@@ -28,7 +28,7 @@ tests:
             exp_annotations:
               summary: 's: the last failover of Redis master m lost at least 2kiB of writes'
               description: "To see which instance had the writes, and whether they were saved, run: sentinelctl history --steps 'm'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing-after-a-failover
 
   - name: a master in synchronous mode restarts, and no member keeps its data
     interval: 15s
@@ -67,7 +67,7 @@ tests:
             exp_annotations:
               summary: 's: Redis master m is down, and no replica has been promoted'
               description: "Clients cannot write. To see what is blocking the failover, run: sentinelctl explain 'm'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
 
   # One of three nodes is down, and the master's quorum is three. Node c of another cluster is partitioned, and does not know that its master was replaced.
@@ -103,7 +103,7 @@ tests:
             exp_annotations:
               summary: 's: a majority of sentineld nodes consider Redis master m down, but its quorum is not reached'
               description: "No failover can start. Start the nodes that are down, or lower the quorum. For the exact command, run: sentinelctl explain 'm'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
       - alertname: RedisReplicaDown
         eval_time: 65m
@@ -112,7 +112,7 @@ tests:
             exp_annotations:
               summary: 's: Redis master one has had replicas down for an hour; currently down: 1'
               description: "Start the replicas. If a replica is permanently gone, remove it with sentinelctl forget. To list the replicas, run: sentinelctl replicas 'one'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-former-master-does-not-come-back-as-a-replica
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-replica-is-down-or-a-former-master-does-not-rejoin
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#instance_silent
 
   - name: a master is held, and another fails over repeatedly
@@ -138,7 +138,7 @@ tests:
             exp_annotations:
               summary: 's: Redis master n was failed over three or more times within an hour'
               description: "Each failover can lose writes. To see which nodes considered the master down, and why, run: sentinelctl history 'n'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#unexpected-or-repeated-failovers
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#failovers_repeat
 
   - name: the cluster loses its leader, and then all nodes go down
@@ -165,7 +165,7 @@ tests:
             exp_annotations:
               summary: 's: Prometheus receives no metrics from any sentineld node'
               description: 'Check that sentineld is running on the nodes (systemctl status sentineld), and that Prometheus can reach their http-port.'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-receives-no-metrics
 
   # Node b is a follower. It does not know about the missing ACL permissions on m, and reports a blocker for n that the leader does not.
   - name: the leader reports that no replica could take over, and intentional cases are ignored
@@ -199,7 +199,7 @@ tests:
             exp_annotations:
               summary: 's: if Redis master m failed now, no replica could take over'
               description: "To see what is blocking a failover, run: sentinelctl explain 'm'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md
       - alertname: RedisMasterPaused
         eval_time: 5h
@@ -208,7 +208,7 @@ tests:
             exp_annotations:
               summary: 's: automatic failover of Redis master paused has been paused for more than four hours'
               description: "If the maintenance work is done, run: sentinelctl resume 'paused'"
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#paused
 
   - name: a node is missing, an upgrade was not finished, a certificate expires, a disk is slow
@@ -230,7 +230,7 @@ tests:
             exp_annotations:
               summary: 's: unreachable sentineld nodes: 1'
               description: 'The cluster keeps working while a majority of the nodes is reachable. Start the missing nodes, or fix their network. To list them, run: sentinelctl nodes'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_silent
       - {alertname: SentineldVersionsDiffer, eval_time: 12h}
       - alertname: SentineldVersionsDiffer
@@ -240,7 +240,7 @@ tests:
             exp_annotations:
               summary: 's: the sentineld nodes have been running different versions for a day'
               description: 'Finish the upgrade. New features stay disabled until every node supports them. To see the version of each node, run: sentinelctl nodes'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#versions_differ
       - alertname: SentineldCertificateEnds
         eval_time: 5h
@@ -249,7 +249,7 @@ tests:
             exp_annotations:
               summary: 's: a certificate of a expires in 10d 5h 0m 0s'
               description: 'After the certificate expires, nodes and clients cannot connect. Replace the certificate file. The node reloads it without a restart.'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_certificate_ends
       - alertname: SentineldDiskSlow
         eval_time: 30m
@@ -258,7 +258,7 @@ tests:
             exp_annotations:
               summary: 's: the disk of a takes 500ms to write a Raft log entry'
               description: 'Every failover waits for a disk write on a majority of the nodes. Move the data directory (dir) to a dedicated or faster disk.'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#fsync_slow
 
   - name: alerts are separate for each cluster, even if names are the same
@@ -291,7 +291,7 @@ tests:
             exp_annotations:
               summary: 'gone: Prometheus receives no metrics from any sentineld node'
               description: 'Check that sentineld is running on the nodes (systemctl status sentineld), and that Prometheus can reach their http-port.'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-receives-no-metrics
       - alertname: SentineldNodeMissing
         eval_time: 20m
         exp_alerts:
@@ -299,7 +299,7 @@ tests:
             exp_annotations:
               summary: 's: unreachable sentineld nodes: 1'
               description: 'The cluster keeps working while a majority of the nodes is reachable. Start the missing nodes, or fix their network. To list them, run: sentinelctl nodes'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#alerts-about-sentineld-nodes
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_silent
       - alertname: RedisPasswordRejected
         eval_time: 20m

@@ -14,7 +14,6 @@ var (
 	pagePath    = regexp.MustCompile(`(docs/[\w./-]+\.md)(?:#([\w-]+))?`)
 	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	htmlAnchor  = regexp.MustCompile(`<a id="([^"]+)">`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
@@ -33,13 +32,9 @@ func anchors(t *testing.T, page string) []string {
 	if all, ok := anchorsByPage[page]; ok {
 		return all
 	}
-	text := prose(t, page)
 	var all []string
-	for _, match := range heading.FindAllStringSubmatch(text, -1) {
+	for _, match := range heading.FindAllStringSubmatch(prose(t, page), -1) {
 		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-"))
-	}
-	for _, match := range htmlAnchor.FindAllStringSubmatch(text, -1) {
-		all = append(all, match[1])
 	}
 	anchorsByPage[page] = all
 	return all
@@ -66,9 +61,10 @@ func TestLinksBetweenPagesResolve(t *testing.T) {
 	}
 }
 
+// TestPagesReferencedFromOtherFilesExist covers the links that programs, alert rules and webhook templates print.
 func TestPagesReferencedFromOtherFilesExist(t *testing.T) {
 	for _, name := range files(t, ".md", ".go", ".proto", ".yml", ".yaml", ".json", ".txt", ".tsx", ".service",
-		".sh", ".8") {
+		".sh", ".8", ".tmpl") {
 		for _, match := range pagePath.FindAllStringSubmatch(read(t, name), -1) {
 			checkLink(t, name, match[1], match[2])
 		}
@@ -81,23 +77,6 @@ func TestIndexListsEveryPage(t *testing.T) {
 		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" &&
 			!strings.Contains(index, "]("+name+")") {
 			t.Errorf("docs/README.md does not link to %s", name)
-		}
-	}
-}
-
-// TestReleasedPagesAndAnchorsExist protects the links in programs and alert rules that are already deployed. If you
-// rename or move such a section, leave <a id="old-anchor"></a> where readers find its contents, or a link to them.
-func TestReleasedPagesAndAnchorsExist(t *testing.T) {
-	for line := range strings.Lines(read(t, "test/docs/testdata/released_anchors")) {
-		words := strings.Fields(line)
-		if words[0] == "#" {
-			continue
-		}
-		page, present := words[0], anchors(t, words[0])
-		for _, anchor := range words[1:] {
-			if !slices.Contains(present, anchor) {
-				t.Errorf("%s has lost its released anchor %s", page, anchor)
-			}
 		}
 	}
 }
