@@ -65,7 +65,6 @@ func TestBackupValuesAreRenderedAndValidated(t *testing.T) {
 
 	wantRejected(t, chartDir, withBackup+",backup.keep=0", "/backup/keep")
 	wantRejected(t, chartDir, withBackup+",redis.enabled=false", "the release that deploys Redis")
-	wantRejected(t, chartDir, withBackup+",nodes.image=example:0.14.0", "0.15 or later")
 }
 
 func TestBackupWithExternalNodesChecksTheOwnerOfTheGroup(t *testing.T) {

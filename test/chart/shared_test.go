@@ -26,7 +26,6 @@ func TestGroupOnSharedNodes(t *testing.T) {
 		{"networkPolicy.enabled=true", "NetworkPolicy/r-sentineld spec ingress 1 ports 0 port", "6379"},
 	})
 	wantRejected(t, chartDir, "sharedNodes.release=n", "sharedNodes.proxyPort")
-	wantRejected(t, chartDir, onSharedNodes+"nodes.image=example:0.14.0", "0.15 or later")
 }
 
 // Only the pods read the options and the number of replicas, but a change must not restart them.

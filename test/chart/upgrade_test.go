@@ -6,14 +6,10 @@ import (
 	"testing"
 )
 
-// forEachRelease runs a subtest with the chart of each release since v0.13.0. Older charts stay
-// in the list because their values.yaml lacks more of the current values.
+// forEachRelease runs a subtest with the chart of each release from which a rolling upgrade is supported.
 func forEachRelease(t *testing.T, test func(t *testing.T, released string)) {
 	t.Helper()
 	for _, release := range []struct{ version, commit string }{
-		{"v0.13.0", "9269490557029bf44b303e62321efac4fdb64e12"},
-		{"v0.14.0", "195265618d999ab0cd0906db22ed73237375f4d0"},
-		{"v0.15.0", "8729df6d5f69073fa60f160d65acf754e440fd2b"},
 		{"v0.16.0", "ad18bdc2a62fc664cc14221f5d3a37f2ee41fae0"},
 	} {
 		t.Run(release.version, func(t *testing.T) { test(t, releasedChart(t, release.commit)) })
@@ -93,4 +89,9 @@ func testReuseValues(t *testing.T, released string) {
 			}
 		})
 	}
+}
+
+// The values of charts before v0.15.0 have no sharedNodes.
+func TestUpgradeWithReusedValuesOfAnOlderChartIsRejected(t *testing.T) {
+	wantRejected(t, chartDir, "sharedNodes=null", "use --reset-then-reuse-values")
 }

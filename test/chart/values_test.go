@@ -201,8 +201,6 @@ func TestSynchronousValueEnablesSyncReplicationAndAnnounceProxy(t *testing.T) {
 	m.wantLine(t, nodeConf, "sentinel announce-proxy mymaster cache.example.org:6379")
 	m.wantNowhere(t, "sync-replication mymaster on", "announce-proxy mymaster yes")
 
-	wantRejected(t, chartDir, "synchronous=true,nodes.image=example:0.13.0", "0.14 or later")
-
 	const noEffect = "synchronous=true has no effect"
 	wantRejected(t, chartDir, "synchronous=true,redis.enabled=false", noEffect)
 	wantRejected(t, chartDir,
@@ -224,12 +222,9 @@ func TestSecondarySecretKeysAreMounted(t *testing.T) {
 	})
 }
 
-func TestLivenessProbeDependsOnDownAfterAndImageVersion(t *testing.T) {
+func TestLivenessProbeDependsOnDownAfter(t *testing.T) {
 	checkValues(t, "metrics.enabled=true,", []valueCase{
-		{"nodes.image=example:0.14.0", redis + "livenessProbe failureThreshold", "8"},
+		{"masterOptions.down-after-milliseconds=5000", redis + "livenessProbe failureThreshold", "8"},
 		{"masterOptions.down-after-milliseconds=120000", redis + "livenessProbe failureThreshold", "31"},
-		{"nodes.image=example:0.13.0", redis + "livenessProbe", "null"},
-		{"nodes.image=example:0.13", redis + "readinessProbe", "null"},
-		{"nodes.image=example:0.13.0", exporter + "livenessProbe", "null"},
 	})
 }

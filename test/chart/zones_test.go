@@ -23,5 +23,4 @@ func TestZoneAwarenessSpreadsPodsAndPassesZoneToContainers(t *testing.T) {
 		m.get("StatefulSet/r-nodes spec selector"))
 
 	render(t, chartDir, "zoneAware=false,redis.antiAffinity=required").wantNowhere(t, label)
-	render(t, chartDir, "nodes.image=example:0.13.0").wantNowhere(t, "SENTINELD_CONF_ZONE")
 }

@@ -1,6 +1,6 @@
 {{/* The redis_exporter sidecar. It has no readiness probe, so that a slow scrape cannot make the Redis pod unready. */}}
 {{- define "sentineld.exporter" -}}
-{{- $metrics := merge (deepCopy .Values.metrics) (dict "image" "oliver006/redis_exporter:v1.89.0") -}}
+{{- $metrics := .Values.metrics -}}
 - name: metrics
   {{- include "sentineld.image" $metrics | nindent 2 }}
   env:
@@ -21,7 +21,7 @@
   - {{ toJson . }}
   {{- end }}
   ports: [{name: metrics, containerPort: 9121}]
-  {{- if and (include "sentineld.auth" .) (include "sentineld.hasProbes" .) }}
+  {{- if include "sentineld.auth" . }}
   # The exporter reads the password only when it starts, so it restarts after a rotation.
   livenessProbe:
     exec: {command: [/tools/sentinelctl, pod, check-password, REDIS_PASSWORD]}

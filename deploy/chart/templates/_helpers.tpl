@@ -4,8 +4,8 @@ Names, labels and settings that several templates share.
 A template's argument is the root context, unless its comment shows a list. COMPONENT is "nodes" or
 "redis", for labels and pod metadata also "backup", and for labels also "options".
 
-`helm upgrade --reuse-values` uses the values.yaml of the installed chart, so any value that
-v0.13.0 did not have may be absent. Read it as (.Values.a).b, and repeat its default in the template.
+`helm upgrade --reuse-values` uses the values.yaml of the installed chart, so any value that the
+previous release did not have may be absent. Read it as (.Values.a).b, and repeat its default in the template.
 */}}
 
 {{/*
@@ -13,12 +13,12 @@ Sets the values that sharedNodes.release implies. Every template file begins wit
 define the order in which they are rendered.
 */}}
 {{- define "sentineld.normalizeValues" -}}
+{{- if not .Values.sharedNodes }}
+{{- fail "the value sharedNodes is missing, probably because --reuse-values has kept the values of an older chart; use --reset-then-reuse-values" }}
+{{- end }}
 {{- if include "sentineld.sharedNodes" . }}
 {{- if not (and .Values.redis.enabled .Values.sharedNodes.proxyPort) }}
 {{- fail "sharedNodes.release needs redis.enabled=true, and a sharedNodes.proxyPort that no other group on those nodes uses" }}
-{{- end }}
-{{- if include "sentineld.isBefore015" . }}
-{{- fail (printf "sharedNodes.release needs sentineld 0.15 or later, but nodes.image is %s; set a newer image" .Values.nodes.image) }}
 {{- end }}
 {{- $_ := set .Values.nodes "enabled" false }}
 {{- if eq .Values.masterName "mymaster" }}{{ $_ := set .Values "masterName" (include "sentineld.fullname" .) }}{{ end }}
@@ -26,7 +26,7 @@ define the order in which they are rendered.
 {{- end }}
 
 {{/* The prefix of the object names of the shared nodes, or empty if the release does not use shared nodes. */}}
-{{- define "sentineld.sharedNodes" }}{{ with (.Values.sharedNodes).release }}{{ $.Values.sharedNodes.fullname | default . }}{{ end }}{{ end }}
+{{- define "sentineld.sharedNodes" }}{{ with .Values.sharedNodes.release }}{{ $.Values.sharedNodes.fullname | default . }}{{ end }}{{ end }}
 
 {{/* The labels that select the pods of this release's own or shared nodes. */}}
 {{- define "sentineld.nodesSelector" -}}
@@ -98,25 +98,16 @@ selector in .Release, a map that all subcharts share.
 {{- end }}
 
 {{/* "true" if the default user has a password, and empty otherwise. */}}
-{{- define "sentineld.auth" }}{{ if dig "enabled" true (.Values.auth | default dict) }}true{{ end }}{{ end }}
-
-{{/*
-"true" unless the tag of nodes.image is older than 0.14, as it may be after --reuse-values. The probes
-that were added in 0.14 would always fail with such an image.
-*/}}
-{{- define "sentineld.hasProbes" }}{{ if not (regexMatch `:v?0\.([0-9]|1[0-3])([.@-][^/]*)?$` .Values.nodes.image) }}true{{ end }}{{ end }}
-
-{{/* "true" if the tag of nodes.image is older than 0.15. */}}
-{{- define "sentineld.isBefore015" }}{{ if regexMatch `:v?0\.([0-9]|1[0-4])([.@-][^/]*)?$` .Values.nodes.image }}true{{ end }}{{ end }}
+{{- define "sentineld.auth" }}{{ if dig "enabled" true .Values.auth }}true{{ end }}{{ end }}
 
 {{/* The name of the user's own Secret, or empty if the chart generates the Secret. */}}
-{{- define "sentineld.existingSecret" }}{{ (.Values.auth).existingSecret | default .Values.existingSecret | default "" }}{{ end }}
+{{- define "sentineld.existingSecret" }}{{ .Values.auth.existingSecret | default .Values.existingSecret | default "" }}{{ end }}
 
 {{- define "sentineld.secret" }}{{ include "sentineld.existingSecret" . | default (printf "%s-sentineld" (include "sentineld.fullname" .)) }}{{ end }}
 
 {{/* (list ROOT KEY): the actual name of a key, such as "password". Only an existing Secret can use other names. */}}
 {{- define "sentineld.secretKey" -}}
-{{- $root := first . }}{{ $auth := $root.Values.auth | default dict }}{{ $names := dict }}
+{{- $root := first . }}{{ $auth := $root.Values.auth }}{{ $names := dict }}
 {{- if include "sentineld.existingSecret" $root }}
 {{- $names = dict "password" $auth.existingSecretPasswordKey "cluster-secret" $auth.existingSecretClusterSecretKey }}
 {{- range $user, $key := $auth.existingSecretUserKeys }}{{ $_ := set $names (print "password-" $user) $key }}{{ end }}

@@ -108,7 +108,7 @@ affinity:
     {{- else }}
     {{- $preferred = append $preferred (printf "{weight: 100, podAffinityTerm: %s}" $term) }}
     {{- end }}
-    {{- if include "sentineld.zoneAware" $root }}
+    {{- if $root.Values.zoneAware }}
     {{- $zoneTerm := printf "{topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: %s}}" (include "sentineld.labels" .) }}
     {{- $preferred = append $preferred (printf "{weight: 50, podAffinityTerm: %s}" $zoneTerm) }}
     {{- end }}
@@ -116,9 +116,6 @@ affinity:
     preferredDuringSchedulingIgnoredDuringExecution: [{{ join ", " . }}]
     {{- end }}
 {{- end }}
-
-{{/* Not empty if the value zoneAware is true or absent. */}}
-{{- define "sentineld.zoneAware" }}{{ if ne (toString .Values.zoneAware) "false" }}true{{ end }}{{ end }}
 
 {{/* (list ROOT COMPONENT): the files in /secret, or empty if the pod needs none. */}}
 {{- define "sentineld.secretFiles" -}}
@@ -153,8 +150,8 @@ extraEnvVars. Later variables, such as REDIS_CONF, can refer to these as $(NAME)
 {{- define "sentineld.env" -}}
 {{- $root := first . -}}
 - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-{{- /* Without the label, the variable is empty and ignored. A node before 0.14 would reject a zone. */}}
-{{- if and (include "sentineld.zoneAware" $root) (include "sentineld.hasProbes" $root) }}
+{{- /* Without the label, the variable is empty and ignored. */}}
+{{- if $root.Values.zoneAware }}
 - name: {{ eq (last .) "nodes" | ternary "SENTINELD_CONF_ZONE" "SENTINELD_POD_ZONE" }}
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
 {{- end }}

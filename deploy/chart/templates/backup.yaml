@@ -1,10 +1,7 @@
 {{- include "sentineld.normalizeValues" . }}
-{{- if (.Values.backup).enabled }}
+{{- if .Values.backup.enabled }}
 {{- if not .Values.redis.enabled }}
 {{- fail "backup.enabled=true backs up the Redis of this release, but redis.enabled is false; enable backups in the release that deploys Redis" }}
-{{- end }}
-{{- if include "sentineld.isBefore015" . }}
-{{- fail (printf "backup.enabled=true needs sentineld 0.15 or later, but nodes.image is %s; set a newer image" .Values.nodes.image) }}
 {{- end }}
 {{- $backup := .Values.backup }}
 {{- $pod := $backup.pod | default dict }}
@@ -29,7 +26,7 @@ spec:
   {{- with $backup.storageClass }}
   storageClassName: {{ quote . }}
   {{- end }}
-  resources: {requests: {storage: {{ $backup.size | default "20Gi" }}}}
+  resources: {requests: {storage: {{ $backup.size }}}}
 ---
 {{- /*
 With the binding mode WaitForFirstConsumer, a claim is pending until a pod uses it, and Helm's --wait
@@ -55,14 +52,14 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 spec:
-  schedule: {{ $backup.schedule | default "0 3 * * *" | quote }}
+  schedule: {{ $backup.schedule | quote }}
   concurrencyPolicy: Forbid
   jobTemplate:
     metadata:
       labels: {{ $labels }}
     spec:
       backoffLimit: 3
-      activeDeadlineSeconds: {{ $backup.activeDeadlineSeconds | default 21600 | int }}
+      activeDeadlineSeconds: {{ $backup.activeDeadlineSeconds | int }}
       template:
         metadata:
           {{- include "sentineld.podMetadata" (list . "backup" dict) | nindent 10 }}
@@ -80,7 +77,7 @@ spec:
             args:
             - data
             - backup
-            - --keep={{ $backup.keep | default 7 | int }}
+            - --keep={{ $backup.keep | int }}
             {{- if .Values.tlsSecret }}
             - --redis-cacert=/tls/ca.crt
             {{- end }}
@@ -93,17 +90,13 @@ spec:
             env:
             {{- include "sentineld.jobEnv" . | nindent 12 }}
             securityContext: {{ include "sentineld.securityContext" .Values.redis }}
-            resources: {{ include "sentineld.backupResources" . }}
+            resources: {{ toJson $backup.resources }}
             volumeMounts:
             - {name: backups, mountPath: /backups}
             {{- include "sentineld.jobMounts" . | trim | nindent 12 }}
           {{- range $pod.containers }}
           - {{ toJson . }}
           {{- end }}
-{{- end }}
-
-{{- define "sentineld.backupResources" -}}
-{{ mergeOverwrite (fromYaml "requests: {cpu: 100m, memory: 64Mi}") (.Values.backup.resources | default dict) | toJson }}
 {{- end }}
 
 {{- /* (list ROOT SPEC CLAIM): the template of a pod that mounts a claim and exits. */}}
@@ -119,6 +112,6 @@ spec:
     {{- include "sentineld.image" $root.Values.nodes | nindent 4 }}
     command: [sentineld, --version]
     securityContext: {{ include "sentineld.securityContext" $root.Values.redis }}
-    resources: {{ include "sentineld.backupResources" $root }}
+    resources: {{ toJson $root.Values.backup.resources }}
     volumeMounts: [{name: backups, mountPath: /backups}]
 {{- end }}

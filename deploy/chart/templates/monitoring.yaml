@@ -22,7 +22,7 @@ spec:
       serverName: {{ include "sentineld.fullname" $ }}-sentinel.{{ include "sentineld.domain" $ }}
     {{- end }}
 {{- end }}
-{{- if and .Values.redis.enabled ((.Values.metrics).serviceMonitor).enabled .Values.metrics.enabled }}
+{{- if and .Values.redis.enabled .Values.metrics.serviceMonitor.enabled .Values.metrics.enabled }}
 {{- $monitor := .Values.metrics.serviceMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1

@@ -18,6 +18,6 @@ spec:
   {{- end }}
   {{- with .Values.networkPolicy.from }}
   - from: {{ toJson . }}
-    ports: [{port: 6379}, {port: master}, {port: replicas}, {port: 26379}, {port: 26479}, {port: 26679}{{ if ($.Values.metrics).enabled }}, {port: 9121}{{ end }}{{ range $.Values.networkPolicy.extraPorts }}, {{ toJson . }}{{ end }}]
+    ports: [{port: 6379}, {port: master}, {port: replicas}, {port: 26379}, {port: 26479}, {port: 26679}{{ if $.Values.metrics.enabled }}, {port: 9121}{{ end }}{{ range $.Values.networkPolicy.extraPorts }}, {{ toJson . }}{{ end }}]
   {{- end }}
 {{- end }}

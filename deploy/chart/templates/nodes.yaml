@@ -2,9 +2,6 @@
 {{- if and .Values.synchronous (not (and (or .Values.nodes.enabled (include "sentineld.sharedNodes" .)) .Values.redis.enabled)) }}
 {{- fail (printf "synchronous=true has no effect unless the release has Redis, and its own or shared nodes; remove the value, and run this command on the nodes: sentinelctl set %s sync-replication=on announce-proxy=yes" .Values.masterName) }}
 {{- end }}
-{{- if and .Values.synchronous (not (include "sentineld.hasProbes" .)) }}
-{{- fail (printf "synchronous=true needs sentineld 0.14 or later, but nodes.image is %s; set a newer image" .Values.nodes.image) }}
-{{- end }}
 {{- if .Values.nodes.enabled }}
 {{- $component := list . "nodes" }}
 {{- $name := printf "%s-nodes" (include "sentineld.fullname" .) }}

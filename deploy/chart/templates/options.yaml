@@ -4,9 +4,6 @@
 {{- fail "enforceMasterOptions=true sets the options of this release's master, but redis.enabled is false; set it in the release that deploys Redis" }}
 {{- end }}
 {{- if and .Values.enforceMasterOptions $options }}
-{{- if and (not .Values.nodes.enabled) (include "sentineld.isBefore015" .) }}
-{{- fail (printf "enforceMasterOptions=true with external nodes needs sentineld 0.15 or later, but nodes.image is %s; set a newer image" .Values.nodes.image) }}
-{{- end }}
 {{- $fullname := include "sentineld.fullname" . }}
 {{- $labels := include "sentineld.labels" (list . "options") }}
 apiVersion: batch/v1

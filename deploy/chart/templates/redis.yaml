@@ -104,7 +104,6 @@ data:
           periodSeconds: 1
           timeoutSeconds: 10
           failureThreshold: 1000000000
-        {{- if include "sentineld.hasProbes" . }}
         # This probe also applies changes of the passwords and the certificate.
         readinessProbe:
           exec: {command: [/tools/sentinelctl, pod, sync, "6379"]}
@@ -117,7 +116,6 @@ data:
           timeoutSeconds: 10
           failureThreshold: {{ add 7 (div (get (.Values.masterOptions | default dict) "down-after-milliseconds" | default 30000) 5000) }}
           terminationGracePeriodSeconds: 10
-        {{- end }}
         lifecycle:
           preStop:
             exec: {command: [/tools/sentinelctl, pod, stop, {{ quote .Values.masterName }}, "6379", --max-wait={{ div $gracePeriod 2 }}s]}
@@ -134,7 +132,7 @@ data:
         - {name: nodes-secret, mountPath: /nodes-secret}
         {{- end }}
         {{- end }}
-      {{- if (.Values.metrics).enabled }}
+      {{- if .Values.metrics.enabled }}
       {{- include "sentineld.exporter" . | nindent 6 }}
       {{- end }}
       {{- range concat (.Values.redis.extraContainers | default list) (.Values.redis.pod.containers | default list) }}

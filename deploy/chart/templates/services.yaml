@@ -35,7 +35,7 @@ spec:
   publishNotReadyAddresses: true # a pod needs its DNS name to become ready
   ports:
   - {name: redis, port: 6379}
-  {{- if (.Values.metrics).enabled }}
+  {{- if .Values.metrics.enabled }}
   - {name: metrics, port: 9121}
   {{- end }}
 {{- end }}
@@ -55,10 +55,10 @@ spec:
   ports: [{name: sentinel, port: 26379}, {name: grpc, port: 26479}, {name: http, port: 26679}]
 {{- end }}
 {{- range $proxy, $port := $proxies }}
-{{- $service := eq $proxy "master" | ternary $.Values.service $.Values.replicasService | default dict }}
+{{- $service := eq $proxy "master" | ternary $.Values.service $.Values.replicasService }}
 {{- include "sentineld.service" (list $ "nodes" $proxy $service.annotations) }}
   {{- /* The default is omitted, so that an upgrade keeps a type that was set with kubectl. */}}
-  {{- if ne ($service.type | default "ClusterIP") "ClusterIP" }}
+  {{- if ne $service.type "ClusterIP" }}
   type: {{ $service.type }}
   {{- end }}
   {{- with $service.loadBalancerSourceRanges }}
