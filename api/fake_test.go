@@ -333,12 +333,16 @@ func (r *harness) replica(t *testing.T, host string) {
 // syncedReplica records an instance as a replica that has been seen with the data of m.
 func (r *harness) syncedReplica(t *testing.T, host string) {
 	t.Helper()
+	const history = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: r.node.Master(t, "m").Generation,
-		Instances: []*raftlogv1.InstanceFacts{{
-			Address: &raftlogv1.Address{Host: host, Port: 6379}, Role: raftfsm.RoleReplica, RunId: host,
-			ReplId: "history", SyncedReplId: "history",
-		}},
+		Instances: []*raftlogv1.InstanceFacts{
+			{Address: r.node.Master(t, "m").Address.Proto(), Role: raftfsm.RoleMaster, ReplId: history},
+			{
+				Address: &raftlogv1.Address{Host: host, Port: 6379}, Role: raftfsm.RoleReplica, RunId: host,
+				ReplId: history, SyncedReplId: history,
+			},
+		},
 	}}})
 }
 

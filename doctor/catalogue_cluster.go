@@ -69,6 +69,7 @@ var clusterEntries = map[string]Entry{
 		Why: "below that level, the cluster does not fail over any master, and accepts no changes",
 		Advice: "upgrade and start the missing nodes. If a node is permanently gone, remove it. A removed node can " +
 			"join again only with an empty data directory",
+		Commands: run("sentinelctl nodes"),
 	},
 	"level_too_low": {
 		Severity:  Problem,

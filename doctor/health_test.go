@@ -42,6 +42,8 @@ func codePairs(found []Finding) string {
 // releasedCodePairs lists every way in which a finding makes the cluster unhealthy, with its
 // condition. Clients depend on these codes.
 var releasedCodePairs = map[string]string{
+	"feature_level_blocked/feature_level_blocked": "a member keeps the cluster below the minimum level",
+
 	"node_removed/node_removed":           "the node was removed",
 	"node_no_cluster/node_no_cluster":     "the node has no cluster yet",
 	"node_loading/node_loading":           "the node has not caught up since it started",

@@ -19,9 +19,7 @@ func checkMinLevel(r *report, st *raftfsm.State) {
 	f := r.addForCluster("feature_level_blocked",
 		"is at feature level %d, and makes no failovers until every node supports level %d; waiting for %s",
 		st.FeatureLevel(), raftfsm.MinLevel, strings.Join(names, ", "))
-	var commands []string
 	for _, name := range names {
-		commands = append(commands, "sentinelctl node remove "+text.Args(name))
+		f.Commands = append(f.Commands, "sentinelctl node remove "+text.Args(name))
 	}
-	f.setAdvice(f.Advice, commands...)
 }

@@ -41,7 +41,7 @@ func TestNodesThatKeepTheLevelDownAreOneProblem(t *testing.T) {
 	if len(found) != 1 || found[0].Code != "feature_level_blocked" || !found[0].makesUnhealthy() {
 		t.Fatalf("got %+v; want only feature_level_blocked, which makes the cluster unhealthy", found)
 	}
-	want := []string{"sentinelctl node remove node-b", "sentinelctl node remove c"}
+	want := []string{"sentinelctl nodes", "sentinelctl node remove node-b", "sentinelctl node remove c"}
 	if got := found[0].Commands; !slices.Equal(got, want) {
 		t.Errorf("got the commands %q, want %q", got, want)
 	}

@@ -305,6 +305,12 @@ func memberCases() []findingCase {
 			"a node without a cluster does not report no_leader", member(NodeStatus{Waiting: "1 of 3"}),
 			"node_no_cluster/node_no_cluster", "1 of 3",
 		},
+		{
+			"an old node keeps the feature level down",
+			CheckRaftStatus(stateAtLevel(4, map[string]uint32{"a": raftfsm.Level, "b": 4}),
+				NodeStatus{Role: "leader", LeaderID: "a"}),
+			"feature_level_blocked/feature_level_blocked", "waiting for node-b",
+		},
 		{"loading", member(NodeStatus{Loading: true, LeaderID: "a"}), "node_loading/node_loading", ""},
 		{
 			"the leader's findings about members",
