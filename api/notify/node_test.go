@@ -32,6 +32,7 @@ func newTestNode(t *testing.T, cluster string) *testNode {
 	n := fakenode.New[api.Contact](t, "test",
 		fakenode.Behavior{Status: api.NodeStatus{RaftID: self, ClusterID: cluster}})
 	n.SetVoters(self)
+	n.Register(t, &raftlogv1.RegisterNode{RaftId: self, NodeId: "n1"})
 	return &testNode{Node: n, t: t}
 }
 

@@ -84,12 +84,14 @@ func TestScriptsReceiveRedisSentinelArguments(t *testing.T) {
 	s.node.switchTo(self, "m", 2)
 	expect(
 		notify+" 2: +adopt-master slave 10.0.0.1:2 10.0.0.1 2 @ m 10.0.0.1 1",
+		notify+" 2: +new-epoch 1",
 		notify+" 2: +switch-master m 10.0.0.1 1 10.0.0.1 2",
 		reconfig+" 7: m leader start 10.0.0.1 1 10.0.0.1 2",
 	)
 	s.node.switchTo("other", "m", 1)
 	expect(
 		notify+" 2: +adopt-master slave 10.0.0.1:1 10.0.0.1 1 @ m 10.0.0.1 2",
+		notify+" 2: +new-epoch 2",
 		notify+" 2: +switch-master m 10.0.0.1 2 10.0.0.1 1",
 		reconfig+" 7: m observer start 10.0.0.1 2 10.0.0.1 1",
 	)

@@ -26,7 +26,7 @@ func TestScriptsDoNotRunAgainAfterARestart(t *testing.T) {
 		th.node.switchTo(self, "m", 2)
 		runs := []string{
 			"0 /n +adopt-master slave 10.0.0.1:2 10.0.0.1 2 @ m 10.0.0.1 1",
-			"0 /n +switch-master m 10.0.0.1 1 10.0.0.1 2", "0 /s " + switch12,
+			"0 /n +new-epoch 1", "0 /n +switch-master m 10.0.0.1 1 10.0.0.1 2", "0 /s " + switch12,
 		}
 		synctest.Wait()
 		th.mu.Lock()

@@ -67,7 +67,7 @@ func sampleBackup(t *testing.T, local bool) []byte {
 		},
 		{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "old"}}},
 	} {
-		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
+		c.Header = &raftlogv1.Header{Level: raftfsm.BaseLevel}
 		next, res := raftfsm.Apply(s, s.Index()+1, c)
 		if err := res.Err(); err != nil {
 			t.Fatal(err)
