@@ -188,8 +188,11 @@ func serveNode(ctx context.Context, o daemon.Options) int {
 			return exitDone
 		}
 		fmt.Fprintln(o.Stderr, "sentineld:", err)
-		if errors.Is(err, setup.ErrConfig) {
+		switch {
+		case errors.Is(err, setup.ErrConfig):
 			return exitUsage
+		case daemon.UpgradeRefused(err):
+			return exitRefused
 		}
 		return exitFailed
 	}

@@ -44,6 +44,9 @@ var (
 	ErrNoSuccessor = errors.New("leadership cannot be transferred")
 	// ErrNotTaken means that a leadership transfer failed, and that this node remains the leader.
 	ErrNotTaken = errors.New("leadership was not taken over")
+	// ErrOldVoter is returned by [Node.Run] if a running voter is too old for a rolling upgrade. The node
+	// has not changed its data.
+	ErrOldVoter = errors.New("a rolling upgrade needs " + minRelease + " or later on every voter")
 	// errCannotApply stops Run after an entry or snapshot that this build cannot apply. If the node
 	// continued, its state would diverge from that of the other nodes.
 	errCannotApply = errors.New(

@@ -147,7 +147,7 @@ func (n *Node) wire(
 	n.formation = formation.New(id, formation.Options{
 		NodeID: o.NodeID, ClusterName: o.ClusterName, Expect: o.BootstrapExpect, Peers: o.Peers,
 		Self: n.registrar.registration(), Dial: conns.Dial, Resolve: n.hooks.resolve, Refusal: refusal,
-		Now: n.hooks.now, Log: log,
+		CheckPeers: n.checkNewCluster, Now: n.hooks.now, Log: log,
 	})
 	n.admission = &admission{
 		o: o, log: log, server: server, client: client, leader: leader, membership: n.membership,

@@ -163,8 +163,11 @@ func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.Des
 }
 
 // memberAddresses returns the gRPC addresses that the other members have registered.
-func (pc *peerClient) memberAddresses() (out []string) {
-	for v := range pc.server.state().Nodes() {
+func (pc *peerClient) memberAddresses() []string { return pc.memberAddressesIn(pc.server.state()) }
+
+// memberAddressesIn is memberAddresses for a state that need not be published.
+func (pc *peerClient) memberAddressesIn(s *raftfsm.State) (out []string) {
+	for v := range s.Nodes() {
 		if v.RaftID != string(pc.server.self) {
 			out = append(out, v.GRPC.String())
 		}
@@ -175,7 +178,12 @@ func (pc *peerClient) memberAddresses() (out []string) {
 // peerAddresses returns the gRPC addresses at which other nodes may be found: the addresses that
 // members have registered, and the addresses that cluster-peers currently resolves to.
 func (pc *peerClient) peerAddresses(ctx context.Context) []string {
-	out := pc.memberAddresses()
+	return pc.peerAddressesIn(ctx, pc.server.state())
+}
+
+// peerAddressesIn is peerAddresses for a state that need not be published.
+func (pc *peerClient) peerAddressesIn(ctx context.Context, s *raftfsm.State) []string {
+	out := pc.memberAddressesIn(s)
 	found := make([][]netip.AddrPort, len(pc.o.Peers))
 	var wg sync.WaitGroup
 	for i, p := range pc.o.Peers {

@@ -29,8 +29,9 @@ const (
 // Run opens the stores, bootstraps or joins a cluster, and serves until ctx is done. It then
 // transfers leadership, and returns after its goroutines have exited. It returns an error if the
 // node cannot continue, for example because a store cannot be opened or this build does not
-// understand a log entry. It returns ErrRejoin if the node has begun to repair itself. A node that
-// was removed or has damaged files keeps running and refuses requests. Run can be called only once.
+// understand a log entry. It returns ErrOldVoter if the cluster is too old for a rolling upgrade, and
+// ErrRejoin if the node has begun to repair itself. A node that was removed or has damaged files keeps
+// running and refuses requests. Run can be called only once.
 func (n *Node) Run(ctx context.Context) (err error) {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("node: Run was called before")
@@ -161,6 +162,12 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	has, err := raft.HasExistingState(st.logs, st.stable, st.snaps)
 	if err != nil {
 		return false, fmt.Errorf("check for raft state: %w", err)
+	}
+	// This comes before the node serves anything or reports that it is ready. Formation checks a blank node.
+	if has || rec.ClusterID != "" {
+		if err := n.checkStoredCluster(ctx, st, state); err != nil {
+			return false, err
+		}
 	}
 	n.reader.minIndex.Store(minIndex) // first, because setState wakes callers of canServe
 	n.server.fsm.setState(state)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
@@ -28,6 +29,8 @@ type nodeInfo struct {
 	// clock is the time that the node reported, or zero if it reported none. localClock is the
 	// local time at that moment.
 	clock, localClock time.Time
+	// response is the source of the other fields. It is nil for the local node.
+	response *peerv1.DescribeResponse
 }
 
 // clockSkewed reports whether the node's clock differs too much from the local one.

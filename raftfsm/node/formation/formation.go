@@ -59,6 +59,9 @@ type Options struct {
 	// Refusal returns the reason why the node at a resolved address refuses this node's
 	// connections, or "" if it does not.
 	Refusal func(address string) string
+	// CheckPeers is called with the peers' responses before each attempt to join or found a cluster. If it
+	// returns an error, Run returns that error. It may be nil.
+	CheckPeers func(context.Context, []*peerv1.DescribeResponse) error
 	// Now returns the wall clock time.
 	Now func() time.Time
 	Log *slog.Logger
@@ -97,9 +100,9 @@ func New(id *identity.Identity, o Options) *Formation {
 
 // Run blocks until this node has a cluster, and records the cluster in the identity before it
 // returns. If founded is true, the caller must bootstrap Raft with this node as the only voter.
-// Otherwise an existing cluster has admitted the node. Run returns only ctx's error or
-// identity.ErrRemoved. It keeps retrying after any problem that an operator can fix, such as a full
-// disk.
+// Otherwise an existing cluster has admitted the node. Run returns only ctx's error,
+// identity.ErrRemoved or the error of CheckPeers. It keeps retrying after any other problem that an
+// operator can fix, such as a full disk.
 func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, err error) {
 	defer f.waiting.Store(nil)
 	delays := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}.Start()
@@ -111,6 +114,9 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 		peers, unknown := f.surveyPeers(ctx)
 		if ctx.Err() != nil {
 			return "", false, ctx.Err()
+		}
+		if err := f.checkPeers(ctx, peers); err != nil {
+			return "", false, err
 		}
 		d := decide(f.describeSelf(), peers, unknown)
 		switch d.action {
@@ -140,6 +146,18 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 			return "", false, ctx.Err()
 		}
 	}
+}
+
+// checkPeers calls Options.CheckPeers, if it is set.
+func (f *Formation) checkPeers(ctx context.Context, peers []nodeInfo) error {
+	if f.o.CheckPeers == nil {
+		return nil
+	}
+	responses := make([]*peerv1.DescribeResponse, len(peers))
+	for i, p := range peers {
+		responses[i] = p.response
+	}
+	return f.o.CheckPeers(ctx, responses)
 }
 
 // describeSelf returns the local node's input to decide.
@@ -284,6 +302,7 @@ func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, err
 			removed:    r.GetRemoved(), leader: raftfsm.AddrOf(r.GetLeaderGrpc()),
 			// midpoint of the call
 			clock: ReportedClock(r.GetNowMs()), localClock: begun.Add(f.o.Now().Sub(begun) / 2),
+			response: r,
 		}
 		return err
 	})
