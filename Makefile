@@ -368,7 +368,7 @@ lint: ## runs the linters for Go, protobuf, shell and systemd units
 	$(BUF) lint
 	@! git grep -nE '^(<<<<<<<|>>>>>>>) ' # what a merge left behind
 	@for f in .ci/run scripts/*.sh test/kube/*.sh; do bash -n $$f; done
-	@for f in deploy/packages/deb/* deploy/packages/rpm/*; do sh -n $$f; done
+	@for f in deploy/packages/preinstall deploy/packages/deb/* deploy/packages/rpm/*; do sh -n $$f; done
 	@scripts/check-units.sh
 
 .PHONY: proto

@@ -76,13 +76,14 @@ overrides:
     depends: [init-system-helpers]
     recommends: [systemd]
     scripts:
+      preinstall: deploy/packages/preinstall
       postinstall: deploy/packages/deb/postinst
       preremove: deploy/packages/deb/prerm
       postremove: deploy/packages/deb/postrm
   rpm:
     depends: [systemd]
     scripts:
-      preinstall: deploy/packages/rpm/pre
+      preinstall: deploy/packages/preinstall
       postinstall: deploy/packages/rpm/post
       preremove: deploy/packages/rpm/preun
       postremove: deploy/packages/rpm/postun

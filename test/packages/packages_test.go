@@ -143,7 +143,7 @@ func testDeb(t *testing.T, deb string) {
 	if got := string(control["/conffiles"].content); strings.TrimSpace(got) != "/etc/sentineld/sentineld.conf" {
 		t.Errorf("conffiles: %q; want /etc/sentineld/sentineld.conf", got)
 	}
-	for _, script := range []string{"postinst", "prerm", "postrm"} {
+	for _, script := range []string{"preinst", "postinst", "prerm", "postrm"} {
 		f := control["/"+script]
 		if f.mode != "-rwxr-xr-x" {
 			t.Errorf("%s has mode %q; want -rwxr-xr-x", script, f.mode)
