@@ -197,7 +197,7 @@ e2e-long: redis cc nft runner ## all end-to-end tests with 20 rounds, 200 random
 	@$(RUN) TEST_LONG=1 CGO_ENABLED=1 -race -timeout 0 ./test/e2e
 
 .PHONY: releases
-releases: ## bin/releases: sentineld of the oldest and of the last release, from their commits
+releases: ## bin/releases: sentineld of the last release and of three older ones, from their commits
 	@GO=$(GO) scripts/get-releases.sh
 
 .PHONY: keep
@@ -206,7 +206,7 @@ keep: redis ## saves a data directory and a backup written by RELEASE to raftfsm
 	$(GO) test -count 1 -v -run '^TestArchiveDataOfRelease$$' ./test/upgrade -args -releases $(CURDIR)/bin/releases -keep $(RELEASE)
 
 .PHONY: test-upgrade
-test-upgrade: redis releases runner ## clusters of released programs, rolled to this build and back while masters fail
+test-upgrade: redis releases runner ## clusters of released programs, upgraded to this build while masters fail
 	$(RUN) -run '^TestReleasesApplyLogsIdentically$$' ./raftfsm -args -releases $(CURDIR)/bin/releases
 	$(RUN) -timeout 15m ./test/upgrade -args -releases $(CURDIR)/bin/releases
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # Builds released versions into bin/releases/VERSION, from the commits listed in
-# test/upgrade/releases. It builds sentineld for the given versions, or by default for the oldest
-# and the newest, which test/upgrade upgrades to this build. For every version it builds applylog,
-# which applies a log with that version's state machine. Existing builds are kept.
+# test/upgrade/releases. It builds sentineld for the given versions, or by default for those that
+# test/upgrade upgrades to this build: the newest, and three older ones. For every version it builds
+# applylog, which applies a log with that version's state machine. Existing builds are kept.
 # If PROGRAMS is set, it builds only those programs of the given versions.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 list=test/upgrade/releases
+# The same versions are in olderReleases in test/upgrade.
+older="v0.5.0 v0.9.0 v0.15.0"
 go=${GO:-go}
 # Releases are static and have this build tag. Both affect the memory that the benchmark measures.
 tags=grpcnotrace
@@ -54,7 +56,7 @@ if [ -n "${PROGRAMS:-}" ]; then
 	exit
 fi
 
-for version in ${*:-$(grep -v '^#' "$list" | cut -d' ' -f1 | sed -n '1p;$p')}; do
+for version in ${*:-$older $(tail -n 1 "$list" | cut -d' ' -f1)}; do
 	build sentineld "$version"
 done
 for version in $(grep -v '^#' "$list" | cut -d' ' -f1); do

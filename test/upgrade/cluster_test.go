@@ -11,8 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,9 +28,6 @@ type node struct {
 	*lab.Node
 	version string
 	begun   time.Time
-	// hasFileUser is true if the node's version supports users and its configuration file defines
-	// one.
-	hasFileUser atomic.Bool
 }
 
 // cluster is rolled from one version to another while its groups fail over.
@@ -46,6 +41,7 @@ type cluster struct {
 	witness *witness
 	ids     []string // Raft ids of the members
 	kills   int      // the number of masters that were killed
+	changes int32    // the number of changes that appendEntries has made
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -82,6 +78,60 @@ func (c *cluster) start(n *node) {
 	}
 }
 
+// create creates three nodes of the given version with extra configuration lines, but does not start them.
+func (c *cluster) create(version string, config ...string) {
+	c.t.Helper()
+	options := launcher.ClusterOptions{Binary: must(program(version))(c.t), Config: config}
+	for _, n := range must(c.lab.NewCluster(3, options))(c.t).Nodes {
+		c.nodes = append(c.nodes, &node{Node: n, version: version})
+	}
+}
+
+// startAll starts the nodes concurrently.
+func (c *cluster) startAll() {
+	c.t.Helper()
+	if err := c.all().Start(c.t.Context()); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// stop stops the given nodes concurrently.
+func (c *cluster) stop(nodes ...*node) {
+	c.t.Helper()
+	if err := lab.Each(nodes, (*node).Stop); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// setVersion replaces the program of a stopped node.
+func (c *cluster) setVersion(n *node, version string) {
+	c.t.Helper()
+	n.SetProgram(must(program(version))(c.t))
+	n.version, n.begun = version, time.Now()
+}
+
+// runUntilExit starts a node that is expected to exit, and returns its output.
+func (c *cluster) runUntilExit(n *node) string {
+	c.t.Helper()
+	before := len(n.Log(64 << 20))
+	if err := n.Launch(); err != nil {
+		c.t.Fatal(err)
+	}
+	select {
+	case <-n.Ended():
+	case <-time.After(lab.Limit):
+		c.t.Fatalf("%s keeps running as %s; want it to exit", n.Name(), n.version)
+	}
+	return n.Log(64 << 20)[before:]
+}
+
+// background runs do until the test ends.
+func (c *cluster) background(do func(context.Context)) {
+	done := make(chan struct{})
+	go func() { defer close(done); do(c.t.Context()) }()
+	c.t.Cleanup(func() { <-done })
+}
+
 // waitFormed waits until all nodes are registered voters, and records their Raft IDs.
 func (c *cluster) waitFormed() {
 	c.t.Helper()
@@ -110,8 +160,7 @@ func (c *cluster) members(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// startGroups starts and monitors a group for each name. It also starts the applications and the
-// witness, which run until the test ends.
+// startGroups starts and monitors a group for each name.
 func (c *cluster) startGroups(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
@@ -125,23 +174,6 @@ func (c *cluster) startGroups(names ...string) {
 			c.t.Fatalf("monitor %s: %v", name, err)
 		}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var work sync.WaitGroup
-	c.t.Cleanup(func() {
-		cancel()
-		work.Wait()
-	})
-	for _, s := range c.groups {
-		app := startApplication(ctx, s, c.nodes)
-		c.apps = append(c.apps, app)
-		c.t.Cleanup(app.Stop)
-		work.Go(func() { c.witness.confirm(ctx, c.nodes, s) })
-		work.Go(func() { c.churnLog(ctx, s.Name) })
-	}
-	for _, n := range c.nodes {
-		work.Go(func() { c.witness.watch(ctx, n, c.groups) })
-		work.Go(func() { c.witness.logIn(ctx, n, c.lab.Login(n.Addr(), fileUser, password), c.groups[0]) })
-	}
 	for _, s := range c.groups {
 		lab.Poll.For(c.t, "the replicas of "+s.Name+" are known", func(ctx context.Context) error {
 			m, err := getMaster(ctx, c.nodes[0], s.Name, linearizable)
@@ -150,6 +182,20 @@ func (c *cluster) startGroups(names ...string) {
 			}
 			return s.Complete(m)
 		})
+	}
+}
+
+// startWorkload starts the applications, the witness and changes to the log. They run until the test ends.
+func (c *cluster) startWorkload() {
+	for _, s := range c.groups {
+		app := startApplication(c.t.Context(), s, c.nodes)
+		c.apps = append(c.apps, app)
+		c.t.Cleanup(app.Stop)
+		c.background(func(ctx context.Context) { c.witness.confirm(ctx, c.nodes, s) })
+		c.background(func(ctx context.Context) { c.churnLog(ctx, s.Name) })
+	}
+	for _, n := range c.nodes {
+		c.background(func(ctx context.Context) { c.witness.watch(ctx, n, c.groups) })
 	}
 }
 
@@ -182,9 +228,7 @@ func (c *cluster) rollNode(n *node, version string, level uint32) {
 	begun, from := time.Now(), n.version
 	first, second := c.nextGroup(), c.nextGroup()
 	c.kill(first)
-	if err := n.Stop(); err != nil {
-		c.t.Fatal(err)
-	}
+	c.stop(n)
 	away := time.Now()
 	c.setVersion(n, version)
 	atReturn := c.kills%4 == 0
@@ -207,9 +251,7 @@ func (c *cluster) rollNode(n *node, version string, level uint32) {
 	over := time.Now()
 	c.waitLevel(level)
 	leader := c.waitHealthy(level)
-	if supportsUsers(version) {
-		c.lookUpAs(n, fileUser)
-	}
+	c.lookUpAs(n, fileUser)
 	c.checkClusterUsers()
 	c.t.Logf("%s from %s to %s: %v in total: down %v, failovers done after %v, healthy %v later; %s leads, at level %d",
 		n.Name(), from, version,
@@ -231,14 +273,31 @@ func (c *cluster) failOverUnder(n *node, level uint32) {
 		}
 		return nil
 	})
+	c.failOver()
+	leader := c.waitHealthy(level)
+	c.t.Logf("%s of %s became the leader, and a master failed over, in %v; %s leads", n.Name(), n.version,
+		time.Since(begun).Round(time.Millisecond), leader)
+}
+
+// failOver kills the master of the next group once that group is stable, and waits until the group is
+// stable again.
+func (c *cluster) failOver() {
+	c.t.Helper()
 	s := c.nextGroup()
+	c.waitSettled(s)
 	c.kill(s)
 	if err := s.revive(c.t.Context()); err != nil {
 		c.t.Fatal(err)
 	}
-	leader := c.waitHealthy(level)
-	c.t.Logf("%s of %s became the leader, and a master failed over, in %v; %s leads", n.Name(), n.version,
-		time.Since(begun).Round(time.Millisecond), leader)
+	c.waitSettled(s)
+}
+
+// waitSettled waits until every running node reports a group as stable. It works with every release.
+func (c *cluster) waitSettled(s *group) {
+	c.t.Helper()
+	lab.Poll.For(c.t, s.Name+" is stable", func(ctx context.Context) error {
+		return c.all().Settled(ctx, s.Group, s.master())
+	})
 }
 
 func (c *cluster) kill(s *group) {

@@ -1,3 +1,3 @@
-// Package upgrade tests rolling upgrades from released versions to this build, and downgrades,
-// while masters fail.
+// Package upgrade tests upgrades from released versions to this build: rolling upgrades and downgrades
+// for the newest release, and upgrades of all nodes together for older ones.
 package upgrade

@@ -22,8 +22,8 @@ var keep = flag.String("keep", "",
 	"the `VERSION` whose data directory and backup are written to raftfsm/node/testdata")
 
 // TestArchiveDataOfRelease writes the data directory and a backup of a release to [archives]. The data has a master
-// that has failed over once, a removed master, a cluster user if the release supports users, a
-// snapshot, and log entries after the snapshot.
+// that has failed over once, a removed master, a cluster user, a snapshot, and
+// log entries after the snapshot.
 func TestArchiveDataOfRelease(t *testing.T) {
 	if *keep == "" {
 		tier.Elsewhere(t, "pass -args -keep VERSION to archive the data directory and a backup of a release")
@@ -66,11 +66,8 @@ func TestArchiveDataOfRelease(t *testing.T) {
 		}
 		return err
 	})
-	if supportsUsers(*keep) {
-		if err := n.Client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*",
-			"+@all").Err(); err != nil {
-			t.Fatal(err)
-		}
+	if err := n.Client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*", "+@all").Err(); err != nil {
+		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,49 +14,24 @@ import (
 )
 
 const (
-	// withoutUsers is the last release without support for users. It refuses to start if its
-	// configuration file defines one.
-	withoutUsers = "v0.5.0"
-	password     = "a-long-secret"
-	fileUser     = "app"
+	password = "a-long-secret"
+	fileUser = "app"
 )
 
-func supportsUsers(version string) bool { return version != withoutUsers }
-
-// setVersion replaces the program of a stopped node. It adds a user to the node's configuration
-// file if the version supports users, and otherwise removes that user.
-func (c *cluster) setVersion(n *node, version string) {
-	c.t.Helper()
-	path, err := program(version)
-	if err != nil {
-		c.t.Fatal(err)
+// startLogins looks up a master as fileUser at every node until the test ends.
+func (c *cluster) startLogins() {
+	for _, n := range c.nodes {
+		client := c.lab.Login(n.Addr(), fileUser, password)
+		c.background(func(ctx context.Context) { c.witness.logIn(ctx, n, client, c.groups[0]) })
 	}
-	n.SetProgram(path)
-	conf, err := os.ReadFile(n.ConfigPath())
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	line := "user " + fileUser + " on >" + password + " +sentinel|get-master-addr-by-name\n"
-	text := strings.ReplaceAll(string(conf), line, "")
-	if supportsUsers(version) {
-		text += line
-	}
-	if err := n.WriteConfig([]byte(text)); err != nil {
-		c.t.Fatal(err)
-	}
-	n.version, n.begun = version, time.Now()
-	n.hasFileUser.Store(supportsUsers(version))
 }
 
 // logIn repeatedly looks up a master as the user from a node's configuration file. A starting node
 // may refuse connections, but must never reject this user.
 func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *group) {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, 20*time.Millisecond) {
-		if !n.hasFileUser.Load() {
-			continue
-		}
 		_, err := lab.LookUp(ctx, client, s.Name)
-		if err != nil && n.hasFileUser.Load() &&
+		if err != nil &&
 			slices.ContainsFunc([]string{"WRONGPASS", "NOPERM", "NOAUTH"}, func(p string) bool {
 				return strings.HasPrefix(err.Error(), p)
 			}) {
@@ -66,31 +40,13 @@ func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *g
 	}
 }
 
-// checkClusterUsers tries to create cluster users at each node that supports users. While any node
-// lacks that support, the request must be refused with that node's name. Otherwise the users must
-// be able to authenticate at every node.
+// checkClusterUsers creates cluster users at each node, and checks that they can authenticate at every node.
 func (c *cluster) checkClusterUsers() {
 	c.t.Helper()
-	var old []string
-	for _, n := range c.nodes {
-		if !supportsUsers(n.version) {
-			old = append(old, n.Name())
-		}
-	}
-	refusal := "upgrade " + strings.Join(old, ", ") + " first"
 	for i, n := range c.nodes {
-		if !supportsUsers(n.version) {
-			continue
-		}
 		user := fmt.Sprintf("ada-%d-%d", c.kills, i)
 		err := n.Client.Do(c.t.Context(), "ACL", "SETUSER", user, "on", ">"+password, "+@all").Err()
 		code, _, errs := c.ctl("user", "set", user+"-ctl", "on", ">"+password, "+@all")
-		if len(old) > 0 {
-			if err == nil || !strings.Contains(err.Error(), refusal) || code != 4 || !strings.Contains(errs, refusal) {
-				c.t.Errorf("%s: ACL SETUSER: %v; user set: exit %d: %s; want %q", n.Name(), err, code, errs, refusal)
-			}
-			continue
-		}
 		if err != nil || code != 0 {
 			c.t.Errorf("%s: ACL SETUSER: %v; user set: exit %d: %s; want no error and 0", n.Name(), err, code, errs)
 		}
