@@ -66,9 +66,9 @@ var clusterEntries = map[string]Entry{
 		Condition: "The cluster's feature level is below that of the previous release, and a member has not been " +
 			"started with a version that supports that level. This happens if a node is missing after all nodes were " +
 			"stopped for an upgrade.",
-		Why: "below that level, the cluster does not fail over any master, and accepts no changes",
-		Advice: "upgrade and start the missing nodes. If a node is permanently gone, remove it. A removed node can " +
-			"join again only with an empty data directory",
+		Why: "below that level, the cluster accepts no changes and reconfigures no instance. It does not fail over " +
+			"a master, or take a failed replica out of a fence or an in-sync set",
+		Advice:   minLevelAdvice,
 		Commands: run("sentinelctl nodes"),
 	},
 	"level_too_low": {

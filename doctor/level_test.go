@@ -55,3 +55,15 @@ func TestNodesThatKeepTheLevelDownAreOneProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestNothingResolvesAutomaticallyWhileTheLevelIsKeptDown(t *testing.T) {
+	const old = raftfsm.MinLevel - 1
+	found := []Finding{{Code: "min_replicas_unmet", Settling: true}, {Code: "master_full", Advice: "free memory"}}
+	blameMinLevel(found, stateAtLevel(old, map[string]uint32{"a": raftfsm.Level, "b": old}))
+	if f := found[0]; f.Settling || !slices.Contains(f.Commands, "sentinelctl node remove node-b") {
+		t.Errorf("got %+v; want a finding that needs an operator, with the command that removes node-b", f)
+	}
+	if f := found[1]; f.Advice != "free memory" {
+		t.Errorf("got %+v; want the advice unchanged", f)
+	}
+}

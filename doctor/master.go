@@ -101,6 +101,7 @@ func CheckMaster(w MasterView) []Finding {
 			rep.report.findings[i].Effect = effectNoReplies
 		}
 	}
+	blameMinLevel(rep.report.findings, w.State)
 	return rep.report.findings
 }
 
