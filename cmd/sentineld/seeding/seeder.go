@@ -299,8 +299,8 @@ func (s *Seeder) trySeed(ctx context.Context, seed config.Seed) (reason string, 
 		Header: &raftlogv1.Header{Actor: seedActor}, Op: &raftlogv1.Command_Monitor{Monitor: monitor},
 	}
 	if err := state.CheckLevel(c); err != nil {
-		// The feature level is about to be raised.
-		if state.SupportedLevel() == 0 || state.SupportedLevel() >= raftfsm.LevelOf(c) {
+		// The feature level is about to be raised, or a finding reports why it cannot be.
+		if state.BelowMinLevel() || state.SupportedLevel() == 0 || state.SupportedLevel() >= raftfsm.LevelOf(c) {
 			return "", err
 		}
 		return err.Error(), nil
