@@ -1,9 +1,8 @@
 // Package frozen contains the sentences that released versions of sentineld and sentinelctl parse
 // or compute. Never reword them.
 //
-// Current code decides by typed fields. It writes a frozen sentence only where an older version may
-// read it, and recognises one only as a fallback for state and responses that an older version
-// wrote.
+// Current code decides by typed fields. It recognises a frozen sentence only in stored state that
+// has no such field, and in the refusals of the handshake between nodes.
 package frozen
 
 import (
