@@ -254,6 +254,7 @@ func TestResetDropsOnlyReplicasTheMasterNoLongerLists(t *testing.T) {
 func TestPauseAndHoldBlockFailoverUntilResume(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
+	l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 	l.ok(l.facts("m", 2, 3))
 	l.ok(l.down("a", "m", 1, raftfsm.CauseTimeout))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseTimeout))

@@ -25,6 +25,7 @@ func inBubble(t *testing.T, f func(t *testing.T, h *harness)) {
 		h := newHarness(t, 3)
 		defer h.close()
 		h.leader()
+		h.eventually("the feature level has risen", func() bool { return h.level() == raftfsm.Level })
 		h.converge()
 		f(t, h)
 	})

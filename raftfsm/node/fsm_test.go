@@ -14,7 +14,7 @@ import (
 
 func entry(t *testing.T, index uint64, c *raftlogv1.Command) *raft.Log {
 	t.Helper()
-	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
+	c.Header = &raftlogv1.Header{Level: raftfsm.BaseLevel}
 	data, err := raftfsm.Encode(c)
 	if err != nil {
 		t.Fatal(err)

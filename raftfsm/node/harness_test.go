@@ -399,6 +399,9 @@ func monitor(name string, number int) *raftlogv1.Command {
 
 func (h *harness) mustPropose(m *member, c *raftlogv1.Command) raftfsm.Result {
 	h.t.Helper()
+	if m.State().CheckLevel(c) != nil {
+		h.eventually("the new cluster accepts changes", func() bool { return !m.State().BelowMinLevel() })
+	}
 	res, err := m.Propose(h.t.Context(), c)
 	if err != nil {
 		h.t.Fatalf("n%d: propose: %v", m.number, err)

@@ -47,14 +47,14 @@ func TestNodeStartsOnDataDirectoriesOfReleases(t *testing.T) {
 			if users := s.Users(); filepath.Base(archive) >= "v0.6" && (len(users) != 1 || users[0].Name != "ada") {
 				t.Errorf("got users %v; want only ada", users)
 			}
+			if got := raisedLevel(t, n); got != raftfsm.Level {
+				t.Errorf("feature level %d after the upgrade; want %v", got, raftfsm.Level)
+			}
 			res, err := n.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
 				Name: "mymaster", Options: []*raftlogv1.OptionValue{{Name: "parallel-syncs", Value: "5"}},
 			}}})
 			if err != nil || res.Code != raftfsm.OK || !res.Changed {
 				t.Errorf("the next command: %+v, %v; want a successful change", res, err)
-			}
-			if got := raisedLevel(t, n); got != raftfsm.Level {
-				t.Errorf("feature level %d after the upgrade; want %v", got, raftfsm.Level)
 			}
 		})
 	}

@@ -51,6 +51,9 @@ func (n *Node) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Resul
 func (pr *proposer) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
+	if pr.server.isRemoved() { // After a restart, such a node has no state whose feature level could be checked.
+		return raftfsm.Result{}, ErrRemoved
+	}
 	c, data, err := pr.server.encode(c)
 	if err != nil {
 		return refusalResult(pr.server.state(), err)
