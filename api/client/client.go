@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -110,10 +111,10 @@ func (c *Client) Endpoints() []string { return slices.Clone(c.endpoints) }
 // Invoke makes a unary call on the first working node. It tries the next node if a node is
 // unreachable, reports that it is unavailable, or does not implement the call. An interrupted
 // change may therefore be sent twice. Set a request ID on a failover, so that a retry cannot start
-// a second one.
+// a second one. After an error, [MayBeApplied] reports whether the change may have taken effect.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	return c.tryNodes(ctx, func(ctx context.Context, i int) error {
-		return c.conns[i].Invoke(ctx, method, args, reply, opts...)
+	return c.tryNodes(ctx, func(ctx context.Context, i int, track grpc.CallOption) error {
+		return c.conns[i].Invoke(ctx, method, args, reply, append(slices.Clip(opts), track)...)
 	})
 }
 
@@ -132,16 +133,25 @@ func (c *Client) NewStream(
 // result is neither Unavailable nor Unimplemented. The node that returned that result becomes the
 // preferred node; after a timeout, the next node does. If all nodes fail, tryNodes returns an error
 // that a node reported, or else a [NoNodeError].
-func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i int) error) error {
+//
+// A call that may be a change must pass track to gRPC, so that tryNodes learns whether it was sent.
+func (c *Client) tryNodes(
+	ctx context.Context,
+	call func(ctx context.Context, i int, track grpc.CallOption) error,
+) error {
 	var failed NoNodeError
 	var nodeErr error
+	lost := false // whether a node may have received the request without responding
 	left := c.attemptOrder()
 	for len(left) > 0 {
 		var i int
 		i, left = c.takeNext(left)
 		reached, err := c.connect(ctx, c.conns[i])
 		if err == nil {
-			err = call(ctx, i)
+			var node peer.Peer // gRPC sets it only if the request got a connection.
+			err = call(ctx, i, grpc.Peer(&node))
+			// A connection that had failed may have recovered just before the call.
+			reached = reached || err != nil && node.Addr != nil
 		}
 		switch status.Code(err) {
 		case codes.Unavailable:
@@ -152,14 +162,15 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 		case codes.DeadlineExceeded:
 			// A frozen node never responds, so start the next call at another node.
 			c.preferNext(i)
-			return err
+			return markIfLost(err, lost)
 		default:
 			c.setPreferred(i)
-			return err
+			return markIfLost(err, lost)
 		}
 		if len(status.Convert(err).Details()) > 0 {
 			nodeErr = err
 		}
+		lost = lost || reached && MayBeApplied(err)
 		failed.Sent = failed.Sent || reached
 		reason := status.Convert(err).Message()
 		if isProtocolMismatch(reason) && speaksTLS(ctx, c.endpoints[i]) {
@@ -177,7 +188,7 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 	if nodeErr != nil {
 		// An error reported by a node is more informative than the connection failures of the
 		// others.
-		return nodeErr
+		return markIfLost(nodeErr, lost)
 	}
 	return &failed
 }

@@ -52,7 +52,7 @@ func (o *opener) NewStream(
 	opts ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
 	var stream grpc.ClientStream
-	err := o.tryNodes(ctx, func(ctx context.Context, i int) error {
+	err := o.tryNodes(ctx, func(ctx context.Context, i int, _ grpc.CallOption) error {
 		o.nodeIndex = i
 		var err error
 		stream, err = o.conns[i].NewStream(ctx, desc, method, opts...)

@@ -18,10 +18,10 @@ func (c *Client) Switchover(
 	q *sentinelv1.SwitchoverMasterRequest,
 ) (*sentinelv1.SwitchoverMasterResponse, error) {
 	var first *sentinelv1.SwitchoverMasterResponse
-	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
+	err := c.tryNodes(ctx, func(ctx context.Context, i int, track grpc.CallOption) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := sentinelv1.NewAdminServiceClient(c.conns[i]).SwitchoverMaster(ctx, q)
+		stream, err := sentinelv1.NewAdminServiceClient(c.conns[i]).SwitchoverMaster(ctx, q, track)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -14,7 +15,7 @@ import (
 func (c *Client) Status(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
 	var resp, fallback *sentinelv1.GetStatusResponse
 	var fallbackIndex int
-	err := c.tryNodes(ctx, func(ctx context.Context, i int) (err error) {
+	err := c.tryNodes(ctx, func(ctx context.Context, i int, _ grpc.CallOption) (err error) {
 		resp, err = sentinelv1.NewClusterServiceClient(c.conns[i]).GetStatus(ctx, req)
 		cause := sentinelv1.PendingRepair(resp)
 		if cause == "" {

@@ -122,7 +122,7 @@ func (c *Client) queryMaster(
 	within time.Duration,
 ) (Master, error) {
 	var r sentinelv1.GetMasterResponse
-	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
+	err := c.tryNodes(ctx, func(ctx context.Context, i int, _ grpc.CallOption) error {
 		if end, ok := ctx.Deadline(); ok {
 			within = min(within, time.Until(end)/2)
 		}
