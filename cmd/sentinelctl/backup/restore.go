@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
@@ -89,7 +90,7 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	}
 	done, err := r.sendBackup(ctx, data, false)
 	// The connection broke, and no node confirmed that nothing changed.
-	if status.Code(err) == codes.Unavailable && exit.IsInconclusive(err) {
+	if status.Code(err) == codes.Unavailable && client.MayBeApplied(err) {
 		return exit.With(exit.Unknown, errors.New(exit.Message(err)))
 	}
 	if err != nil {

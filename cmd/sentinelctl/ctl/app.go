@@ -173,7 +173,9 @@ func usageLine(cmd *cobra.Command) string { return strings.TrimSuffix(cmd.UseLin
 func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) int {
 	change := cmd != nil && cmd.Annotations["changes"] != ""
 	code := exit.Code(err, change, ctx.Err() != nil)
-	if exit.IsDefiniteFailure(code) && a.session.HasUnconfirmedChange() {
+	// gRPC also reports a stream that the node or a load balancer has reset as cancelled.
+	reset := code == exit.Interrupted && ctx.Err() == nil
+	if (exit.IsDefiniteFailure(code) || reset) && a.session.HasUnconfirmedChange() {
 		a.console.Noticef("%s", a.console.Describe(err))
 		a.console.Noticef("outcome unknown: a change was sent but not confirmed, so it may have been applied " +
 			"despite this error; check the result before you repeat the command")

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"net"
 	"path"
 	"strings"
@@ -18,17 +19,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 )
 
+// errStall makes a node of [executeWithErrors] receive a request and never respond.
+var errStall = errors.New("stall")
+
 // executeWithErrors runs a command against two nodes. The first call of an RPC gets the error first, and further
 // calls get the error later. Without an error, and for other RPCs, the response is empty.
 func executeWithErrors(t *testing.T, command, rpc string, first, later error) result {
 	t.Helper()
 	var called atomic.Bool
+	finished := make(chan struct{})
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		err := stream.RecvMsg(&emptypb.Empty{})
 		if method, _ := grpc.MethodFromServerStream(stream); path.Base(method) == rpc {
 			if err = first; called.Swap(true) {
 				err = later
 			}
+		}
+		if errors.Is(err, errStall) {
+			<-finished
 		}
 		if err != nil {
 			return err
@@ -38,6 +46,7 @@ func executeWithErrors(t *testing.T, command, rpc string, first, later error) re
 	l := bufconn.Listen(1 << 16)
 	go func() { _ = server.Serve(l) }()
 	defer server.Stop()
+	defer close(finished)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("SENTINELCTL_ENDPOINTS", "a,b")
 	a := newApp(strings.NewReader(""), nil, nil)
@@ -50,6 +59,7 @@ func executeWithErrors(t *testing.T, command, rpc string, first, later error) re
 func TestLaterErrorDoesNotHideAnUnconfirmedChange(t *testing.T) {
 	lost, noLeader := status.Error(codes.Unavailable, "reset"), refusal(t, codes.Unavailable, "no leader")
 	refused := refusal(t, codes.FailedPrecondition, "refused")
+	reset, broken := status.Error(codes.Canceled, "RST_STREAM"), status.Error(codes.Internal, "RST_STREAM")
 	for _, c := range []struct {
 		command, rpc string
 		first, later error
@@ -57,6 +67,14 @@ func TestLaterErrorDoesNotHideAnUnconfirmedChange(t *testing.T) {
 		prints       string
 	}{
 		{"user set default --generate", "SetUser", lost, noLeader, exit.Unknown, "generated password"},
+		{"user set default --generate", "SetUser", errStall, nil, exit.Unknown, "generated password"},
+		{"user set default --generate", "SetUser", noLeader, errStall, exit.Unknown, "generated password"},
+		{"user set default --generate", "SetUser", reset, nil, exit.Unknown, "generated password"},
+		{"user set default --generate", "SetUser", broken, nil, exit.Unknown, "generated password"},
+		{"user remove app", "RemoveUser", errStall, nil, exit.Unknown, "outcome unknown"},
+		{"reset *", "ResetMasters", reset, nil, exit.Unknown, "outcome unknown"},
+		{"switchover m", "SwitchoverMaster", errStall, nil, exit.Unknown, "the operation ID is"},
+		{"switchover m", "SwitchoverMaster", broken, nil, exit.Unknown, "the operation ID is"},
 		{"user remove app", "RemoveUser", noLeader, lost, exit.Unknown, "outcome unknown"},
 		{"reset *", "ResetMasters", lost, refused, exit.Unknown, "outcome unknown"},
 		{"switchover m", "SwitchoverMaster", lost, noLeader, exit.Unknown, "the operation ID is"},

@@ -57,20 +57,6 @@ func IsNoLeader(err error) bool {
 	return code == codes.Unavailable || code == codes.DeadlineExceeded
 }
 
-// IsInconclusive reports whether the gRPC error of a change that was sent leaves its outcome open. Either
-// the node's response was lost, or the node does not know the outcome.
-func IsInconclusive(err error) bool {
-	switch s := status.Convert(err); s.Code() {
-	case codes.Unavailable, codes.Canceled:
-		return len(s.Details()) == 0
-	case codes.DeadlineExceeded:
-		reason, _ := Reason(err)
-		return reason != "TIMEOUT" // With this reason, the node confirms that nothing was changed.
-	default:
-		return false
-	}
-}
-
 // Reason returns the machine-readable reason and metadata that sentineld attached to an error, or
 // "" and nil if there are none.
 func Reason(err error) (string, map[string]string) {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
 // readPrefixes begin the names of the RPCs that change nothing. Any other RPC counts as a change.
@@ -51,7 +51,7 @@ func (u *unconfirmedChanges) dialOptions() []grpc.DialOption {
 // record notes the result of a request that was sent.
 func (u *unconfirmedChanges) record(method string, request any, err error) {
 	q, ok := request.(proto.Message)
-	if !ok || !isChange(method, q) || err != nil && !exit.IsInconclusive(err) {
+	if !ok || !isChange(method, q) || err != nil && !client.MayBeApplied(err) {
 		return
 	}
 	u.mu.Lock()
