@@ -375,10 +375,10 @@ func TestFailedRenameRestoresTheOldMaster(t *testing.T) {
 			"10.0.0.9", true, false, "", exit.Unknown, "may not have been added back",
 		},
 		{
-			"the removal was interrupted", func(k *statefulNode) {
+			"the stream of the removal was reset", func(k *statefulNode) {
 				k.lost, k.dropped = errors("old", context.Canceled), errors("fresh", context.Canceled)
 			},
-			"10.0.0.9", true, false, "", exit.Interrupted, "added back",
+			"10.0.0.9", true, false, "", exit.Unknown, "added back",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
