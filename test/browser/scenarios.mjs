@@ -285,6 +285,30 @@ const scenarios = {
     await page.getByRole("button", { name: "End maintenance" }).click()
     await page.getByRole("dialog").getByRole("button", { name: "End maintenance" }).click()
     await gone("Maintenance mode enabled by ada@127.0.0.1")
+
+    // A logout without a network is reported. It ends the session later, also after a reload.
+    expected = /ERR_INTERNET_DISCONNECTED|ERR_FAILED/
+    for (const reload of [false, true]) {
+      const cookies = await context.cookies()
+      await context.setOffline(true)
+      await page.getByRole("button", { name: "Log out ada" }).click()
+      await see("Logout failed: the node did not respond")
+      assert.equal(await page.getByText("mymaster").count(), 0)
+      if (reload) {
+        await page.route("**/dashboard/logout", route => route.abort())
+        await context.setOffline(false)
+        await page.reload()
+        await see("Logout failed")
+        await look("logout-failed")
+        await page.unroute("**/dashboard/logout")
+      } else await context.setOffline(false)
+      await see("Use your sentineld credentials")
+      await context.addCookies(cookies) // the node itself must have ended the session
+      await page.reload()
+      await see("Use your sentineld credentials")
+      await login("ada", "orders")
+      await page.getByRole("button", { name: "Log out ada" }).waitFor()
+    }
   },
 
   /** Checks how the page renders data, with a mocked node. */

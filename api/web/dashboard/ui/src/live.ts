@@ -24,6 +24,8 @@ export const live = {
    * When and why the connection was lost, which makes the page stale. The next overview clears it.
    */
   lost: null as { since: number; why: string } | null,
+  /** A logout that the node has not confirmed, with its last error. The page does not connect meanwhile. */
+  logout: null as { error: string } | null,
 }
 
 const silence = 6000 // the node sends an event every second, or a little later if it waits for another node
@@ -61,6 +63,7 @@ export function connect(name = master, withInstances = instances) {
   instances = withInstances
   if (!instances) forgetInstances()
   source?.close()
+  if (live.logout) return
   const query = new URLSearchParams({ master })
   if (instances) query.set("instances", "1")
   if (live.synced) { query.set("cluster", place.cluster); query.set("after", String(place.revision)) }
@@ -87,6 +90,15 @@ export function connect(name = master, withInstances = instances) {
   })
   s.onerror = () => lose("the connection to the node was lost")
   alive()
+  changed()
+}
+
+/** Closes the connection for a logout, and forgets the user. */
+export function disconnect(logout: { error: string }) {
+  source?.close()
+  clearTimeout(timer)
+  live.logout = logout
+  live.overview = live.lost = null
   changed()
 }
 
@@ -176,7 +188,7 @@ export async function send<T>(path: string, body: unknown): Promise<{ ok: T } | 
     const r = await fetch("/dashboard/" + path, { method: "POST", body: JSON.stringify(body), signal: AbortSignal.timeout(patience) })
     const text = await r.text()
     const value: unknown = text ? JSON.parse(text) : null
-    return r.ok ? { ok: value as T } : { refused: value as Refusal }
+    return r.ok ? { ok: value as T } : { refused: (value as Refusal | null) ?? { reason: "", error: `the request returned HTTP status ${r.status}` } }
   } catch (e) {
     return { refused: { reason: "", error: "the node did not respond" + ((e as Error).name === "TimeoutError"
       ? ` within ${patience / 1000} s. If the dashboard is open in several windows, close some of them, because a browser allows only six connections per host` : "") } }

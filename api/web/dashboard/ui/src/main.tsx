@@ -1,8 +1,9 @@
 import { render } from "preact"
 import { useEffect } from "preact/hooks"
 import { InstancesPage } from "./instances"
-import { connect, live, onChange, send } from "./live"
+import { connect, live, onChange } from "./live"
 import { Login } from "./login"
+import { logout, LogoutPage, resumeLogout } from "./logout"
 import { OverviewPage } from "./overview"
 import { MasterPage } from "./master"
 import { route } from "./route"
@@ -26,7 +27,7 @@ function App() {
     </header>
     <Old />
     <main>
-      {live.refused || asked ? <Login why={live.refused} done={() => { asked = false; live.refused = null; connect() }} leave={live.refused ? undefined : () => { asked = false; draw() }} />
+      {live.logout ? <LogoutPage error={live.logout.error} /> : live.refused || asked ? <Login why={live.refused} done={() => { asked = false; live.refused = null; connect() }} leave={live.refused ? undefined : () => { asked = false; draw() }} />
         : !o && !live.synced ? <p class="dim" role="status">Loading…</p>
           : shown.master ? <MasterPage name={shown.master} /> : shown.instances ? <InstancesPage route={shown} /> : <OverviewPage route={shown} />}
     </main>
@@ -40,7 +41,7 @@ function App() {
 function Old() {
   const s = live.overview?.status
   const age = !s ? 0 : s.age_ms < 0 ? s.uptime_ms : s.age_ms
-  if (live.refused || (!live.lost && age < 3000)) return null // an election takes less than 3 s
+  if (live.logout || live.refused || (!live.lost && age < 3000)) return null // an election takes less than 3 s
   const others = (live.overview?.nodes.nodes ?? []).filter(n => !n.self && n.http)
   return <div class="lost" role="alert">
     {live.lost ? <><b>Not connected</b> for {span(Date.now() - live.lost.since)}: {live.lost.why}. The data shown may be stale. Reconnecting…</>
@@ -56,12 +57,6 @@ function login() {
   draw()
 }
 
-async function logout() {
-  await send("logout", {})
-  live.overview = null
-  connect()
-}
-
 const root = document.createElement("div")
 const draw = () => render(<App />, root)
 document.body.append(root)
@@ -73,4 +68,5 @@ addEventListener("hashchange", () => {
   draw()
 })
 setInterval(() => { if (live.lost && !document.hidden) draw() }, 1000)
+resumeLogout()
 connect(shown.master, shown.instances)
