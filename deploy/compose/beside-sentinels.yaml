@@ -10,14 +10,17 @@
 #   docker compose down -v                               # removes everything
 #
 # To migrate instead, move the applications first, because they cannot find the master once their Sentinels are stopped. Connect their
-# containers to the network sentineld-beside_default, and point them at n1:26379, n2:26379 and n3:26379. These ports have no password and
-# are not published. For applications on other hosts, set up nodes as described in docs/guides/quickstart.md. Then permanently stop all
+# containers to the network sentineld-beside_default, and point them at n1:26379, n2:26379 and n3:26379. Lookups need no password, and these
+# ports are not published. For applications on other hosts, set up nodes as described in docs/guides/quickstart.md. Then permanently stop all
 # Sentinels, and immediately run:
 #
 #   docker compose exec n1 sentinelctl resume --all
 #
 # See docs/guides/migrate-from-sentinel.md for all steps, including how to import masters that require a password. The dashboard is at
 # http://127.0.0.1:26679/. Three nodes on one host do not survive the loss of that host. In production, run each node on its own host.
+#
+# The default values of SENTINELD_ADMIN_PASSWORD and SENTINELD_CLUSTER_SECRET are public. Before you import a Redis password, set
+# your own in the file .env.
 name: sentineld-beside
 
 x-node: &node
@@ -30,7 +33,15 @@ x-node: &node
     SENTINELD_CONF_BOOTSTRAP_EXPECT: "3"
     SENTINELD_CONF_CLUSTER_SECRET_FILE: /secret
     SENTINELD_CONF_RESOLVE_HOSTNAMES: "yes"
-  configs: [{source: secret, target: /secret, uid: "65532", gid: "65532", mode: 0400}]
+    # Applications can only look up masters and subscribe to events. sentinelctl authenticates as the administrator.
+    SENTINELD_CONF_USER: |
+      default on nopass &* -@all +@connection -@dangerous +@pubsub -publish +info +role +acl|whoami +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas +sentinel|slaves +sentinel|get-primary-addr-by-name +sentinel|primary +sentinel|primaries +sentinel|sentinels +sentinel|myid +sentinel|ckquorum
+      admin on ">${SENTINELD_ADMIN_PASSWORD:-only-for-trying}" &* +@all
+    SENTINELCTL_USER: admin
+    SENTINELCTL_PASSWORD_FILE: /admin-password
+  configs:
+    - {source: secret, target: /secret, uid: "65532", gid: "65532", mode: 0400}
+    - {source: admin-password, target: /admin-password, uid: "65532", gid: "65532", mode: 0400}
   healthcheck: {test: [CMD, sentineld, health, readyz], interval: 2s, timeout: 5s, retries: 30}
 
 services:
@@ -39,5 +50,6 @@ services:
   n3: {<<: *node, hostname: n3, volumes: ["n3:/var/lib/sentineld"]}
 
 configs:
-  secret: {content: "a secret of 32 bytes at least, for trying"}
+  secret: {content: "${SENTINELD_CLUSTER_SECRET:-a secret of 32 bytes at least, for trying}"}
+  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:-only-for-trying}"}
 volumes: {n1: , n2: , n3: }

@@ -10,7 +10,8 @@
 #   docker compose down -v
 #
 # The dashboard is at http://127.0.0.1:26679/. REDIS_IMAGE can be any image of Redis 6.2 to 8 or Valkey.
-# No passwords are set, so use this setup only for evaluation on a single host.
+# Redis has no password, so use this setup only for evaluation on a single host. To make changes in the dashboard, log in as admin.
+# The default values of SENTINELD_ADMIN_PASSWORD and SENTINELD_CLUSTER_SECRET are public. Set your own in the file .env.
 name: sentineld
 
 x-redis: &redis
@@ -33,7 +34,15 @@ x-node: &node
       known-replica mymaster redis2 6379
       known-replica mymaster redis3 6379
       down-after-milliseconds mymaster 2000
-  configs: [{source: secret, target: /secret, uid: "65532", gid: "65532", mode: 0400}]
+    # Applications can only look up masters and subscribe to events. sentinelctl authenticates as the administrator.
+    SENTINELD_CONF_USER: |
+      default on nopass &* -@all +@connection -@dangerous +@pubsub -publish +info +role +acl|whoami +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas +sentinel|slaves +sentinel|get-primary-addr-by-name +sentinel|primary +sentinel|primaries +sentinel|sentinels +sentinel|myid +sentinel|ckquorum
+      admin on ">${SENTINELD_ADMIN_PASSWORD:-only-for-trying}" &* +@all
+    SENTINELCTL_USER: admin
+    SENTINELCTL_PASSWORD_FILE: /admin-password
+  configs:
+    - {source: secret, target: /secret, uid: "65532", gid: "65532", mode: 0400}
+    - {source: admin-password, target: /admin-password, uid: "65532", gid: "65532", mode: 0400}
   healthcheck: {test: [CMD, sentineld, health, readyz], interval: 2s, timeout: 5s, retries: 30}
 
 services:
@@ -68,5 +77,6 @@ services:
     healthcheck: {test: [CMD, sentineld, health, readyz], interval: 2s, timeout: 5s, retries: 30}
 
 configs:
-  secret: {content: "a secret of 32 bytes at least, for trying"}
+  secret: {content: "${SENTINELD_CLUSTER_SECRET:-a secret of 32 bytes at least, for trying}"}
+  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:-only-for-trying}"}
 volumes: {redis1: , redis2: , redis3: , n1: , n2: , n3: }

@@ -26,6 +26,10 @@ const (
 	UserKeyPrefix = "password-"
 	// ClusterSecretKey is the key of the secret with which nodes authenticate each other.
 	ClusterSecretKey = "cluster-secret"
+	// AdminUser is the administrator of the nodes, and AdminKey is the key of its password. The key is optional.
+	// Without it, the default user is the administrator, as in releases that were installed before v0.17.0.
+	AdminUser = "sentineld-admin"
+	AdminKey  = AdminUser + "-password"
 	// SecondaryPrefix turns a key into its secondary key.
 	SecondaryPrefix = "secondary-"
 )
@@ -86,6 +90,9 @@ type State struct {
 func (s State) Next(data Data) (State, error) {
 	next := State{Data: data, Overwritten: map[string][]string{}}
 	for _, key := range s.passwordKeys() {
+		if data[key] == "" && key == AdminKey {
+			continue // A rollback may remove this key.
+		}
 		if data[key] == "" {
 			return s, fmt.Errorf("the Secret's %s is empty, so the previous passwords stay valid; restore the key", key)
 		}
@@ -101,7 +108,7 @@ func (s State) Next(data Data) (State, error) {
 // passwordKeys returns the keys of the primary passwords, in order.
 func (s State) passwordKeys() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Data)), func(key string) bool {
-		return key != PasswordKey && !strings.HasPrefix(key, UserKeyPrefix)
+		return key != PasswordKey && key != AdminKey && !strings.HasPrefix(key, UserKeyPrefix)
 	})
 }
 
@@ -121,7 +128,10 @@ func (s State) ACLRules() map[string][]string {
 			rules = append(rules, ">"+password)
 		}
 		user, named := strings.CutPrefix(key, UserKeyPrefix)
-		if !named {
+		switch {
+		case key == AdminKey:
+			user = AdminUser
+		case !named:
 			user = "default"
 		}
 		byUser[user] = rules
@@ -157,4 +167,20 @@ type Dirs struct {
 // DirsFromEnvironment returns the directories that the chart names in the pod's environment.
 func DirsFromEnvironment() Dirs {
 	return Dirs{Secret: os.Getenv("SENTINELD_POD_SECRET_DIR"), Run: os.Getenv("SENTINELD_POD_RUN_DIR")}
+}
+
+// adminFileVariable names the path at which the chart mounts [AdminKey], if the Secret of the nodes has that key.
+const adminFileVariable = "SENTINELD_POD_ADMIN_PASSWORD_FILE"
+
+// MountsAdminPassword reports whether the pod receives the password of [AdminUser] once the Secret has one.
+func MountsAdminPassword() bool { return os.Getenv(adminFileVariable) != "" }
+
+// AdminPasswordFile returns the file with the password of [AdminUser], or "" if the Secret of the nodes has no such
+// password, or the process does not run in a pod of the chart.
+func AdminPasswordFile() string {
+	path := os.Getenv(adminFileVariable)
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
+		return ""
+	}
+	return path
 }

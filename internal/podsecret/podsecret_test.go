@@ -9,7 +9,7 @@ import (
 )
 
 func TestPasswordsStayValidUntilRevoked(t *testing.T) {
-	for key, user := range map[string]string{"password": "default", "password-app": "app"} {
+	for key, user := range map[string]string{"password": "default", "password-app": "app", AdminKey: AdminUser} {
 		s := State{Data: Data{key: "a", ClusterSecretKey: "no user"}}
 		for _, step := range []struct{ name, primary, secondary, want string }{
 			{"a rotation adds the new password", "a", "b", ">a >b"},
@@ -28,7 +28,7 @@ func TestPasswordsStayValidUntilRevoked(t *testing.T) {
 				t.Fatalf("%s: got %v, %v; want %s for %s", step.name, rules, err, step.want, user)
 			}
 		}
-		if _, err := s.Next(Data{}); err == nil {
+		if _, err := s.Next(Data{}); err == nil && key != AdminKey {
 			t.Errorf("an empty %s was accepted", key)
 		}
 	}
@@ -47,5 +47,16 @@ func TestReadOfProjectedVolumeTrimsNewlinesAndSkipsEmptyValues(t *testing.T) {
 	got, err := Read(dir)
 	if want := (Data{"password": " a b "}); err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestAdministratorCanBeAddedAndRemoved(t *testing.T) {
+	s := State{Data: Data{PasswordKey: "a"}}
+	for _, admin := range []string{"x", ""} {
+		var err error
+		s, err = s.Next(normalize(map[string][]byte{PasswordKey: []byte("a"), AdminKey: []byte(admin)}))
+		if _, defined := s.ACLRules()[AdminUser]; err != nil || defined != (admin != "") || len(s.Overwritten) > 0 {
+			t.Errorf("with the password %q: got %+v, %v", admin, s, err)
+		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
+	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
@@ -68,6 +69,11 @@ func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 		}
 	}
 	s := &a.session.Settings
+	// Only a running pod can tell whether the chart's Secret has an administrator.
+	hasCredentials := s.User != "" || cmd.Root().PersistentFlags().Changed("password-file")
+	if file := podsecret.AdminPasswordFile(); file != "" && !hasCredentials {
+		s.User, s.PasswordFile = podsecret.AdminUser, file
+	}
 	a.format = strings.ToLower(a.format)
 	switch {
 	case a.format != "table" && a.format != "json":

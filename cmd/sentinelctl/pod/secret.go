@@ -1,6 +1,7 @@
 package pod
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -105,14 +106,18 @@ func (h *Hooks) WaitForSecret(ctx context.Context) error {
 	if err != nil || len(want) == 0 {
 		return exit.Usagef("standard input is not a Secret; pipe kubectl get secret NAME -o json into kubectl exec -i")
 	}
-	if h.Group.File != "" {
+	if h.Group.File == "" {
+		if err := h.waitForNodesPassword(ctx, want, ""); err != nil {
+			return err
+		}
+	} else {
 		f, err := h.Group.read()
 		if err != nil {
 			return err
 		}
 		if name != "" && name == f.NodesSecret.Name {
 			// The group may use the same Secret for Redis.
-			if err := h.waitForNodesPassword(ctx, want[f.NodesSecret.Key]); err != nil || name != f.Secret {
+			if err := h.waitForNodesPassword(ctx, want, f.NodesSecret.Key); err != nil || name != f.Secret {
 				return err
 			}
 		}
@@ -142,12 +147,19 @@ func (h *Hooks) WaitForSecret(ctx context.Context) error {
 	})
 }
 
-// waitForNodesPassword waits until the pod authenticates to its shared nodes with the given password.
-func (h *Hooks) waitForNodesPassword(ctx context.Context, want string) error {
+// waitForNodesPassword waits until the pod authenticates to the nodes with the administrator's password in secret. If
+// there is none, it waits for the password with the given key, unless that key is empty.
+func (h *Hooks) waitForNodesPassword(ctx context.Context, secret podsecret.Data, key string) error {
+	if secret[podsecret.AdminKey] != "" && podsecret.MountsAdminPassword() {
+		key = podsecret.AdminKey
+	}
+	if key == "" {
+		return nil
+	}
 	return poll.Until(ctx, func() error {
-		mounted, err := h.Console.ReadValue("@" + h.PasswordFile)
-		if err == nil && mounted != want {
-			return poll.NotYet("this pod has not received the password of the shared nodes; check the pod's events")
+		mounted, err := h.Console.ReadValue("@" + cmp.Or(podsecret.AdminPasswordFile(), h.PasswordFile))
+		if err == nil && mounted != secret[key] {
+			return poll.NotYet("this pod has not received the password of the nodes; check the pod's events")
 		}
 		return err
 	})

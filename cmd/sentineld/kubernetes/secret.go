@@ -7,9 +7,11 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -40,6 +42,12 @@ func (p *Pod) useSecret(o *daemon.Options) error {
 // setCredentials sets the users' passwords and the secondary cluster secret in c.
 func (p *Pod) setCredentials(c *config.Config) error {
 	state := p.secret.Load()
+	if state.Data[podsecret.AdminKey] != "" {
+		var err error
+		if c.Users, err = separateAdministrator(c.Users); err != nil {
+			return err
+		}
+	}
 	for name, rules := range state.ACLRules() {
 		user, defined := c.Users.Get(name)
 		if !defined {
@@ -55,6 +63,14 @@ func (p *Pod) setCredentials(c *config.Config) error {
 		c.SecondarySecretFile = filepath.Join(p.dirs.Secret, key)
 	}
 	return nil
+}
+
+// separateAdministrator adds an administrator that has no password yet, and limits the default user to the
+// permissions of an application.
+func separateAdministrator(users acl.Users) (acl.Users, error) {
+	admin, adminErr := acl.New(podsecret.AdminUser).With("on", "&*", "+@all")
+	application, err := users.Default().With(strings.Fields(acl.ApplicationRules)...)
+	return users.With(admin).With(application), errors.Join(adminErr, err)
 }
 
 // applySecret reloads the configuration if the Secret has changed.

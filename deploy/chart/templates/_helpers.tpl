@@ -45,6 +45,20 @@ define the order in which they are rendered.
 {secretName: {{ quote $name }}, defaultMode: 0440, items: [{key: {{ quote $key }}, path: password}]}
 {{- end }}
 
+{{/*
+The key of the nodes' administrator. It is optional, and the pods check for it while they run, because a template cannot
+read an existing Secret under `helm template`. With the key, the nodes limit the default user to lookups.
+*/}}
+{{- define "sentineld.adminKey" }}sentineld-admin-password{{ end }}
+
+{{/* The volume, the mount and the variable with which sentinelctl authenticates as that administrator. */}}
+{{- define "sentineld.adminVolume" -}}
+{{- $name := (include "sentineld.nodesPassword" . | fromYaml).secretName -}}
+{name: sentineld-admin, secret: {secretName: {{ quote $name }}, optional: true, defaultMode: 0440, items: [{key: {{ include "sentineld.adminKey" . }}, path: password}]}}
+{{- end }}
+{{- define "sentineld.adminMount" }}{name: sentineld-admin, mountPath: /sentineld-admin}{{ end }}
+{{- define "sentineld.adminEnv" }}{name: SENTINELD_POD_ADMIN_PASSWORD_FILE, value: /sentineld-admin/password}{{ end }}
+
 {{/* The options of the master as a JSON object of strings, including those that the value synchronous implies. */}}
 {{- define "sentineld.masterOptions" -}}
 {{- $options := dict }}

@@ -12,6 +12,7 @@
 {{- define "sentineld.jobVolumes" -}}
 {{- if include "sentineld.auth" . }}
 - {name: secret, secret: {{ include "sentineld.nodesPassword" . }}}
+- {{ include "sentineld.adminVolume" . }}
 {{- end }}
 {{- with .Values.tlsSecret }}
 - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: ca.crt, path: ca.crt}]}}
@@ -21,6 +22,7 @@
 {{- define "sentineld.jobMounts" -}}
 {{- if include "sentineld.auth" . }}
 - {name: secret, mountPath: /secret}
+- {{ include "sentineld.adminMount" . }}
 {{- end }}
 {{- if .Values.tlsSecret }}
 - {name: tls, mountPath: /tls}
@@ -32,6 +34,7 @@
 - {name: SENTINELCTL_ENDPOINTS, value: {{ include "sentineld.endpoints" . | quote }}}
 {{- if include "sentineld.auth" . }}
 - {name: SENTINELCTL_PASSWORD_FILE, value: /secret/password}
+- {{ include "sentineld.adminEnv" . }}
 - {name: REDISCLI_AUTH, valueFrom: {{ include "sentineld.fromSecret" (list . "password") }}}
 {{- end }}
 {{- if .Values.tlsSecret }}

@@ -75,6 +75,13 @@ volumes:
         {{- range . }}
         - {key: secondary-{{ .key }}, path: secondary-{{ .path }}}
         {{- end }}
+        {{- range include "sentineld.optionalSecretFiles" $ | fromYamlArray }}
+        - {{ toJson . }}
+        - {key: secondary-{{ .key }}, path: secondary-{{ .path }}}
+        {{- end }}
+{{- end }}
+{{- if include "sentineld.auth" $root }}
+- {{ include "sentineld.adminVolume" $root }}
 {{- end }}
 - {name: run, emptyDir: {medium: Memory}}
 {{- with $root.Values.tlsSecret }}
@@ -130,10 +137,20 @@ affinity:
 {{- end }}
 {{- end }}
 
+{{/* (list ROOT COMPONENT): the files in /secret whose keys the Secret does not need to have. */}}
+{{- define "sentineld.optionalSecretFiles" -}}
+{{- if and (include "sentineld.auth" (first .)) (eq (last .) "nodes") }}
+- {key: {{ include "sentineld.adminKey" . }}, path: {{ include "sentineld.adminKey" . }}}
+{{- end }}
+{{- end }}
+
 {{/* (list ROOT COMPONENT): the common volume mounts of the main container. */}}
 {{- define "sentineld.mounts" -}}
 {{- if include "sentineld.secretFiles" . }}
 - {name: secret, mountPath: /secret}
+{{- end }}
+{{- if include "sentineld.auth" (first .) }}
+- {{ include "sentineld.adminMount" . }}
 {{- end }}
 {{- if (first .).Values.tlsSecret }}
 - {name: tls, mountPath: /tls}
@@ -155,13 +172,14 @@ extraEnvVars. Later variables, such as REDIS_CONF, can refer to these as $(NAME)
 - name: {{ eq (last .) "nodes" | ternary "SENTINELD_CONF_ZONE" "SENTINELD_POD_ZONE" }}
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
 {{- end }}
-- {name: SENTINELD_POD_SECRET_KEYS, value: {{ include "sentineld.secretFiles" . | fromYamlArray | toJson | quote }}}
+- {name: SENTINELD_POD_SECRET_KEYS, value: {{ print (include "sentineld.secretFiles" .) (include "sentineld.optionalSecretFiles" .) | fromYamlArray | toJson | quote }}}
 {{- if include "sentineld.secretFiles" . }}
 - {name: SENTINELD_POD_SECRET_DIR, value: /secret}
 {{- end }}
 {{- if include "sentineld.auth" $root }}
 - {name: PASSWORD, valueFrom: {{ include "sentineld.fromSecret" (list $root "password") }}}
 - {name: SENTINELCTL_PASSWORD_FILE, value: {{ empty (include "sentineld.sharedNodes" $root) | ternary "/secret/password" "/nodes-secret/password" }}}
+- {{ include "sentineld.adminEnv" . }}
 {{- end }}
 {{- range $user, $_ := $root.Values.users }}
 - {name: PASSWORD_{{ $user }}, valueFrom: {{ include "sentineld.fromSecret" (list $root (print "password-" $user)) }}}

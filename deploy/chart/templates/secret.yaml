@@ -3,6 +3,13 @@
 {{- $old := (lookup "v1" "Secret" .Release.Namespace (include "sentineld.secret" .)).data | default dict }}
 {{- $keys := list "cluster-secret" }}
 {{- if or (include "sentineld.auth" .) $old.password }}{{ $keys = append $keys "password" }}{{ end }}
+{{- /*
+Only a new installation gets an administrator, because the pods of an existing one use the default user. `helm template`
+renders an upgrade as an installation too. It has no cluster access, so its lookup returns nothing, not even an empty list.
+*/}}
+{{- $admin := include "sentineld.adminKey" . }}
+{{- $isNew := and .Release.IsInstall (not $old) .Values.nodes.enabled (include "sentineld.auth" .) (lookup "v1" "Secret" .Release.Namespace "") }}
+{{- if or $isNew (hasKey $old $admin) }}{{ $keys = append $keys $admin }}{{ end }}
 {{- range $user, $_ := .Values.users }}{{ $keys = append $keys (printf "password-%s" $user) }}{{ end }}
 apiVersion: v1
 kind: Secret
