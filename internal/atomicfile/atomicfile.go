@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/raftsentinel/raftsentinel/internal/private"
 )
 
 // Write replaces the file at path with the output of write, readable only by its owner. After a
@@ -18,6 +20,7 @@ func Write(path, tmp string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
+	_ = private.Output(f) // A leftover file keeps its mode. Some file systems cannot change a mode.
 	out := bufio.NewWriterSize(f, 64<<10)
 	if err = write(out); err == nil {
 		err = cmp.Or(out.Flush(), f.Sync())

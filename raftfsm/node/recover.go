@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
+	"github.com/raftsentinel/raftsentinel/internal/private"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
@@ -230,7 +231,9 @@ func (r *Recovery) copyFiles() error {
 	if err := os.Link(r.st.logPath, filepath.Join(aside, logName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return os.CopyFS(filepath.Join(aside, snapshotsName), os.DirFS(filepath.Join(r.o.Dir, snapshotsName)))
+	err := os.CopyFS(filepath.Join(aside, snapshotsName), os.DirFS(filepath.Join(r.o.Dir, snapshotsName)))
+	_ = private.Tree(aside) // The directory already protects the copies.
+	return err
 }
 
 // replaceLog replaces a log file that may be damaged with one that has only the term.

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/raftsentinel/raftsentinel/internal/private"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
@@ -170,6 +171,7 @@ func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error)
 		log,
 	}
 	s.removeUnfinished("")
+	s.restrict("")
 	return s, s.CheckListing()
 }
 
@@ -198,7 +200,17 @@ func (s fileSnapshotStore) Create(
 		s.removeUnfinished(fmt.Sprintf("%d-%d-", term, index))
 		return nil, err
 	}
+	s.restrict(sink.ID() + checksum.UnfinishedSuffix)
 	return fileSink{sink, s}, nil
+}
+
+// restrict makes the named snapshot private, or the whole store if name is empty. Snapshots contain passwords, and
+// hashicorp/raft leaves their mode to the umask. Some file systems have no modes, so a failure is only logged.
+func (s fileSnapshotStore) restrict(name string) {
+	// With the separator, the path also works if Dir is a symbolic link.
+	if err := private.Tree(s.Dir + string(filepath.Separator) + name); err != nil {
+		s.log.Warn("cannot make snapshots private, so other users may be able to read them", "error", err)
+	}
 }
 
 // fileSink is a snapshot that is being written. It removes its files if closing or canceling it

@@ -47,6 +47,7 @@ func Save(ctx context.Context, r Source, out *console.Console, file string, forc
 	}
 	summary := summaryOf(b, len(data))
 	if file == "-" {
+		out.RestrictOutput()
 		if _, err := out.Out.Write(data); err != nil {
 			return exit.Failedf("write the backup: %w", err)
 		}

@@ -31,6 +31,8 @@ type Console struct {
 
 	// status is nil unless [Console.StartStatusLine] has found a terminal.
 	status *terminal.StatusLine
+	// unwrappedOut is the original Out, if the status line has wrapped it.
+	unwrappedOut io.Writer
 	// exitGuard is held for reading while the command has changes to undo. cleanup describes the latest.
 	exitGuard sync.RWMutex
 	cleanup   atomic.Value

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/private"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -110,4 +111,16 @@ func YesNo(b bool) string {
 		return "yes"
 	}
 	return "no"
+}
+
+// RestrictOutput makes the file to which stdout is redirected private, because the shell creates it with the umask.
+// It warns if that fails.
+func (c *Console) RestrictOutput() {
+	out := c.Out
+	if c.unwrappedOut != nil {
+		out = c.unwrappedOut
+	}
+	if err := private.Output(out); err != nil {
+		c.Noticef("warning: other users may be able to read the output: %v", err)
+	}
 }

@@ -19,6 +19,7 @@ func (c *Console) StartStatusLine(ctx context.Context) (stop func()) {
 	}
 	c.status = terminal.NewStatusLine(c.Err)
 	c.In = c.status.Reader(c.In, c.IsTerminal(c.In))
+	c.unwrappedOut = c.Out
 	c.Out, c.Err = c.status.Writer(c.Out, c.IsTerminal(c.Out)), c.status.Writer(c.Err, true)
 	// The line outlasts an interruption, because the command may still have to undo its changes.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))

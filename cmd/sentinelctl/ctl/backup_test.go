@@ -426,3 +426,22 @@ func TestInspectNamesTheCompressionOfABackup(t *testing.T) {
 		t.Errorf("got exit %d and %q", code, out.String())
 	}
 }
+
+func TestBackupMakesRedirectedStdoutPrivate(t *testing.T) {
+	fake := sample()
+	fake.backup = sampleBackup(t, false)
+	out, err := os.Create(filepath.Join(t.TempDir(), "a.backup"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = out.Close() }()
+	if err := out.Chmod(0o666); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	var stderr bytes.Buffer
+	code := Run(t.Context(), []string{"--endpoints", fake.serve(t), "backup", "-"}, nil, out, &stderr)
+	if info, err := out.Stat(); code != exit.OK || err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("got exit %d, %q and %+v, %v; want mode 0600", code, &stderr, info, err)
+	}
+}

@@ -144,6 +144,7 @@ func (b *Backup) writeToStdout(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	b.Console.RestrictOutput()
 	if _, err := io.Copy(b.Console.Out, io.NewSectionReader(file, 0, m.Size)); err != nil {
 		return exit.Failedf("write to stdout: %w", err)
 	}

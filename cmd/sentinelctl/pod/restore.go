@@ -133,7 +133,7 @@ func (f dataFiles) ensureAOF(c *console.Console) error {
 
 // replaceWith moves the data files into the new directory previous, and makes file the RDB file.
 func (f dataFiles) replaceWith(file, previous string) error {
-	if err := os.Mkdir(previous, 0o750); err != nil {
+	if err := os.Mkdir(previous, 0o700); err != nil {
 		return err
 	}
 	for _, path := range []string{f.rdb, f.aof, f.aofDir} {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"github.com/raftsentinel/raftsentinel/internal/private"
 )
 
 // Init copies the running sentinelctl binary into dir, from which the Redis container runs it.
@@ -34,6 +36,7 @@ func (h *Hooks) Start(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
+	_ = private.Tree(file) // CONFIG REWRITE may have widened the mode. That must not keep Redis from starting.
 	if err := os.WriteFile(file, []byte(redisConf()+"\nreplicaof 127.0.0.1 1\n"), 0o600); err != nil {
 		return err
 	}

@@ -214,6 +214,7 @@ func New(o Options) (_ *Daemon, err error) {
 	if err := makeDir(o.Config.Dir); err != nil {
 		return nil, setup.ConfigError(o.Config, "dir", err)
 	}
+	restrictDataFiles(o.Config.Dir, d.log)
 	options := nodeOptions(o.Config, d.log, host, secret, raftListener)
 	options.SecondarySecret = secondarySecret
 	options.DialContext = d.nodeDialer(o.DialContext)

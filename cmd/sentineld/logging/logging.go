@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"syscall"
 
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/private"
 )
 
 // Sink writes the log to a file or to standard error. The file can be replaced, for log rotation. A
@@ -32,16 +34,30 @@ func Open(stderr io.Writer, path string) (*Sink, error) {
 	return l, err
 }
 
-// OpenFile opens a log file for appending. It returns a nil file if path is empty.
+// OpenFile opens a log file for appending. It returns a nil file if path is empty. The file becomes private,
+// unless an operator has given it to another group, for example for a log collector.
 func OpenFile(path string) (*os.File, error) {
 	if path == "" {
 		return nil, nil
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("logfile: %w", err)
 	}
+	_ = restrict(f) // A file that belongs to another user must not prevent the start.
 	return f, nil
+}
+
+// restrict removes the permissions of other users from a log file, and those of the process's own group.
+func restrict(f *os.File) error {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Gid) != os.Getegid() {
+		return f.Chmod(info.Mode() &^ 0o007)
+	}
+	return private.Output(f)
 }
 
 // Reopen continues the log in the file that is now at path, so that the old file can be rotated. If
