@@ -113,9 +113,13 @@ func upgradeWithExternalNodes(t *testing.T, nodes *release) {
 	t.Helper()
 	r := newRelease(t, "older", "released")
 	r.nodes = nodes.name
+	// The last chart has only one password, so it must be that of the nodes' administrator.
+	r.run("kubectl create secret generic older --from-literal={password,sentineld-admin-password}=" +
+		r.secret("shared-sentineld", "sentineld-admin-password"))
 	r.helm(
 		"redis.image=localhost/redis:8,redis.replicas=2,nodes.image=localhost/released:released,nodes.enabled=false," +
-			"masterName=older,redis.endpoints={shared-sentinel:26479},existingSecret=shared-sentineld",
+			"masterName=older,redis.endpoints={shared-sentinel:26479},existingSecret=older," +
+			"redis.extraEnvVars[0].name=SENTINELCTL_USER,redis.extraEnvVars[0].value=sentineld-admin",
 	)
 	r.retry(r.run("helm get notes older | grep ' monitor older '"))
 	r.waitReady()
@@ -125,6 +129,7 @@ func upgradeWithExternalNodes(t *testing.T, nodes *release) {
 	r.retry(r.ctl("status --wait healthy --max-wait 20s"))
 	r.uninstall()
 	r.run(r.ctl("remove older --yes"))
+	r.run("kubectl delete secret older")
 }
 
 // reinstallWithNewPassword installs a group again that the nodes still monitor with its former password.
