@@ -160,6 +160,8 @@ func Parse(in Input) (*Config, []Warning, error) {
 	p.applyDefaults(in)
 	p.loadUsers(in)
 	p.check(in)
+	p.finishNodeTLS(in)
+	p.resolveTolerable(in.HasCluster != nil && in.HasCluster(p.config.Dir))
 	p.finish()
 	return p.result()
 }
@@ -184,13 +186,18 @@ func (p *parser) result() (*Config, []Warning, error) {
 	if len(p.faults) > 0 {
 		return nil, p.warnings, p.faults
 	}
+	p.recordLocations()
+	return &p.config, p.warnings, nil
+}
+
+// recordLocations stores the locations of the applied directives for [Config.Location].
+func (p *parser) recordLocations() {
 	if len(p.applied) > 0 {
 		p.config.locations = make(map[string]Location, len(p.applied))
 	}
 	for name, l := range p.applied {
 		p.config.locations[name] = l.location
 	}
-	return &p.config, p.warnings, nil
 }
 
 // DesiredState is the part of a configuration that describes the cluster rather than one node.

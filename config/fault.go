@@ -80,6 +80,8 @@ type diagnostics struct {
 	faults   Faults
 	warnings []Warning
 	ignored  []ignoredLines
+	// tolerable holds the faults that await resolveTolerable.
+	tolerable Faults
 }
 
 // ignoredLines groups the directives that are ignored for the same reason.
@@ -103,6 +105,22 @@ func (f *diagnostics) noteIgnored(at Location, name, why string) {
 
 func (f *diagnostics) addFault(p Location, format string, args ...any) {
 	f.faults = append(f.faults, Fault{p, fmt.Sprintf(format, args...)})
+}
+
+// addTolerable records a fault with which earlier releases have started.
+func (f *diagnostics) addTolerable(p Location, format string, args ...any) {
+	f.tolerable = append(f.tolerable, Fault{p, fmt.Sprintf(format, args...)})
+}
+
+// resolveTolerable reports the tolerable faults as warnings if tolerate is true, and otherwise as faults.
+func (f *diagnostics) resolveTolerable(tolerate bool) {
+	if !tolerate {
+		f.faults = append(f.faults, f.tolerable...)
+		return
+	}
+	for _, fault := range f.tolerable {
+		f.warn(fault.Location, "%s", fault.Text)
+	}
 }
 
 func (f *diagnostics) warn(p Location, format string, args ...any) {

@@ -206,7 +206,8 @@ var manual = []Chapter{
 				"tls-auth-clients",
 				"yes",
 				"Whether clients, including other nodes, must present a certificate. With yes, a certificate is required. "+
-					"With no, the node does not request a certificate. With optional, the node verifies a certificate only if the client presents one.",
+					"With no, the node does not request a certificate. With optional, the node verifies a certificate only if the client presents one. "+
+					"The Raft port always requires a certificate, unless the value is no and cluster-secret-file is set.",
 			),
 			entryWithDefault("tls-auth-clients-user", "off",
 				"Authenticates Sentinel protocol clients by their certificates: off, cn or uri. "+
@@ -237,7 +238,8 @@ var manual = []Chapter{
 				"no",
 				"Whether gRPC and Raft connections use TLS: no, optional or yes. With optional, the node supports both TLS and plaintext, and "+
 					"tries TLS first. To enable TLS in a running cluster, first set tls-cluster to optional on every node, one node at a time. "+
-					"Then set it to yes, again one node at a time.",
+					"Then set it to yes, again one node at a time. "+
+					"With tls-replication yes and a tls-cert-file, the default is optional.",
 			),
 			entryWithDefault("http-tls", "no", "If set to yes, http-port serves HTTPS."),
 		},

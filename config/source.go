@@ -36,6 +36,12 @@ type Input struct {
 	// CheckCertificates returns an error if the certificates cannot be used. If it is nil, the
 	// check is skipped.
 	CheckCertificates func(TLS) error
+	// CheckCertificateUses returns an error if clients or other nodes would reject the certificates. If it
+	// is nil, the check is skipped.
+	CheckCertificateUses func(*Config) error
+	// HasCluster reports whether the node with the data directory dir already has a cluster. Such a node
+	// must start after an upgrade, so some faults are only warnings. If it is nil, the node is new.
+	HasCluster func(dir string) bool
 	// DeferOptionFaults turns the fault of a master's option into a warning, and records it in [Seed.Faults].
 	DeferOptionFaults bool
 }

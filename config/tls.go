@@ -253,3 +253,37 @@ func (p *parser) checkTLS(in Input) {
 		}
 	}
 }
+
+// PrefersClusterTLS reports whether tls-cluster is optional only by default. The operator has then not
+// chosen the certificates for connections between nodes, so those connections must work without them.
+func (c *Config) PrefersClusterTLS() bool {
+	return c.TLS.Cluster == ClusterOptional && c.Location("tls-cluster") == Location{}
+}
+
+// finishNodeTLS applies the default of tls-cluster, and checks that peers would accept the certificates.
+// It runs after checkTLS, because the default must not make a configuration invalid.
+func (p *parser) finishNodeTLS(in Input) {
+	if len(p.faults) > 0 {
+		return
+	}
+	c := &p.config
+	p.recordLocations()
+	if c.TLS.Serves() && in.CheckCertificateUses != nil {
+		if err := in.CheckCertificateUses(c); err != nil {
+			p.addTolerable(p.locationOf("tls-cert-file"), "certificates: %v", err)
+		}
+	}
+	if _, given := p.applied["tls-cluster"]; given || !c.TLS.Replication {
+		return
+	}
+	var err error
+	if c.TLS.Cert == "" {
+		err = errors.New("add the lines: tls-cert-file PATH and tls-key-file PATH")
+	} else if c.TLS.Cluster = ClusterOptional; in.CheckCertificateUses != nil {
+		err = in.CheckCertificateUses(c)
+	}
+	if err != nil && len(c.Peers) > 0 {
+		p.warn(p.locationOf("tls-replication"), "Redis passwords may travel between the nodes in plaintext, "+
+			"because this node has no certificate that other nodes accept; %v", err)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
 // healthTimeout limits the HTTP request of a health check.
@@ -23,7 +24,7 @@ func runHealthCheck(ctx context.Context, args []string, stdout, stderr io.Writer
 	if len(args) > 0 && (args[0] == path || args[0] == "readyz") {
 		path, args = args[0], args[1:]
 	}
-	c, ok := loadConfig(args, stderr)
+	c, ok := loadConfig(args, identity.HasCluster, stderr)
 	if !ok {
 		return exitUsage
 	}

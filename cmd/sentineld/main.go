@@ -33,6 +33,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/version"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
 const (
@@ -72,14 +73,15 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return runHealthCheck(ctx, args[1:], stdout, stderr)
 	}
 	check := len(args) > 0 && args[0] == "--check-config"
+	hasCluster := identity.HasCluster
 	if check {
-		args = args[1:]
+		args, hasCluster = args[1:], nil // The check reports every fault, as for a new node.
 		if len(args) == 0 {
 			fmt.Fprintln(stderr, "sentineld: --check-config requires a file")
 			return exitUsage
 		}
 	}
-	c, ok := loadConfig(args, stderr)
+	c, ok := loadConfig(args, hasCluster, stderr)
 	if !ok {
 		return exitUsage
 	}
@@ -94,14 +96,14 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return serveNode(ctx, daemon.Options{
 		Config: c, Stderr: stderr, Exit: os.Exit, ConfigFile: configFile(args),
 		Platform: doctor.PlatformOf(os.Getpid(), os.Getenv),
-		Reload:   func() (*config.Config, []config.Warning, error) { return parseConfig(args) },
+		Reload:   func() (*config.Config, []config.Warning, error) { return parseConfig(args, hasCluster) },
 	})
 }
 
 // loadConfig reads the configuration and prints all warnings and errors. It returns false if the
-// configuration is invalid.
-func loadConfig(args []string, stderr io.Writer) (*config.Config, bool) {
-	c, warnings, err := parseConfig(args)
+// configuration is invalid. hasCluster is [config.Input.HasCluster].
+func loadConfig(args []string, hasCluster func(dir string) bool, stderr io.Writer) (*config.Config, bool) {
+	c, warnings, err := parseConfig(args, hasCluster)
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "warning:", w)
 	}
@@ -125,7 +127,7 @@ func loadConfig(args []string, stderr io.Writer) (*config.Config, bool) {
 }
 
 // parseConfig reads the configuration from the file, the environment and the flags in args.
-func parseConfig(args []string) (*config.Config, []config.Warning, error) {
+func parseConfig(args []string, hasCluster func(dir string) bool) (*config.Config, []config.Warning, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, nil, err
@@ -137,6 +139,7 @@ func parseConfig(args []string) (*config.Config, []config.Warning, error) {
 	return config.Parse(config.Input{
 		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open,
 		CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
+		CheckCertificateUses: setup.CheckCertificateUses, HasCluster: hasCluster,
 		// Kubernetes changes the file of all pods without a check, so a typo would otherwise cost the majority.
 		DeferOptionFaults: kubernetes.ReleaseFile() != "",
 	})

@@ -32,7 +32,7 @@ func TestLoadConfigPrintsHintsAndWarnings(t *testing.T) {
 		{"--dev", "", true},
 	} {
 		var out bytes.Buffer
-		_, ok := loadConfig(strings.Fields(c.args), &out)
+		_, ok := loadConfig(strings.Fields(c.args), nil, &out)
 		if ok != c.ok || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 ||
 			c.args == "--port x" && strings.Contains(out.String(), "must be the first argument") {
 			t.Errorf("%s: got %v, %q; want %v, %q", c.args, ok, &out, c.ok, c.says)
@@ -47,7 +47,7 @@ func TestDevInstructionsMatchBinaryPathAndPorts(t *testing.T) {
 		"sentineld --dev --grpc-port 7 --http-port 0": ": sentinelctl --endpoints 127.0.0.1:7 monitor mymaster 127.0.0.1 6379 1\n",
 	} {
 		args := strings.Fields(line)
-		c, _, err := parseConfig(args[1:])
+		c, _, err := parseConfig(args[1:], nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
 const (
@@ -31,7 +32,7 @@ func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout,
 	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool {
 		return a == forceNewClusterFlag || a == yesFlag
 	})
-	config, ok := loadConfig(args, stderr)
+	config, ok := loadConfig(args, identity.HasCluster, stderr)
 	if !ok {
 		return exitUsage
 	}

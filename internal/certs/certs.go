@@ -40,7 +40,11 @@ type Files struct {
 	Ciphers                []uint16
 	// Groups are the allowed key exchange groups. Nil selects the defaults.
 	Groups []tls.CurveID
+	// Uses determines which certificates [Store.CheckUses] and reloads accept.
+	Uses Uses
 }
+
+var errNoCertificate = errors.New("no certificate is configured")
 
 // Store provides TLS configurations that use the most recently loaded certificates.
 type Store struct {
@@ -48,6 +52,8 @@ type Store struct {
 	// loadMu serializes loads. Without it, [Store.Refresh] could bring back files that [Store.Use]
 	// has just replaced.
 	loadMu sync.Mutex
+	// refreshErr is the error of the last refresh, if no load has succeeded since. loadMu guards it.
+	refreshErr error
 }
 
 // material is the loaded content of the files.
@@ -58,15 +64,16 @@ type material struct {
 	stamps         []stamp
 }
 
-// New returns a store with the given files loaded. It accepts expired certificates. After an error,
-// the store must not be used.
+// New returns a store with the given files loaded. It accepts certificates that are expired or
+// fail [Store.CheckUses]. After an error, the store must not be used.
 func New(f Files) (*Store, error) {
 	s := &Store{}
 	return s, s.Use(f)
 }
 
 // Use loads the given files for all future connections. On error, the previous certificates stay in
-// use. It is an error to replace a valid certificate with an expired one.
+// use. It is an error to replace a working certificate with one that is expired or fails
+// [Store.CheckUses].
 func (s *Store) Use(f Files) error {
 	s.loadMu.Lock()
 	defer s.loadMu.Unlock()
@@ -80,11 +87,18 @@ func (s *Store) load(f Files) error {
 		return err
 	}
 	now := time.Now()
-	if old := s.current.Load(); old != nil && m.isExpired(now) && !old.isExpired(now) {
+	old := s.current.Load()
+	if old != nil && m.isExpired(now) && !old.isExpired(now) {
 		return fmt.Errorf("a certificate in the new files expired on %s UTC",
 			m.earliestExpiry().UTC().Format(time.DateTime))
 	}
+	if old != nil {
+		if err := m.checkReplacement(old); err != nil {
+			return err
+		}
+	}
 	s.current.Store(m)
+	s.refreshErr = nil
 	return nil
 }
 
@@ -95,10 +109,18 @@ func (s *Store) Refresh() (changed bool, err error) {
 	s.loadMu.Lock()
 	defer s.loadMu.Unlock()
 	m := s.current.Load()
-	if slices.Equal(m.stamps, stampsOf(m.files)) {
-		return false, nil
+	s.refreshErr = nil
+	if changed = !slices.Equal(m.stamps, stampsOf(m.files)); changed {
+		s.refreshErr = s.load(m.files)
 	}
-	return true, s.load(m.files)
+	return changed, s.refreshErr
+}
+
+// RefreshError returns why the last [Store.Refresh] refused the files, or nil if they are in use.
+func (s *Store) RefreshError() error {
+	s.loadMu.Lock()
+	defer s.loadMu.Unlock()
+	return s.refreshErr
 }
 
 // Expiry returns the earliest expiry time of the node's own certificates and their CAs, or zero if
@@ -131,14 +153,8 @@ func (m *material) chainExpiry(c *tls.Certificate) time.Time {
 	if m.cas == nil {
 		return c.Leaf.NotAfter
 	}
-	between := x509.NewCertPool()
-	for _, der := range c.Certificate[1:] {
-		if ca, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(ca)
-		}
-	}
 	chains, err := c.Leaf.Verify(x509.VerifyOptions{
-		Roots: m.cas, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: m.cas, Intermediates: intermediatesOf(c), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 		CurrentTime: c.Leaf.NotBefore.Add(time.Second),
 	})
 	if err != nil { // The issuer is not among the configured CAs.
@@ -170,10 +186,15 @@ func (s *Store) ServerWithoutClientAuth(protocols ...string) *tls.Config {
 	return s.server(func(Files) tls.ClientAuthType { return tls.NoClientCert }, protocols...)
 }
 
-// ServerWithClientAuth is like [Store.Server], but always requires a client certificate. It is for
-// ports that only nodes use, because every node has a certificate.
-func (s *Store) ServerWithClientAuth() *tls.Config {
-	return s.server(func(Files) tls.ClientAuthType { return tls.RequireAndVerifyClientCert })
+// ServerForNodes is like [Store.Server], for ports that only nodes use. It requires a client
+// certificate if [Uses.NodeClient] is set, and otherwise requests none.
+func (s *Store) ServerForNodes() *tls.Config {
+	return s.server(func(f Files) tls.ClientAuthType {
+		if f.Uses.NodeClient {
+			return tls.RequireAndVerifyClientCert
+		}
+		return tls.NoClientCert
+	})
 }
 
 // server returns a configuration that picks up the current certificates at each handshake. The
@@ -183,7 +204,7 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { //nolint:gosec // the version stands in what it gives
 			m := s.current.Load()
 			if m.server == nil {
-				return nil, errors.New("no certificate is configured")
+				return nil, errNoCertificate
 			}
 			return &tls.Config{
 				Certificates: []tls.Certificate{*m.server}, ClientAuth: auth(m.files), ClientCAs: m.cas,
@@ -197,8 +218,23 @@ func (s *Store) server(auth func(Files) tls.ClientAuthType, protocols ...string)
 
 // Client returns a client configuration for dialing host. Later reloads do not update it, so call
 // Client for each connection. See [Files.VerifyHostname] for when the host name is verified.
-func (s *Store) Client(host string) *tls.Config {
+func (s *Store) Client(host string) *tls.Config { return s.current.Load().clientConfig(host) }
+
+// CheckedClient is like [Store.Client], but fails the handshake if the server requests a client
+// certificate and would reject it. With TLS 1.3, that rejection would arrive only after the handshake.
+func (s *Store) CheckedClient(host string) *tls.Config {
 	m := s.current.Load()
+	c := m.clientConfig(host)
+	c.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if err := m.checkClientCertificate(); err != nil {
+			return nil, err
+		}
+		return m.client, request.SupportsCertificate(m.client)
+	}
+	return c
+}
+
+func (m *material) clientConfig(host string) *tls.Config {
 	c := &tls.Config{
 		ServerName: host, RootCAs: m.cas, MinVersion: m.minVersion(), MaxVersion: m.files.MaxVersion,
 		CipherSuites:     m.files.Ciphers,
@@ -207,13 +243,15 @@ func (s *Store) Client(host string) *tls.Config {
 	if m.client != nil {
 		c.Certificates = []tls.Certificate{*m.client}
 	}
-	if m.cas != nil && !m.files.VerifyHostname {
+	if !m.verifiesHostname() {
 		// This skips only the name check. VerifyConnection still verifies the chain.
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = m.verifyChain
 	}
 	return c
 }
+
+func (m *material) verifiesHostname() bool { return m.cas == nil || m.files.VerifyHostname }
 
 func (m *material) minVersion() uint16 { return max(m.files.MinVersion, tls.VersionTLS12) }
 

@@ -135,6 +135,14 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // function dials again without TLS. It never falls back after a timeout, or if the server's
 // certificate fails verification.
 func Dialer(dial DialFunc, config func(host string) *tls.Config, plain func() bool) DialFunc {
+	return DialerWithFallback(dial, config, func(err error) bool {
+		_, bad := errors.AsType[*tls.CertificateVerificationError](err)
+		return !bad && plain()
+	})
+}
+
+// DialerWithFallback is like [Dialer], but plain decides for every handshake error except a timeout.
+func DialerWithFallback(dial DialFunc, config func(host string) *tls.Config, plain func(error) bool) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		raw, err := dial(ctx, network, address)
 		if err != nil {
@@ -152,7 +160,7 @@ func Dialer(dial DialFunc, config func(host string) *tls.Config, plain func() bo
 			return secure, nil
 		}
 		_ = raw.Close()
-		if _, bad := errors.AsType[*tls.CertificateVerificationError](err); bad || !plain() || limit.Err() != nil {
+		if limit.Err() != nil || !plain(err) {
 			return nil, err
 		}
 		return dial(ctx, network, address)

@@ -106,6 +106,7 @@ type Daemon struct {
 	node           *node.Node
 	access         *access.Gate
 	certs          *certs.Store
+	plaintext      plaintextFallback
 	dns            *dnscache.Cache
 	fleet          *probe.Fleet
 	executor       *executor.Executor
@@ -177,7 +178,7 @@ func New(o Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 	d.announcedHost = host
-	if d.certs, err = certs.New(setup.CertFiles(o.Config.TLS)); err != nil {
+	if d.certs, err = certs.New(setup.NodeCertFiles(o.Config)); err != nil {
 		return nil, setup.ConfigError(o.Config, "tls-cert-file", err)
 	}
 	bind := func(directive string, port int) net.Listener {
@@ -203,10 +204,7 @@ func New(o Options) (_ *Daemon, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if mode := o.Config.TLS.Cluster; mode != config.ClusterNo {
-		d.grpcListener = ports.WithTLS(d.grpcListener, d.certs.Server("h2"), mode == config.ClusterOptional)
-		raftListener = ports.WithTLS(raftListener, d.certs.ServerWithClientAuth(), mode == config.ClusterOptional)
-	}
+	d.grpcListener, raftListener = d.nodeListeners(d.grpcListener, raftListener)
 	if d.httpListener != nil && o.Config.TLS.HTTP {
 		d.httpListener = ports.HTTPS(d.httpListener, d.certs)
 	}

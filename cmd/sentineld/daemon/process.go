@@ -50,7 +50,8 @@ func (h processInfo) Config() doctor.Config {
 	live := h.d.live.Load()
 	out := doctor.Config{
 		File: h.d.options.ConfigFile, ClusterName: live.ClusterName, RaftTiming: live.RaftTiming,
-		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers, Warnings: h.d.seeder.Pending(),
+		BootstrapExpect: live.BootstrapExpect, Peers: live.Peers,
+		Warnings:          slices.Concat(h.d.seeder.Pending(), h.d.plaintext.warnings()),
 		CertificateExpiry: h.d.certs.Expiry(),
 	}
 	for _, path := range h.certificatePaths() {
@@ -85,6 +86,9 @@ func (h processInfo) Config() doctor.Config {
 	}
 	if err != nil && !many {
 		out.Faults = append(out.Faults, err.Error())
+	}
+	if refused := h.d.certs.RefreshError(); refused != nil && err == nil {
+		out.Faults = append(out.Faults, "the changed certificate files were refused: "+refused.Error())
 	}
 	if err == nil {
 		out.ReloadPending, out.RestartPending = reloadableChanges(live, next), restartOnlyChanges(live, next)

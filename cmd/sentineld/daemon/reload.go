@@ -136,7 +136,7 @@ func (d *Daemon) applyConfig(ctx context.Context, next *config.Config, reading u
 		return err
 	}
 	// This takes effect immediately, so it must come after the other checks.
-	if err = d.certs.Use(setup.CertFiles(after.TLS)); err != nil {
+	if err = d.certs.Use(setup.NodeCertFiles(&after)); err != nil {
 		return setup.DirectiveError(next, "tls-cert-file", err)
 	}
 	if err = setWebhooks(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/ports"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 )
@@ -19,7 +20,25 @@ func (d *Daemon) nodeDialer(dial certs.DialFunc) certs.DialFunc {
 	if mode == config.ClusterNo {
 		return dial
 	}
+	if d.config.PrefersClusterTLS() {
+		return d.plaintext.dialer(dial, d.certs, d.log)
+	}
 	return certs.Dialer(dial, d.certs.Client, func() bool { return mode == config.ClusterOptional })
+}
+
+// nodeListeners adds TLS to the gRPC and Raft listeners, unless tls-cluster is off.
+func (d *Daemon) nodeListeners(grpc, raft net.Listener) (net.Listener, net.Listener) {
+	mode := d.config.TLS.Cluster
+	if mode == config.ClusterNo {
+		return grpc, raft
+	}
+	forGRPC, forRaft := d.certs.Server("h2"), d.certs.ServerForNodes()
+	if d.config.PrefersClusterTLS() {
+		// The ports accept plaintext, so a client certificate would restrict nothing, and could only fail.
+		forGRPC, forRaft = d.certs.ServerWithoutClientAuth("h2"), d.certs.ServerWithoutClientAuth()
+	}
+	plain := mode == config.ClusterOptional
+	return ports.WithTLS(grpc, forGRPC, plain), ports.WithTLS(raft, forRaft, plain)
 }
 
 // certCheckInterval is how often the certificate files are checked for changes.

@@ -52,3 +52,27 @@ func CheckCertificates(t config.TLS) error {
 	_, err := certs.New(CertFiles(t))
 	return err
 }
+
+// NodeCertFiles is like [CertFiles], and adds the purposes for which a node needs its certificates.
+func NodeCertFiles(c *config.Config) certs.Files {
+	f := CertFiles(c.TLS)
+	betweenNodes := c.TLS.Cluster != config.ClusterNo
+	secretSuffices := c.TLS.AuthClients == config.AuthNo && c.ClusterSecretFile != ""
+	f.Uses = certs.Uses{
+		Server: c.TLS.Serves(), NodeServer: betweenNodes && len(c.Peers) > 0,
+		NodeClient: betweenNodes && !secretSuffices, Host: c.AnnounceIP,
+	}
+	return f
+}
+
+// CheckCertificateUses returns an error if clients or other nodes would reject the certificates of a node.
+func CheckCertificateUses(c *config.Config) error {
+	f := NodeCertFiles(c)
+	// The node presents no client certificate to other nodes if it has none to dial, or if none requests it.
+	f.Uses.NodeClient = f.Uses.NodeClient && len(c.Peers) > 0 && !c.PrefersClusterTLS()
+	store, err := certs.New(f)
+	if err != nil {
+		return err
+	}
+	return store.CheckUses()
+}

@@ -103,6 +103,20 @@ func Open(dir, nodeID, clusterName string) (*Identity, error) {
 	return i, nil
 }
 
+// HasCluster reports whether the node in dir has joined a cluster or has promised to. It needs no lock.
+// An identity that exists but cannot be read counts as such a node.
+func HasCluster(dir string) bool {
+	if dir == "" {
+		return false
+	}
+	data, err := os.ReadFile(filepath.Join(dir, File))
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	rec, err := parseRecord(data)
+	return err != nil || rec.isBound()
+}
+
 // newRecord returns the record of a new node, with a fresh Raft ID.
 func newRecord(nodeID, clusterName string) Record {
 	incarnation := make([]byte, 4)
