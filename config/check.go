@@ -29,6 +29,7 @@ func (p *parser) check(in Input) {
 		{p.checkReachability, []string{"cluster-peers", "bind", "announce-ip"}},
 		{p.checkWebhooks, []string{"webhook", "webhook-secret-file"}},
 		{func() { p.checkScripts(in) }, []string{"scripts-dir"}},
+		{p.checkCiphers, []string{"tls-ciphers", "tls-protocols"}},
 		{func() {
 			p.checkTLS(in)
 		}, []string{"tls-port", "tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-cluster"}},

@@ -57,6 +57,8 @@ type Config struct {
 	// is empty if there is no such file.
 	Users   acl.Users
 	ACLFile string
+	// RenamedCommands lists the rename-command lines in order.
+	RenamedCommands []RenamedCommand
 	// MetricsLogin makes /metrics require authentication.
 	MetricsLogin bool
 	// CkquorumNodesOnly makes SENTINEL CKQUORUM ignore the state of the group.
@@ -177,6 +179,8 @@ func ParseProxy(in Input) (*Config, []Warning, error) {
 	p.config.Dir = absolutePath(in.WorkDir, p.config.Dir)
 	p.resolvePaths(in)
 	p.checkStandaloneProxy(in)
+	p.checkCiphers()
+	p.resolveTolerable(true) // A proxy stores nothing, so a new one cannot be told from one that is upgraded.
 	p.finish()
 	return p.result()
 }
@@ -310,6 +314,8 @@ func (p *parser) applyDirectives() {
 			p.addUser(l)
 		case d.name == "proxy":
 			p.addProxy(l)
+		case d.name == renameDirective:
+			p.addRenamedCommand(l)
 		case d.ignoreReason != "":
 			p.noteIgnored(l.location, l.words[0], d.ignoreReason)
 		default:

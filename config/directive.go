@@ -111,6 +111,8 @@ var directiveTable = slices.Concat([]directive{
 		name: "user", minArgs: 1, expected: "NAME followed by ACL rules", secret: true,
 		set: func(*Config, []string) error { return nil },
 	},
+	// addRenamedCommand applies the lines, because there may be several.
+	{name: renameDirective, secret: true, set: func(*Config, []string) error { return nil }},
 	singleValue("aclfile", wantFile, func(c *Config) *string { return &c.ACLFile }, setText),
 	{
 		name: "dev", maxArgs: 1, expected: "yes, no, or no value", flagOnly: true, set: setDev,

@@ -13,6 +13,11 @@ var errStateKey = errors.New(
 // ignoredByReason lists the directives that redis-sentinel and valkey-sentinel accept only because
 // a Redis server does, and that have no effect here. It covers Redis 8.8 and Valkey 9.1. Each key
 // is the reason that the warning shows.
+//
+// A directive that limits which clients may connect, or what they may do, does not belong here: apply
+// it, or report it with addTolerable. The entries that resemble one restrict something that sentineld
+// lacks (unixsocketperm, enable-debug-command, tls-dh-params-file), cannot be stricter than its behavior
+// (acl-pubsub-default), or limit resources (maxclients, timeout).
 var ignoredByReason = map[string]string{
 	"run sentineld in the foreground, under a service manager": `
 		daemonize pidfile supervised shutdown-on-sigint shutdown-on-sigterm shutdown-timeout`,
@@ -25,14 +30,9 @@ var ignoredByReason = map[string]string{
 	"only TCP is supported": `
 		unixsocket unixsocketperm unixsocketgroup bind-source-addr socket-mark-id mptcp
 		rdma-bind rdma-port rdma-rx-size rdma-completion-vector`,
-	"Go cannot restrict the ciphers of TLS 1.3, so AES-128-GCM, AES-256-GCM and ChaCha20-Poly1305 stay enabled; " +
-		"to restrict ciphers, use tls-protocols TLSv1.2 and tls-ciphers": `
-		tls-ciphersuites`,
 	"Go's TLS library handles this automatically": `
 		tls-prefer-server-ciphers tls-dh-params-file tls-session-caching
 		tls-session-cache-size tls-session-cache-timeout tls-auto-reload-interval`,
-	"sentineld's own commands cannot be renamed; if commands are renamed on the Redis instances, use sentinel rename-command NAME": `
-		rename-command`,
 	"sentineld never rewrites its configuration file; the state is stored in dir": `
 		state-config-file`,
 	"sentineld is not a Redis server": `

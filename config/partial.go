@@ -48,7 +48,7 @@ type SentinelAccess struct {
 
 var (
 	// sharedDirectives are copied to [SentinelAccess.Lines], like the TLS directives.
-	sharedDirectives = []string{"protected-mode", "resolve-hostnames", "announce-hostnames"}
+	sharedDirectives = []string{"protected-mode", "resolve-hostnames", "announce-hostnames", renameDirective}
 	// hostDirectives can have another value on each host.
 	hostDirectives = []string{"bind", "announce-ip", "announce-port"}
 )
@@ -146,7 +146,7 @@ func (p *parser) sharedLines() (lines []string) {
 		}
 		lines = append(lines, formatLine(words...))
 	}
-	return lines
+	return append(lines, p.renameLines()...)
 }
 
 // lastValue returns the only value of the last line that begins with the given words, or "" if there is none.

@@ -38,6 +38,7 @@ func (c *Config) Show() []string {
 			}
 		}
 	}
+	out = append(out, c.showRenamedCommands()...)
 	for _, v := range c.Proxy.Services {
 		line(append([]string{"proxy"}, strings.Fields(v.String())...)...)
 	}

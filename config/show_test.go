@@ -60,7 +60,8 @@ func TestShowCoversEveryDirective(t *testing.T) {
 		"user": true, "requirepass": true, // shown as users
 		"proxy":             true, // a line each
 		"tls-key-file-pass": true, "tls-client-key-file-pass": true, "state-key-file": true,
-		"tls-expected-peer-name": true,
+		"tls-expected-peer-name": true, "tls-ciphersuites": true, // accepted only if they restrict nothing
+		"rename-command": true, // a line each
 	}
 	for _, d := range directiveTable {
 		if d.show == nil && d.field == nil && d.ignoreReason == "" && !without[d.name] {

@@ -80,8 +80,10 @@ func tlsDirectives() []directive {
 			UserCN, UserURI),
 		list("tls-protocols", `"TLSv1.2 TLSv1.3", or one of them`,
 			" ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
-		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names",
+		list("tls-ciphers", "an OpenSSL cipher list",
 			":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
+		// checkCiphers accepts only the values that need no action.
+		{name: "tls-ciphersuites", set: func(*Config, []string) error { return nil }},
 		list("tls-groups", "a colon-separated list of OpenSSL group names",
 			":", func(c *Config) *[]string { return &c.TLS.Groups }, setGroups),
 		{name: "tls-expected-peer-name", minArgs: 1, expected: "an empty string", set: refusePeerName},
@@ -113,43 +115,6 @@ func setProtocols(to *[]string, v string) error {
 		)
 	}
 	return nil
-}
-
-// goCipherNames maps the OpenSSL names of the secure TLS 1.2 cipher suites to their Go names.
-var goCipherNames = map[string]string{
-	"ECDHE-ECDSA-AES128-GCM-SHA256": "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
-	"ECDHE-RSA-AES128-GCM-SHA256":   "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
-	"ECDHE-ECDSA-AES256-GCM-SHA384": "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
-	"ECDHE-RSA-AES256-GCM-SHA384":   "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
-	"ECDHE-ECDSA-CHACHA20-POLY1305": "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
-	"ECDHE-RSA-CHACHA20-POLY1305":   "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
-}
-
-// setCiphers stores the Go names of the supported ciphers in a list of OpenSSL names. It skips
-// unsupported ciphers, and fails if none is left. If the list contains an expression such as
-// HIGH:!aNULL, which only OpenSSL can evaluate, Go's defaults apply instead.
-func setCiphers(to *[]string, v string) error {
-	*to = nil
-	names := strings.FieldsFunc(v, func(r rune) bool { return r == ':' || r == ',' || r == ' ' })
-	if slices.ContainsFunc(names, isCipherExpression) {
-		return nil
-	}
-	for _, name := range names {
-		if known, ok := goCipherNames[strings.ToUpper(name)]; ok {
-			*to = append(*to, known)
-		}
-	}
-	if len(*to) == 0 {
-		return errors.New(
-			"none of these ciphers is supported; remove the line, or use a cipher such as ECDHE-RSA-AES128-GCM-SHA256",
-		)
-	}
-	return nil
-}
-
-// isCipherExpression reports whether a word is an OpenSSL rule rather than the name of a cipher.
-func isCipherExpression(word string) bool {
-	return !strings.Contains(word, "-") || strings.ContainsAny(word[:1], "!+-@") || strings.Contains(word, "+")
 }
 
 // supportedGroups lists the OpenSSL names of the key exchange groups that Go implements.
@@ -242,10 +207,6 @@ func (p *parser) checkTLS(in Input) {
 			"client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
 				"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.AuthClients)
 		return
-	}
-	if _, given := p.applied["tls-ciphers"]; given && len(t.Ciphers) == 0 {
-		p.warn(p.locationOf("tls-ciphers"),
-			"tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
 	}
 	if t.Used() && len(p.faults) == 0 && in.CheckCertificates != nil {
 		if err := in.CheckCertificates(p.config.TLS); err != nil {

@@ -94,7 +94,7 @@ func withFullNames(prefix string, table map[string]command) map[string]command {
 // Unless the command reads locally, execute first flushes the earlier replies and releases the
 // pinned state. It blocks while CLIENT PAUSE is in effect.
 func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
-	cmd, rest, errReply := resolveCommand(args)
+	cmd, rest, errReply := s.renamed.resolve(args)
 	if errReply != nil {
 		return errReply
 	}

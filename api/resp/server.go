@@ -60,6 +60,8 @@ type Options struct {
 	// CertificateUsers returns the user names in a client's certificate. It is called once the
 	// client has sent data. If it is nil, certificates do not authenticate users.
 	CertificateUsers func(net.Conn) []string
+	// Renames renames or disables commands, in order.
+	Renames []Rename
 	// Limiter caps client connections. Nil means unlimited.
 	Limiter *access.Limiter
 	// HasUsersFile reports whether an ACL file is configured, which can change when the
@@ -98,6 +100,7 @@ type Server struct {
 	admin             sentinelv1.AdminServiceClient
 	cluster           sentinelv1.ClusterServiceClient
 	catalogue         catalogue
+	renamed           renamedCommands
 	started           time.Time
 	runID             string // Identifies this process.
 	subscribers       subscribers
@@ -139,6 +142,7 @@ func New(o Options) (*Server, error) {
 	return &Server{
 		o: o, admin: sentinelv1.NewAdminServiceClient(o.API), cluster: sentinelv1.NewClusterServiceClient(o.API),
 		catalogue: newCatalogue(), runID: hex.EncodeToString(id[:]), conns: map[int64]*conn{},
+		renamed:     newRenamedCommands(o.Renames),
 		subscribers: subscribers{indexes: [2]subscriberIndex{{}, {}}},
 	}, nil
 }

@@ -414,6 +414,9 @@ func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 		},
 		Version: version.String(), Log: d.log,
 	}
+	for _, r := range d.config.RenamedCommands {
+		o.Renames = append(o.Renames, resp.Rename(r))
+	}
 	o.CkquorumNodesOnly = func() bool { return d.live.Load().CkquorumNodesOnly }
 	if d.options.Reload != nil {
 		o.HasUsersFile, o.ReadUsers = func() bool { return d.live.Load().ACLFile != "" }, d.reloadUsers

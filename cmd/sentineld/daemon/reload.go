@@ -278,6 +278,7 @@ func restartOnlyChanges(a, b *config.Config) []string {
 		{"zone", a.Zone, b.Zone},
 		{"log-format", a.LogFormat, b.LogFormat},
 		{"protected-mode", a.ProtectedMode, b.ProtectedMode},
+		{"rename-command", a.RenamedCommands, b.RenamedCommands},
 		{"metrics-login", a.MetricsLogin, b.MetricsLogin},
 		{"raft-timing", a.RaftTiming, b.RaftTiming},
 		{"deny-scripts-reconfig", a.ScriptsReconfig, b.ScriptsReconfig},

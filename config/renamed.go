@@ -1,0 +1,56 @@
+package config
+
+import (
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// renameDirective renames the node's own commands. "sentinel rename-command" is about those of Redis.
+const renameDirective = "rename-command"
+
+// RenamedCommand gives a command of the Sentinel protocol another name. Both names are in lower case.
+type RenamedCommand struct {
+	// From is a secret too, because it may be the result of an earlier line.
+	From raftfsm.Secret
+	// To is empty if the command is disabled.
+	To raftfsm.Secret
+}
+
+// addRenamedCommand applies a rename-command line. Its fault shows no argument, which may be a secret.
+func (p *parser) addRenamedCommand(l line) {
+	if len(l.words) != 3 {
+		p.addTolerable(l.location, `%s cannot be applied: wrong number of arguments (%d); expected COMMAND NAME, `+
+			`or COMMAND "" to disable the command%s`, renameDirective, len(l.words)-1, commentHint(l.words))
+		return
+	}
+	p.config.RenamedCommands = append(p.config.RenamedCommands, RenamedCommand{
+		From: raftfsm.NewSecret(strings.ToLower(l.words[1])), To: raftfsm.NewSecret(strings.ToLower(l.words[2])),
+	})
+}
+
+// renameLines returns the rename-command lines as they were given, including their secrets.
+func (p *parser) renameLines() (lines []string) {
+	for _, l := range p.lines {
+		if l.words[0] == renameDirective {
+			lines = append(lines, formatLine(l.words...))
+		}
+	}
+	return lines
+}
+
+// showRenamedCommands returns the rename-command lines without the new names.
+func (c *Config) showRenamedCommands() (lines []string) {
+	isNewName := map[string]bool{}
+	for _, r := range c.RenamedCommands {
+		from, to := r.From.Reveal(), ""
+		if isNewName[from] {
+			from = withheld
+		}
+		if !r.To.IsZero() {
+			to, isNewName[r.To.Reveal()] = withheld, true
+		}
+		lines = append(lines, formatLine(renameDirective, from, to))
+	}
+	return lines
+}
