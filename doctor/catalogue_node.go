@@ -166,6 +166,15 @@ var nodeEntries = map[string]Entry{
 		Advice: "correct the reported line of the configuration file, or ignore this warning if the line is " +
 			"intentional",
 	},
+	"default_user_privileged": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "The `default` user of the queried node has a password, and can get the stored Redis passwords. " +
+			"Or it can change masters, and there is no separate administrator.",
+		Why: "every application that has this password can act as an administrator of the cluster",
+		Advice: "on every node, add a separate administrator, and then restrict the default user to lookups. " +
+			"The steps are in docs/guides/security.md, under \"Separate applications from the administrator\"",
+	},
 	"proxy_closed": {
 		Severity:  Problem,
 		Effect:    effectSomeClients,

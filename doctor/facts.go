@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -27,6 +28,8 @@ type Facts struct {
 	Masters []*raftfsm.Master
 	// Proxies lists the cluster-wide proxies.
 	Proxies []raftfsm.Proxy
+	// Users are the users of the queried node.
+	Users acl.Users
 	// SyncErrors has, by master name, the reason why the queried node's proxy cannot release replies.
 	SyncErrors map[string]string
 	// Known lists the findings that the nodes have reported without an examination. A check that

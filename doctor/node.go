@@ -31,7 +31,12 @@ func checkNode(r *report, f Facts, n Node) {
 	}
 	r.runCheck(subject, "membership",
 		"is a cluster member with the role "+n.Role, func(rep *reporter) { checkMembership(rep, f, n) })
-	r.runCheck(subject, "config", configPassedText(n.Config), func(rep *reporter) { checkConfig(rep, n.Config) })
+	r.runCheck(subject, "config", configPassedText(n.Config), func(rep *reporter) {
+		checkConfig(rep, n.Config)
+		if n.ID == f.QueriedNode {
+			checkDefaultUser(rep, f.Users)
+		}
+	})
 	r.runCheck(subject, "clock", "its clock agrees with the clock of the queried node", func(rep *reporter) {
 		rep.skipped = n.ID == f.QueriedNode
 		checkClock(rep, n.Clock, f.QueriedNode)

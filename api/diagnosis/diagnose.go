@@ -95,6 +95,9 @@ func (s *Service) diagnose(
 	wg.Wait()
 	s.cache.invalidate(masters)
 	facts.Known = known.Findings
+	if s.users != nil {
+		facts.Users = s.users()
+	}
 	list := doctor.Diagnose(facts)
 	s.api.ExplainFindings(list, names)
 	return list.Findings, summarize(facts, list, current.GetHealthy())

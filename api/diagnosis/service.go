@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/failover/users"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -80,8 +81,8 @@ type Process interface {
 	BundleFiles() []api.BundleFile
 }
 
-// Options configures a Service. All fields except Fleet, Borrow, DNSFailures, SyncErrors and
-// UserProblems are required.
+// Options configures a Service. All fields except Fleet, Borrow, DNSFailures, SyncErrors,
+// UserProblems and Users are required.
 type Options struct {
 	// API provides the state and the findings of the other services.
 	API  *api.Server
@@ -97,6 +98,8 @@ type Options struct {
 	SyncErrors func() map[string]string
 	// UserProblems returns the problems with the replication of Redis users, by master name.
 	UserProblems func() map[string][]users.Problem
+	// Users returns the users of this node.
+	Users func() acl.Users
 	// Version is the version of this build.
 	Version string
 	Log     *slog.Logger
@@ -122,6 +125,7 @@ type Service struct {
 	dnsFailures  func() map[string]error
 	syncErrors   func() map[string]string
 	userProblems func() map[string][]users.Problem
+	users        func() acl.Users
 }
 
 // New returns a Service and registers it with the API, so that status responses include its
@@ -130,7 +134,7 @@ func New(o Options) *Service {
 	s := &Service{
 		api: o.API, node: o.Node, fleet: o.Fleet, borrow: o.Borrow, inspector: o.Inspector,
 		process: o.Process, version: o.Version, log: o.Log, dnsFailures: o.DNSFailures, syncErrors: o.SyncErrors,
-		userProblems: o.UserProblems,
+		userProblems: o.UserProblems, users: o.Users,
 	}
 	o.API.SetExaminer(s)
 	return s

@@ -363,6 +363,7 @@ func (d *Daemon) wire(o Options) error {
 		Borrow:       d.fleet.Lend,
 		DNSFailures:  d.dns.Failures,
 		SyncErrors:   d.syncErrors,
+		Users:        d.access.Users,
 		UserProblems: d.replicator.Problems,
 	})
 	d.seeder = seeding.New(self, inspector, d.log)
