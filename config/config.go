@@ -118,7 +118,41 @@ type Bind struct {
 	Host string
 	// Optional means that a failure to listen on this address is not an error.
 	Optional bool
+	// SingleFamily restricts a wildcard to its own address family. Otherwise it covers IPv4 and IPv6.
+	SingleFamily bool
 }
+
+// AllIPv4 and AllIPv6 are the values of bind for all addresses of only one family.
+const (
+	AllIPv4 = "0.0.0.0/0"
+	AllIPv6 = "::/0"
+)
+
+// String returns the address as it is written in a bind line.
+func (b Bind) String() string {
+	word := b.Host
+	if b.SingleFamily {
+		word += "/0"
+	}
+	if b.Optional {
+		word = "-" + word
+	}
+	return word
+}
+
+// Network returns the network to listen on, as package net names it.
+func (b Bind) Network() string {
+	switch {
+	case !b.SingleFamily:
+		return "tcp"
+	case b.Host == "::":
+		return "tcp6"
+	}
+	return "tcp4"
+}
+
+// IsWildcard reports whether the address stands for all addresses of at least one family.
+func (b Bind) IsWildcard() bool { return b.Host == "*" || b.Host == "0.0.0.0" || b.Host == "::" }
 
 // Loopback reports whether the address is reachable only from the same machine.
 func (b Bind) Loopback() bool { return raftfsm.Addr{Host: b.Host, Port: 1}.IsLoopback() }

@@ -70,12 +70,12 @@ func TestDirectivesSetTheirValues(t *testing.T) {
 	}{
 		{"cluster-name prod-1", func(c *Config) any { return c.ClusterName }, "prod-1"},
 		{"node-id a", func(c *Config) any { return c.NodeID }, "a"},
-		{"bind * -::*", func(c *Config) any { return fmt.Sprint(c.Bind, c.BindsBeyondLoopback()) }, "[{* false}] true"},
-		{"bind * ::*", func(c *Config) any { return fmt.Sprint(c.Bind) }, "[{* false}]"},
+		{"bind * -::*", func(c *Config) any { return fmt.Sprint(c.Bind, c.BindsBeyondLoopback()) }, "[*] true"},
+		{"bind * ::*", func(c *Config) any { return fmt.Sprint(c.Bind) }, "[*]"},
 		{"bind 0.0.0.0 127.0.0.1 ::", func(c *Config) any {
 			return fmt.Sprint(c.Bind)
-		}, "[{* false} {127.0.0.1 false}]"},
-		{"bind -::* 10.0.0.1", func(c *Config) any { return fmt.Sprint(c.Bind) }, "[{:: true} {10.0.0.1 false}]"},
+		}, "[* 127.0.0.1]"},
+		{"bind -::* 10.0.0.1", func(c *Config) any { return fmt.Sprint(c.Bind) }, "[-:: 10.0.0.1]"},
 		{"dir /var/lib/s\nlogfile log/s.log", func(c *Config) any { return c.LogFile }, "/var/lib/s/log/s.log"},
 		{"user default on nopass sanitize-payload ~* &* +@all", func(c *Config) any { return c.Port }, 26379},
 		{"bind localhost 3com a-b.c_d.example.org. fe80::1%eth0", func(c *Config) any { return len(c.Bind) }, 4},

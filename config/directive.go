@@ -392,20 +392,30 @@ func setDev(c *Config, v []string) error {
 func setBind(c *Config, values []string) error {
 	var binds []Bind
 	for _, v := range values {
-		host, optional := strings.CutPrefix(v, "-")
-		switch host {
-		case "*", "0.0.0.0":
-		case "::*", "::":
-			host = "::"
-		default:
-			if err := checkHost(host); err != nil {
-				return err
-			}
+		b, err := parseBind(v)
+		if err != nil {
+			return err
 		}
-		binds = append(binds, Bind{Host: host, Optional: optional})
+		binds = append(binds, b)
 	}
 	c.Bind = mergeWildcards(binds)
 	return nil
+}
+
+// parseBind parses one address of a bind line.
+func parseBind(word string) (Bind, error) {
+	host, optional := strings.CutPrefix(word, "-")
+	b := Bind{Host: host, Optional: optional}
+	switch host {
+	case "*", "0.0.0.0":
+	case "::*", "::":
+		b.Host = "::"
+	case AllIPv4, AllIPv6:
+		b.Host, b.SingleFamily = strings.TrimSuffix(host, "/0"), true
+	default:
+		return b, checkHost(host)
+	}
+	return b, nil
 }
 
 // mergeWildcards replaces an IPv4 wildcard and an IPv6 wildcard with a single "*" if both are
@@ -416,7 +426,7 @@ func mergeWildcards(binds []Bind) []Bind {
 	if v4 < 0 || !slices.ContainsFunc(binds, v6) {
 		return binds
 	}
-	binds[v4].Host = "*"
+	binds[v4].Host, binds[v4].SingleFamily = "*", false
 	return slices.DeleteFunc(binds, v6)
 }
 

@@ -125,7 +125,8 @@ var manual = []Chapter{
 		"All ports listen on the addresses set by bind.",
 		[]Entry{
 			entryWithDefault("bind", "127.0.0.1 -::1",
-				"Addresses to listen on. * means all IPv4 addresses, and ::* means all IPv6 addresses. "+
+				"Addresses to listen on. *, 0.0.0.0 and ::* each mean all IPv4 and IPv6 addresses. "+
+					"0.0.0.0/0 means all IPv4 addresses only, and ::/0 all IPv6 addresses only. "+
 					"A leading dash, as in -::1, makes an address optional: the node skips the address if it is not available. "+
 					"If the nodes run on different hosts, they must listen on a non-loopback address. For example, \"bind * -::*\" listens on all addresses."),
 			entryWithDefault(

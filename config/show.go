@@ -121,10 +121,7 @@ func yesNo(b bool) string { return map[bool]string{true: "yes", false: "no"}[b] 
 func formatBinds(list []Bind) []string {
 	var out []string
 	for _, b := range list {
-		if b.Optional {
-			b.Host = "-" + b.Host
-		}
-		out = append(out, b.Host)
+		out = append(out, b.String())
 	}
 	return out
 }

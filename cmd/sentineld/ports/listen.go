@@ -28,7 +28,7 @@ func Listen(ctx context.Context, open ListenFunc, c *config.Config, directive st
 		if host == "*" {
 			host = ""
 		}
-		l, err := open(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+		l, err := open(ctx, b.Network(), net.JoinHostPort(host, strconv.Itoa(port)))
 		switch {
 		case err == nil:
 			all = append(all, l)

@@ -103,3 +103,20 @@ func TestOptionalBindAddressIsSkippedOnlyIfUnavailable(t *testing.T) {
 		}
 	}
 }
+
+func TestSingleFamilyWildcardListensOnThatFamily(t *testing.T) {
+	for bind, want := range map[string]string{config.AllIPv4: "tcp4", config.AllIPv6: "tcp6", "0.0.0.0": "tcp"} {
+		c, err := config.ParseOnly(config.Input{Args: []string{"--bind", bind}}, "bind")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		_, _ = Listen(t.Context(), func(_ context.Context, network, _ string) (net.Listener, error) {
+			got = network
+			return nil, syscall.EMFILE
+		}, c, "port", 0)
+		if got != want {
+			t.Errorf("bind %s listens on %q; want %q", bind, got, want)
+		}
+	}
+}
