@@ -35,14 +35,18 @@ type SentinelAccess struct {
 	// Port is 0 if the Sentinel accepts only TLS.
 	Port int
 	TLS  TLS
+	// Bind is never empty. The host "*" stands for both address families.
+	Bind []Bind
+	// Protected is set if protected mode refuses remote clients.
+	Protected bool
 	// Users has the users of requirepass, the user lines and the ACL file.
 	Users acl.Users
 	// PeerUser and PeerPassword are the credentials that the Sentinel sends to other Sentinels.
 	PeerUser, PeerPassword string
-	// Lines are the directives that give a node the same users, TLS settings and treatment of host names. They do
-	// not include the ports. Paths are absolute, and users have hashes instead of passwords.
+	// Lines are the directives that give a node the same protected mode, TLS settings and treatment of host names.
+	// They do not include the ports. Paths are absolute.
 	Lines []string
-	// HostSpecific names the directives in the file that apply only to the Sentinel's own host.
+	// HostSpecific names the directives in the file that announce the Sentinel's own host.
 	HostSpecific []string
 }
 
@@ -50,7 +54,7 @@ var (
 	// sharedDirectives are copied to [SentinelAccess.Lines], like the TLS directives.
 	sharedDirectives = []string{"protected-mode", "resolve-hostnames", "announce-hostnames", renameDirective}
 	// hostDirectives can have another value on each host.
-	hostDirectives = []string{"bind", "announce-ip", "announce-port"}
+	hostDirectives = []string{"announce-ip", "announce-port"}
 )
 
 // ParseSentinelAccess reads the access settings of a sentinel.conf, and skips all other lines. It reads the ACL file,
@@ -70,7 +74,7 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 	}
 	p.applyOnly(in, func(name string) bool {
 		return isSharedDirective(name) || slices.Contains(hostDirectives, name) ||
-			slices.Contains([]string{"port", "tls-port", "dir", "requirepass", "user", "aclfile"}, name)
+			slices.Contains([]string{"bind", "port", "tls-port", "dir", "requirepass", "user", "aclfile"}, name)
 	})
 	p.loadUsers(in)
 	p.finish()
@@ -79,13 +83,32 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 		return nil, warnings, err
 	}
 	access.Port, access.TLS, access.Users = c.Port, c.TLS, c.Users
-	access.Lines = slices.Concat(c.Users.Lines(), p.sharedLines())
+	access.Lines, access.Bind = p.sharedLines(), p.sentinelBinds()
+	_, given := p.applied["protected-mode"]
+	access.Protected = given && c.ProtectedMode && c.Users.Default().Open()
 	for _, name := range hostDirectives {
 		if _, given := p.applied[name]; given {
 			access.HostSpecific = append(access.HostSpecific, name)
 		}
 	}
 	return access, warnings, nil
+}
+
+// sentinelBinds returns the addresses of the bind line as Redis reads it. In Redis, "*" stands only for IPv4, and the
+// default is all addresses.
+func (p *parser) sentinelBinds() (binds []Bind) {
+	l, given := p.applied["bind"]
+	if !given {
+		return []Bind{{Host: "*"}}
+	}
+	for _, word := range l.words[1:] {
+		b, _ := parseBind(word) // The line has been applied, so it is valid.
+		if b.Host == "*" {
+			b.Host = "0.0.0.0"
+		}
+		binds = append(binds, b)
+	}
+	return binds
 }
 
 // allowChannelsByDefault gives all channels to each user that has no channel rule, as Redis 6 does. A file does not

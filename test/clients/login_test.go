@@ -2,15 +2,13 @@ package clients
 
 import (
 	"context"
-	"os"
-	"path/filepath"
-	"regexp"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	sdk "github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -33,24 +31,12 @@ func (d securedWatcher) Start(context.Context) error {
 	return nil
 }
 
-// appUser returns the user directive for applications from docs/guides/security.md.
-func appUser(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "security.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	line := regexp.MustCompile(`(?m)^user app on >another-secret .*$`).FindString(string(text))
-	if line == "" {
-		t.Fatal("docs/guides/security.md has no user app with the password another-secret")
-	}
-	return line
-}
-
 func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 	t.Helper()
 	c, err := s.NewCluster(3, launcher.ClusterOptions{Binary: sentineld(t), Config: []string{
-		"requirepass door", appUser(t), "tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"),
+		"user admin on >door &* +@all", "user default on >of-applications " + acl.ApplicationRules,
+		"user app on >another-secret " + acl.ApplicationRules,
+		"tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"),
 		"tls-ca-cert-file " + p.file("ca.crt"),
 	}})
 	if err != nil {
@@ -60,7 +46,7 @@ func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 		if err := n.AppendConfig("port 0", "tls-port "+portOf(n.Addr())); err != nil {
 			t.Fatal(err)
 		}
-		if n.API, err = lab.Dial(n.Node, sdk.WithLogin("", "door")); err != nil {
+		if n.API, err = lab.Dial(n.Node, sdk.WithLogin("admin", "door")); err != nil {
 			t.Fatal(err)
 		}
 		s.Own(n.API)
@@ -69,22 +55,30 @@ func newSecuredWatcher(t *testing.T, s *lab.Lab, p pki) securedWatcher {
 }
 
 // TestClientsAuthenticateOverTLSAndFollowFailover checks that clients that authenticate over TLS, with
-// the ACL permissions that the documentation recommends for applications, find the master and follow a
-// failover.
+// the ACL permissions of applications, find the master and follow a failover. The user name is optional.
 func TestClientsAuthenticateOverTLSAndFollowFailover(t *testing.T) {
+	t.Parallel()
+	t.Run("named", func(t *testing.T) { followFailoverAs(t, "app", "another-secret") })
+	t.Run("default", func(t *testing.T) { followFailoverAs(t, "", "of-applications") })
+}
+
+func followFailoverAs(t *testing.T, user, password string) {
 	t.Parallel()
 	s, p := newLab(t), newPKI(t)
 	l := startSite(t, s, newSecuredWatcher(t, s, p))
 	named := redis.NewSentinelClient(&redis.Options{
-		Addr: l.Addrs()[0], Username: "app", Password: "another-secret", ClientName: "shop",
+		Addr: l.Addrs()[0], Username: user, Password: password, ClientName: "shop",
 		TLSConfig: p.config(t, tlsWithCert),
 	})
 	defer func() { _ = named.Close() }()
 	if _, err := named.GetMasterAddrByName(t.Context(), lab.MasterName).Result(); err != nil {
 		t.Errorf("go-redis with a client name: %v", err)
 	}
-	clients := startScripts(t, s, l.Addrs(), "SENTINEL_USER=app", "SENTINEL_PASSWORD=another-secret",
-		"SENTINEL_TLS="+p.dir)
+	env := []string{"SENTINEL_PASSWORD=" + password, "SENTINEL_TLS=" + p.dir}
+	if user != "" {
+		env = append(env, "SENTINEL_USER="+user)
+	}
+	clients := startScripts(t, s, l.Addrs(), env...)
 	waitWriting(t, clients)
 	if err := l.Master.Kill(); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ def sentinel_options():
     if tls:
         options |= {
             "socket_timeout": 1,
-            "username": os.environ["SENTINEL_USER"],
+            "username": os.environ.get("SENTINEL_USER"),
             "password": os.environ["SENTINEL_PASSWORD"],
             "ssl": True,
             "ssl_ca_certs": f"{tls}/ca.crt",

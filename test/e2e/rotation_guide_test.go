@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/test/docs"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
@@ -47,7 +48,7 @@ func TestPasswordRotationGuideCausesNoFailedWrite(t *testing.T) {
 	shell := func(script string) error {
 		code, stdout, stderr := execute(t, "env", "PATH="+filepath.Dir(paths.ctl)+":"+os.Getenv("PATH"),
 			"SENTINELCTL_ENDPOINTS="+strings.Join(l.GRPCAddrs(), ","), "SENTINELCTL_PASSWORD_FILE="+dir+"/password",
-			"sh", "-ec", localize(script))
+			"SENTINELCTL_USER=sentinelctl", "sh", "-ec", localize(script))
 		if code != 0 {
 			return fmt.Errorf("%s: exit %d: %s%s", script, code, stdout, stderr)
 		}
@@ -69,7 +70,9 @@ func TestPasswordRotationGuideCausesNoFailedWrite(t *testing.T) {
 			return nil
 		})
 	}
-	write("credentials.conf", "requirepass "+oldPassword+"\ncluster-secret-file "+dir+"/secret")
+	const applications = "user default on >of-applications " + acl.ApplicationRules + "\n"
+	write("credentials.conf",
+		applications+"user sentinelctl on >"+oldPassword+" &* +@all\ncluster-secret-file "+dir+"/secret")
 	for _, n := range l.Nodes {
 		reload(n)
 	}
@@ -82,7 +85,7 @@ func TestPasswordRotationGuideCausesNoFailedWrite(t *testing.T) {
 		})
 		w := writer.Start(t.Context(), writer.Options{Prefix: fmt.Sprint(step), Interval: pollEvery}, writer.To(app))
 		l.must(shell(scripts[step]))
-		write("credentials.conf", localize(nodeConfigs[step]))
+		write("credentials.conf", applications+localize(nodeConfigs[step]))
 		l.must(l.Nodes[0].Restart(t.Context()))
 		l.must(replica.Restart(t.Context()))
 		l.eventually("more writes", waitLimit, w.Progress(2))
@@ -99,9 +102,12 @@ func TestPasswordRotationGuideCausesNoFailedWrite(t *testing.T) {
 		}
 		w.Stop()
 	}
-	for _, addr := range append(s.Addrs(), l.Addrs()...) {
-		if err := l.client(addr, oldPassword).Ping(t.Context()).Err(); !redis.IsAuthError(err) {
-			t.Errorf("%s: got %v, want the old password to be rejected", addr, err)
+	for user, addrs := range map[string][]string{"default": s.Addrs(), "sentinelctl": l.Addrs()} {
+		for _, addr := range addrs {
+			c := l.stage.Connect(&redis.Options{Addr: addr, Username: user, Password: oldPassword})
+			if err := c.Ping(t.Context()).Err(); !redis.IsAuthError(err) {
+				t.Errorf("%s: got %v, want the old password to be rejected", addr, err)
+			}
 		}
 	}
 	waitHealthy()

@@ -48,7 +48,7 @@ func quickstart(t *testing.T, l *lab) {
 	checkPortsInQuickstart(t, l.openPrintedPorts(t, paste(t, first, create)))
 	paste(t, first, start)
 	paste(t, l.hosts[1], monitor)
-	l.clients.password = sh(t, first, "cat", "/etc/sentineld/password")
+	l.clients.password = sh(t, first, "cat", "/etc/sentineld/app-password")
 	w := l.startWriter(t)
 	awaitWrites(t, w)
 	paste(t, l.hosts[2], switchover)
@@ -103,6 +103,7 @@ func checkInstalledFiles(t *testing.T, h *host) {
 		configFile + ".bak.1":             "640 root sentineld",
 		secretFile:                        "600 sentineld sentineld",
 		"/etc/sentineld/password":         "600 sentineld sentineld",
+		"/etc/sentineld/app-password":     "600 sentineld sentineld",
 		"/etc/sentineld/access.conf":      "600 sentineld sentineld",
 		"/etc/sentineld/sentinelctl.conf": "644 root root",
 		"/etc/redis/safe-restart.conf":    "644 root root",
@@ -153,7 +154,7 @@ func initWithTLS(t *testing.T, l *lab) {
 	})
 	must(t, err)
 	l.clients = clientSettings{
-		port: "26380", password: sh(t, first, "cat", "/etc/sentineld/password"), tls: store.Client(""),
+		port: "26380", password: sh(t, first, "cat", "/etc/sentineld/app-password"), tls: store.Client(""),
 	}
 	l.checkLookups(t, first)
 

@@ -4,9 +4,9 @@ import (
 	"crypto/tls"
 	"os"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
-	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -45,13 +45,5 @@ func (s sentinelAccess) tlsConfig(at string) (*tls.Config, error) {
 	if err != nil || int(addr.Port) != s.tls.Port {
 		return nil, err
 	}
-	store, err := certs.New(certs.Files{
-		Server: certs.Pair{Cert: s.tls.Cert, Key: s.tls.Key, Password: s.tls.KeyPass},
-		Client: certs.Pair{Cert: s.tls.ClientCert, Key: s.tls.ClientKey, Password: s.tls.ClientKeyPass},
-		CAFile: s.tls.CAFile, CADir: s.tls.CADir, VerifyHostname: s.tls.VerifyHostnames,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return store.Client(addr.Host), nil
+	return session.ClientTLS(s.tls, addr.Host)
 }

@@ -41,6 +41,8 @@ func (a *app) registerGlobalFlags(root *cobra.Command) {
 		"CA bundle `FILE` used to verify server certificates, instead of the system CAs")
 	f.StringVar(&s.CertFile, "cert", "", "client certificate `FILE` for mutual TLS")
 	f.StringVar(&s.KeyFile, "key", "", "private key `FILE` for the client certificate")
+	f.StringVar(&s.TLSFrom, "tls-from", "",
+		"connect with the TLS settings in a node's configuration `FILE`, unless --cacert, --cert or --key is set")
 }
 
 // resolveGlobalFlags sets the global flags that are not on the command line from the environment,
@@ -108,7 +110,7 @@ func envName(flag string) string {
 
 // configKeys are the global flags, all of which can also be set in the environment or in a file.
 var configKeys = []string{
-	"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key",
+	"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key", "tls-from",
 }
 
 // configValue is a value from a configuration file, with its source as FILE:LINE.

@@ -20,7 +20,9 @@ The command connects to nothing, never overwrites a file, and prints no secret.
 
   sentineld.conf     The node's configuration. It contains no secret.
   access.conf        The passwords and users of clients.
-  secret, password   The cluster secret, and a generated password.
+  secret             The cluster secret.
+  password           The password of the administrator, the user sentinelctl.
+  app-password       The password of the default user, which may only look up and subscribe.
   sentinelctl.conf   The nodes' addresses and the credentials for sentinelctl.
   safe-restart.conf  The file that redis.conf includes for safe restarts.
 
@@ -29,10 +31,11 @@ and Sentinel clients connect to port 26380. To renew the certificates, pass the 
 "sentinelctl tls init --renew".
 
 With --from-sentinel-conf, the nodes take over the password, users, TLS settings and ports of a
-Redis Sentinel. They read the certificates from the Sentinel's paths, so the user sentineld needs
-read access there. The ports stay disabled until you copy ports.conf.next over ports.conf. The
-generated password belongs to an additional user, sentinelctl. As in Redis 6, a user without a
-channel rule may subscribe to all channels, unless the file has "acl-pubsub-default resetchannels".
+Redis Sentinel, and admit no client that it refused. Its users keep their SENTINEL commands, but
+cannot get the Redis passwords. The nodes read the certificates from the Sentinel's paths, so the
+user sentineld needs read access there. The ports stay disabled until you copy ports.conf.next over
+ports.conf. As in Redis 6, a user without a channel rule may subscribe to all channels, unless the
+file has "acl-pubsub-default resetchannels".
 
 To add a host later, run the command again with that host and the same --dir. The host gets the
 secrets and settings in --dir, so first update any secret that you have rotated.

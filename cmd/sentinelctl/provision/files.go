@@ -25,8 +25,11 @@ const (
 	accessConf      = "access.conf"
 	ctlConf         = "sentinelctl.conf"
 	secretFile      = "secret"
-	passwordFile    = "password"
 	safeRestartConf = "safe-restart.conf"
+	// passwordFile has the password of adminUser, and appPasswordFile that of the default user. A migration and the
+	// directories of v0.16.0 have no appPasswordFile.
+	passwordFile    = "password"
+	appPasswordFile = "app-password"
 	// In a migration, portsConf disables the Sentinel ports until the operator replaces it with nextPortsConf.
 	portsConf     = "ports.conf"
 	nextPortsConf = "ports.conf.next"
@@ -53,6 +56,7 @@ type hostFile struct {
 var hostFiles = []hostFile{
 	{name: secretFile, secret: true, required: true},
 	{name: passwordFile, secret: true, required: true},
+	{name: appPasswordFile, secret: true},
 	{name: accessConf, secret: true, required: true},
 	{name: ctlConf, required: true},
 	{name: safeRestartConf},
@@ -101,6 +105,14 @@ func readFileSet(dir string) (fileSet, error) {
 func (s fileSet) has(name string) bool {
 	_, ok := s[name]
 	return ok
+}
+
+// clientPasswordFile returns the name of the file that has the password of the default user.
+func (s fileSet) clientPasswordFile() string {
+	if s.has(appPasswordFile) {
+		return appPasswordFile
+	}
+	return passwordFile
 }
 
 // isMigration reports whether the files keep the Sentinel ports free for a Redis Sentinel.

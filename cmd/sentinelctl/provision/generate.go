@@ -13,9 +13,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -80,6 +78,7 @@ func Generate(out *console.Console, r Request) error {
 		}
 		result.Ports, result.peers = portsOf(settings), settings.Peers
 		result.migration, result.added, result.tls = first.isMigration(), added, c.tls
+		result.clientPasswordFile = first.clientPasswordFile()
 		defer out.DelayExit("writing the directories")()
 		if err := writeDirectories(r.Dir, result.Created, sets, c.tls); err != nil {
 			return err
@@ -189,41 +188,15 @@ func newCluster(out *console.Console, r Request) (*cluster, error) {
 	if err != nil {
 		return nil, exit.Usagef("--from-sentinel-conf: %w", err)
 	}
-	c.files = migrationFileSet(sentinel)
+	c.files = migrationFileSet(sentinel, r.Hosts[0])
 	final := c.files.afterMigration().forHost(r.Hosts[0], c.peers, c.bootstrapExpect)
 	if _, _, err := config.Parse(final.input()); err != nil {
 		return nil, exit.Usagef("the nodes cannot use the settings of %s: %w", r.SentinelConf, err)
 	}
+	for _, notice := range migrationNotices(sentinel) {
+		out.Noticef("%s", notice)
+	}
 	return c, nil
-}
-
-// readSentinel reads a sentinel.conf, and warns about the settings that need the operator's attention.
-func readSentinel(out *console.Console, path string) (*config.SentinelAccess, error) {
-	workDir, err := os.Getwd()
-	if err != nil {
-		return nil, err
-	}
-	in := config.Input{Args: []string{path}, WorkDir: workDir, Open: files.Open}
-	s, warnings, err := config.ParseSentinelAccess(in)
-	for _, w := range warnings {
-		out.Noticef("warning: %s", render.Printable(w.String()))
-	}
-	if err != nil {
-		return nil, err
-	}
-	if s.Users.Defines(adminUser) {
-		return nil, fmt.Errorf("%s defines the user %s, which init creates; rename that user first", path, adminUser)
-	}
-	if len(s.HostSpecific) > 0 {
-		out.Noticef("warning: these settings differ between hosts, and were not taken over: %s. Each node listens on "+
-			"all addresses, and announces its HOST. To change that, edit its %s",
-			strings.Join(s.HostSpecific, ", "), nodeConf)
-	}
-	if s.Users.Default().Open() {
-		out.Noticef("warning: the Sentinel has no password, so the nodes accept commands without one too; " +
-			"restrict their ports with a firewall")
-	}
-	return s, nil
 }
 
 func (c *cluster) peerOf(host string) string { return net.JoinHostPort(host, strconv.Itoa(c.grpcPort)) }

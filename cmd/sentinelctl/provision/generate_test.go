@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 )
 
@@ -99,8 +100,9 @@ func TestNewClusterSharesSecretsThatAreNeverPrinted(t *testing.T) {
 		if c.AnnounceIP != host || !slices.Equal(c.Peers, peers) || c.BootstrapExpect != 3 || c.Port != 0 {
 			t.Errorf("%s has the configuration %q", host, c.Show())
 		}
-		if u := c.Users.Default(); !u.AcceptsPassword(password) || u.AcceptsPassword("wrong") {
-			t.Errorf("%s does not require the generated password", host)
+		if u, ok := c.Users.Login(adminUser, password); !ok || !u.May("shutdown") ||
+			c.Users.Default().AcceptsPassword(password) {
+			t.Errorf("on %s, the generated password is not that of a separate administrator", host)
 		}
 		if want := "\nendpoints " + peers[i] + "," + peers[(i+1)%3] + ","; !strings.Contains(set[ctlConf], want) {
 			t.Errorf("%s has this sentinelctl.conf; want %q:\n%s", host, want, set[ctlConf])
@@ -109,14 +111,14 @@ func TestNewClusterSharesSecretsThatAreNeverPrinted(t *testing.T) {
 		must(t, err)
 		must(t, cert.VerifyHostname(host))
 
-		for _, name := range []string{secretFile, passwordFile} {
+		for _, name := range []string{secretFile, passwordFile, appPasswordFile} {
 			secret := strings.TrimSpace(set[name])
 			if len(secret) < 26 || set[name] != first[name] ||
 				strings.Contains(out+set[nodeConf]+set[ctlConf], secret) {
 				t.Errorf("the %s of %s is short, differs from the first host's, or is disclosed", name, host)
 			}
 		}
-		for _, name := range []string{secretFile, passwordFile, accessConf, nodeKey} {
+		for _, name := range []string{secretFile, passwordFile, appPasswordFile, accessConf, nodeKey} {
 			if info, err := os.Stat(filepath.Join(dir, host, name)); err != nil || info.Mode() != 0o600 {
 				t.Errorf("%s of %s: got %v, %v; want mode 0600", name, host, info, err)
 			}
@@ -127,6 +129,36 @@ func TestNewClusterSharesSecretsThatAreNeverPrinted(t *testing.T) {
 	if second := readHost(t, other, hosts[0]); second[secretFile] == first[secretFile] ||
 		second[passwordFile] == first[passwordFile] {
 		t.Error("two clusters have the same secret or password")
+	}
+}
+
+func TestApplicationsOnlyLookUpAndSubscribe(t *testing.T) {
+	dir := t.TempDir()
+	out := mustGenerate(t, Request{Dir: dir, Hosts: threeHosts})
+	if !strings.Contains(out, "Sentinel clients need the password in /etc/sentineld/"+appPasswordFile) {
+		t.Errorf("the output does not name the applications' password:\n%s", out)
+	}
+	set := readHost(t, dir, threeHosts[0])
+	u, ok := parse(t, set).Users.Login(acl.DefaultUser, strings.TrimSpace(set[appPasswordFile]))
+	if !ok || u.Open() || !u.May("sentinel|get-master-addr-by-name") || u.May("sentinel|remove") || u.May("shutdown") {
+		t.Errorf("got %q, login %v; want a default user that needs the password, and only looks up", u, ok)
+	}
+}
+
+func TestHostIsAddedToDirectoryWithOnePassword(t *testing.T) {
+	dir := t.TempDir()
+	mustGenerate(t, Request{Dir: dir, Hosts: threeHosts})
+	const ctl = "endpoints 10.0.0.1:26479\npassword-file /etc/sentineld/password\n"
+	for _, host := range threeHosts { // These are the files of v0.16.0.
+		must(t, os.Remove(filepath.Join(dir, host, appPasswordFile)))
+		writeFile(t, filepath.Join(dir, host, accessConf), "requirepass shared\n")
+		writeFile(t, filepath.Join(dir, host, ctlConf), ctl)
+	}
+	mustGenerate(t, Request{Dir: dir, Hosts: []string{"10.0.0.4"}})
+	set := readHost(t, dir, "10.0.0.4")
+	if u := parse(t, set).Users.Default(); !u.AcceptsPassword("shared") || !u.May("shutdown") ||
+		set.has(appPasswordFile) || strings.Contains(set[ctlConf], adminUser) {
+		t.Errorf("got the user %q and this sentinelctl.conf; want those of the other hosts:\n%s", u, set[ctlConf])
 	}
 }
 
@@ -144,6 +176,9 @@ func TestBadRequestWritesNothing(t *testing.T) {
 		"no such file":             {Hosts: threeHosts, SentinelConf: "missing.conf"},
 		"not the configuration of": {Hosts: threeHosts, SentinelConf: conf("port 6379\n")},
 		"rename that user":         {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nuser sentinelctl on\n")},
+		"binds only loopback":      {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nbind 127.0.0.1 -::1\n")},
+		"disables both":            {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nport 0\n")},
+		"fixed name":               {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\ntls-expected-peer-name a")},
 		"already used as":          {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nport 26479\n")},
 	} {
 		r.Dir = filepath.Join(t.TempDir(), "cluster")
@@ -222,7 +257,7 @@ func TestMigrationKeepsTheAccessOfClients(t *testing.T) {
 		{"no password", "", "has no password", func(c *config.Config) bool {
 			return c.Users.Default().Open() && !c.ProtectedMode && c.Port == 26379
 		}},
-		{"ACL file", "aclfile " + aclFile + "\nbind 10.0.0.1\n", "not taken over: bind", func(c *config.Config) bool {
+		{"ACL file", "aclfile " + aclFile + "\nannounce-ip a\n", "over: announce-ip", func(c *config.Config) bool {
 			app, ok := c.Users.Login("app", "of-app")
 			return ok && app.May("ping") && !app.May("sentinel|set") && app.Channels() == "&*" && !c.Users.Default().On
 		}},

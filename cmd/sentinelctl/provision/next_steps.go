@@ -29,6 +29,7 @@ type generated struct {
 
 	peers                 []string
 	migration, added, tls bool
+	clientPasswordFile    string
 }
 
 // port is a TCP port that the firewalls must allow.
@@ -118,11 +119,8 @@ func (g *generated) printCommands(out *console.Console) {
 		out.Linef("3. Import the masters, and take over from the Sentinels. The nodes leave the Sentinel ports\n" +
 			"   free until then. The steps are in docs/guides/migrate-from-sentinel.md.")
 	default:
-		out.Linef(
-			"3. Add your master with \"sentinelctl monitor\". Then make restarts safe on each Redis host:\n\n%s\n\n"+
-				"Sentinel clients need the password in %s. See docs/guides/quickstart.md.",
-			safeRestartCommand,
-			filepath.Join(configDir, passwordFile),
-		)
+		out.Linef("3. Add your master with \"sentinelctl monitor\". Then make restarts safe on each Redis host:\n\n"+
+			"%s\n\nSentinel clients need the password in %s. See docs/guides/quickstart.md.",
+			safeRestartCommand, filepath.Join(configDir, g.clientPasswordFile))
 	}
 }

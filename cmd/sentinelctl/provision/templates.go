@@ -8,14 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
 // nodeTemplate is the common part of sentineld.conf. [fileSet.forHost] adds the missing values.
 const nodeTemplate = `# The configuration of a sentineld node. "man sentineld.conf" describes all directives.
 
-# The address at which other nodes and clients reach this host. Only this line differs between the initial hosts.
+# The address at which other nodes and clients reach this host.
 announce-ip
 
 # The gRPC addresses of the nodes, including this one.
@@ -63,29 +62,12 @@ http-tls yes
 # tls-replication yes
 `
 
-const migrationSection = `
-# The ports for Sentinel clients.
-include /etc/sentineld/ports.conf
-
-# SENTINEL CKQUORUM checks only the nodes, as in Redis Sentinel, so that existing probes keep working.
-ckquorum-nodes-only yes
-`
-
-const migrationTLSSection = `
-# The nodes use the Sentinel's certificates for gRPC and Raft too. sentinelctl connects without TLS until you add
-# cacert, cert and key to sentinelctl.conf. Then change the value to yes.
-tls-cluster optional
-`
-
-const disabledPorts = `# Redis Sentinel still uses the ports. After you have stopped it, copy ports.conf.next over this file.
-port 0
-`
-
 const ctlTemplate = `# The defaults for the global flags of sentinelctl.
 
 # The nodes' gRPC addresses. sentinelctl uses the first one that responds.
 endpoints
 
+user ` + adminUser + `
 password-file /etc/sentineld/password
 `
 
@@ -101,14 +83,15 @@ const safeRestartTemplate = `# Safe restarts. If the first line of redis.conf in
 replicaof 127.0.0.1 1
 `
 
-// adminUser is the user of sentinelctl in a migration. A Sentinel's file may have only hashes of its own passwords.
+// adminUser is the administrator, as which sentinelctl authenticates.
 const adminUser = "sentinelctl"
 
 // newFileSet returns the files that all hosts of a new cluster share, with new secrets.
 func newFileSet(useTLS bool) fileSet {
 	password := rand.Text()
-	s := baseFileSet(password)
-	s[accessConf] = "# The password of the default user, which may run all commands.\nrequirepass " + password + "\n"
+	s := baseFileSet(fmt.Sprintf("# Applications may only look up and subscribe. Their password is in the file %q.\n"+
+		"user %s on #%s %s", appPasswordFile, acl.DefaultUser, acl.Hash(password), acl.ApplicationRules))
+	s[appPasswordFile] = password + "\n"
 	if useTLS {
 		s[nodeConf] += tlsSection
 		s[ctlConf] += ctlTLSSection
@@ -118,28 +101,14 @@ func newFileSet(useTLS bool) fileSet {
 	return s
 }
 
-// migrationFileSet is like [newFileSet] for a cluster that replaces a Redis Sentinel.
-func migrationFileSet(sentinel *config.SentinelAccess) fileSet {
+// baseFileSet returns the files of every new cluster. access is the part of access.conf that is about applications.
+func baseFileSet(access string) fileSet {
 	password := rand.Text()
-	s := baseFileSet(password)
-	s[accessConf] = fmt.Sprintf("# The settings of the Redis Sentinel that this cluster replaces.\n%s\n\n"+
-		"# The user of sentinelctl. Its password is in the file %q.\nuser %s on #%s &* +@all\n",
-		strings.Join(sentinel.Lines, "\n"), passwordFile, adminUser, acl.Hash(password))
-	s[ctlConf] += "user " + adminUser + "\n"
-	s[nodeConf] += migrationSection
-	s[portsConf] = disabledPorts
-	s[nextPortsConf] = fmt.Sprintf("# The ports for Sentinel clients. 0 disables a port.\nport %d\ntls-port %d\n",
-		sentinel.Port, sentinel.TLS.Port)
-	if sentinel.TLS.Port != 0 {
-		s[nodeConf] += migrationTLSSection
-	}
-	return s
-}
-
-func baseFileSet(password string) fileSet {
 	return fileSet{
 		nodeConf: nodeTemplate, ctlConf: ctlTemplate, safeRestartConf: safeRestartTemplate,
 		secretFile: rand.Text() + rand.Text() + "\n", passwordFile: password + "\n",
+		accessConf: fmt.Sprintf("%s\n\n# The administrator. Its password is in the file %q.\nuser %s on #%s &* +@all\n",
+			access, passwordFile, adminUser, acl.Hash(password)),
 	}
 }
 
@@ -166,19 +135,45 @@ func (s fileSet) forHost(address string, peers []string, bootstrapExpect int) fi
 		}
 	}
 	conf := nodeIdentityLines.ReplaceAllString(s[nodeConf], "# $0")
-	conf = setDirective(conf, "announce-ip", address)
+	conf = setDirective(moveBind(conf, address), "announce-ip", address)
 	conf = setDirective(conf, "cluster-peers", strings.Join(peers, " "))
 	own[nodeConf] = setDirective(conf, "bootstrap-expect", fmt.Sprint(bootstrapExpect))
 
+	if slices.Equal(directiveValues(s[ctlConf], "endpoints"), []string{localEndpoint}) {
+		return own
+	}
 	// Each host asks its own node first, so that the first peer's failure does not slow down every command.
 	first := max(0, slices.Index(hostsOf(peers), address))
 	own[ctlConf] = setDirective(s[ctlConf], "endpoints", strings.Join(slices.Concat(peers[first:], peers[:first]), ","))
 	return own
 }
 
+// moveBind makes the configuration of one host listen on address, if it listens on that host's announce-ip.
+func moveBind(conf, address string) string {
+	binds, announced := directiveValues(conf, "bind"), strings.Join(directiveValues(conf, "announce-ip"), "")
+	i := slices.Index(binds, announced)
+	if i < 0 {
+		return conf
+	}
+	binds[i] = address
+	return setDirective(conf, "bind", strings.Join(binds, " "))
+}
+
+func directiveLine(name string) *regexp.Regexp {
+	return regexp.MustCompile(`(?im)^[ \t]*` + name + `([ \t].*)?$`)
+}
+
+// directiveValues returns the words after a directive in the text of a file. The last line wins.
+func directiveValues(conf, name string) (values []string) {
+	for _, match := range directiveLine(name).FindAllStringSubmatch(conf, -1) {
+		values = strings.Fields(match[1])
+	}
+	return values
+}
+
 // setDirective replaces the value of a directive in the text of a file, or else appends the directive.
 func setDirective(conf, name, value string) string {
-	line := regexp.MustCompile(`(?im)^[ \t]*` + name + `([ \t].*)?$`)
+	line := directiveLine(name)
 	if !line.MatchString(conf) {
 		return conf + "\n" + name + " " + value + "\n"
 	}

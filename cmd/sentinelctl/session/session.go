@@ -32,6 +32,8 @@ type Settings struct {
 	// TLS enables TLS. Setting any of the three files also enables it.
 	TLS                       bool
 	CAFile, CertFile, KeyFile string
+	// TLSFrom enables TLS with the settings in a node's configuration file, unless one of the three files is set.
+	TLSFrom string
 	// DialOptions are added to the options that follow from the other fields.
 	DialOptions []grpc.DialOption
 }
@@ -137,7 +139,11 @@ func (s *Session) tlsOptions() ([]grpc.DialOption, error) {
 // stands for whichever host is dialled. Each call reads the certificate files again.
 func (s *Session) TLSConfig(host string) (*tls.Config, error) {
 	set := s.Settings
-	if !set.TLS && set.CAFile == "" && set.CertFile == "" && set.KeyFile == "" {
+	hasFiles := set.CAFile != "" || set.CertFile != "" || set.KeyFile != ""
+	if !hasFiles && set.TLSFrom != "" {
+		return nodeTLSConfig(set.TLSFrom, host)
+	}
+	if !hasFiles && !set.TLS {
 		return nil, nil
 	}
 	if (set.CertFile == "") != (set.KeyFile == "") {
