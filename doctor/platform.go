@@ -235,6 +235,8 @@ var kubernetesAdvice = map[string]string{
 		"policies for its gRPC port. The node remains a member while it is down",
 	"node_removed": "scale down the StatefulSet. To add node {node} again instead, delete its pod. Outside the " +
 		"Helm chart, also delete its PersistentVolumeClaim",
+	"default_user_privileged": "with the Helm chart, follow docs/guides/kubernetes-passwords.md, under " +
+		"\"Separate the administrator from the applications\"",
 	"dns_unavailable":          "check the cluster's DNS pods, and that the network policies allow DNS traffic",
 	"reload_pending":           "restart the pod of node {node}, or revert the change",
 	"restart_pending":          "restart the pod of node {node} at a convenient time, or revert the change",
