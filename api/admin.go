@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/policy"
 	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/api/request"
+	"github.com/raftsentinel/raftsentinel/config/options"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -195,7 +196,7 @@ func describeOptionDiff(have, want raftfsm.Options) string {
 		a, b := was[opt.Name], is[opt.Name]
 		switch {
 		case a == b:
-		case opt.Secret:
+		case opt.Secret, opt.Name == options.Rename:
 			out = append(out, opt.Name)
 		default:
 			out = append(out, fmt.Sprintf("%s is %q, not %q", opt.Name, a, text.Shorten(b, apierror.MaxEcho)))

@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/access"
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/localkey"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -117,6 +118,7 @@ type authorizer struct {
 	access    *access.Gate
 	protected bool
 	fromNode  func(ctx context.Context) bool
+	localKey  *localkey.Key
 }
 
 // authorize authenticates the caller of an RPC, and checks its permissions, protected mode and the
@@ -135,6 +137,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 	}
 	command, known := requiredCommands[method]
 	if known && command == noPermission {
+		au.localKey.Announce(ctx)
 		return ctx, au.checkProtectedMode(p.Addr)
 	}
 	if command != "info" && !au.awaitUsers(ctx) {
@@ -168,7 +171,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 		return ctx, apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
 			"permission denied: user %s needs the ACL permission to run %s", apierror.Echo(user.Name), wanted)
 	}
-	ctx = context.WithValue(ctx, userContextKey{}, user.Name)
+	ctx = WithCaller(ctx, user.Name, !user.NoPass || au.localKey.Verify(ctx))
 	if user.Name != acl.DefaultUser {
 		ctx = WithActor(ctx, Actor(user.Name, p.Addr))
 	}
@@ -187,21 +190,19 @@ func usersNotLoadedError() error {
 		"this node has not loaded the cluster's users yet; try again, or try another node")
 }
 
-type userContextKey struct{}
-
 // reauthorize returns an error if the user that authorize accepted has since been removed, or has
 // lost the permission for the RPC. It does not check the password again, or whether the user is
 // still enabled. Calls that needed no user always pass.
 func (au *authorizer) reauthorize(ctx context.Context, method string) error {
-	name, is := ctx.Value(userContextKey{}).(string)
+	c, is := ctx.Value(callerContextKey{}).(caller)
 	if !is {
 		return nil
 	}
-	if user, known := au.access.Users().Get(name); known && IsAllowed(user, method) {
+	if user, known := au.access.Users().Get(c.user); known && IsAllowed(user, method) {
 		return nil
 	}
 	return apierror.New(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
-		"user %s no longer has permission for this request", apierror.Echo(name))
+		"user %s no longer has permission for this request", apierror.Echo(c.user))
 }
 
 // checkProtectedMode refuses non-loopback clients in protected mode. Protected mode applies only

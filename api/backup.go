@@ -31,6 +31,8 @@ const (
 	// the largest chunk that is accepted.
 	backupChunkSize = 256 << 10
 	maxChunkSize    = 1 << 20
+	// restoreAction names a restore in a refusal.
+	restoreAction = "restore a backup"
 )
 
 // CreateBackup streams a backup of the replicated state, including the passwords of the masters.
@@ -40,6 +42,9 @@ func (s *clusterService) CreateBackup(
 ) error {
 	st, age, err := s.reader.read(stream.Context(), req.GetConsistency())
 	if err != nil {
+		return err
+	}
+	if err := requireCredentials(stream.Context(), st, "back up the cluster"); err != nil {
 		return err
 	}
 	out := &chunkWriter{send: func(data []byte) error {
@@ -142,6 +147,15 @@ func (s *clusterService) forwardRestore(
 	ctx context.Context,
 	req *sentinelv1.RestoreBackupRequest,
 ) (*sentinelv1.RestoreBackupResponse, error) {
+	if lacksCredentials(ctx) { // The leader trusts this node.
+		st, err := s.reader.readForChange(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if err := requireCredentials(ctx, st, restoreAction); err != nil {
+			return nil, err
+		}
+	}
 	conn, out, err := s.forwarder.connectToLeader(ctx, true)
 	if err != nil {
 		return nil, err
@@ -180,6 +194,9 @@ func (s *clusterService) restoreAsLeader(
 	}
 	base, err := s.reader.readForChange(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := requireCredentials(ctx, base, restoreAction); err != nil {
 		return nil, err
 	}
 	clusterID := restoredClusterID(base.Cluster().ID, req.GetData(), "")

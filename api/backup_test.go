@@ -15,16 +15,23 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/preflight"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// backup fetches a backup, and also returns the number of messages that it took.
+// backup adds an administrator and fetches a backup. It also returns the number of messages that it took.
 func (r *harness) backup(t *testing.T, c sentinelv1.Consistency) (data []byte, pieces int, err error) {
 	t.Helper()
-	stream, err := r.cluster.CreateBackup(t.Context(), &sentinelv1.CreateBackupRequest{Consistency: c})
+	admin, err := acl.New("admin").With("on", ">door", "&*", "+@all")
+	if err != nil {
+		t.Fatal(err)
+	}
+	gate := r.server.auth.access
+	gate.SetFileUsers(gate.Users().With(admin))
+	stream, err := r.cluster.CreateBackup(asUser(t, "admin"), &sentinelv1.CreateBackupRequest{Consistency: c})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -415,7 +416,7 @@ func TestObservationsAreListedButNotWatched(t *testing.T) {
 	}
 	st := r.node.State()
 	m, _ := st.Master("m")
-	f, _ := encodeMaster(st, m)
+	f, _ := encodeMaster(st, m, acl.NoSecrets)
 	var msg sentinelv1.WatchMastersResponse
 	if err := proto.Unmarshal(f[0].ReadOnlyData(), &msg); err != nil ||
 		msg.GetMaster().GetInstances()[0].GetObservation() != nil {

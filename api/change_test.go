@@ -224,8 +224,8 @@ func TestUpdateMaskSelectsOptionsToChangeOrReset(t *testing.T) {
 	}
 	o = update(&sentinelv1.MasterOptions{RenameCommand: map[string]string{"CONFIG": "z"}}, "down_after_ms",
 		"rename_command", "tls")
-	if o.GetDownAfterMs() != 30000 || o.GetRenameCommand()["config"] != "z" || len(o.GetRenameCommand()) != 1 ||
-		o.GetTls() != 0 {
+	if o.GetDownAfterMs() != 30000 || r.node.Master(t, "m").Options.RenameCommand["config"] != "z" ||
+		len(o.GetRenameCommand()) != 1 || o.GetTls() != 0 {
 		t.Errorf("got options %v, want the defaults and the whole new map", o)
 	}
 }

@@ -105,7 +105,9 @@ func TestLeaderOnlyChangeIsForwardedByALeaderThatStepsDown(t *testing.T) {
 	forEachLeaderOnlyChange(t, func(t *testing.T, h handoverTest) {
 		h.contacted.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.ReadErr = RoleLeader, errNoLeader })
 		h.wantOneCommit(t, h.other, func() {
-			h.contacted.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", h.other.conn })
+			h.contacted.node.Set(func(b *fakenode.Behavior) {
+				b.Status.Role, b.Leader, b.ReadErr = "follower", h.other.conn, nil
+			})
 		})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -19,6 +20,9 @@ import (
 // what is new from the state: its change list for masters, and its ring buffer for events. A slow
 // watcher therefore delays no other watcher.
 type hub struct {
+	// clearance is that of all watchers of this hub.
+	clearance acl.Clearance
+
 	mu sync.Mutex
 	// cluster is the ID of the cluster that the cached frames belong to. Log indexes are not
 	// comparable between clusters.
@@ -53,8 +57,10 @@ func encode(m proto.Message) (frame, error) {
 	return frame{mem.SliceBuffer(b)}, nil
 }
 
-func newHub() *hub {
-	return &hub{masters: map[string]frame{}, updates: map[uint64][]frame{}, events: map[uint64]frame{}}
+func newHub(c acl.Clearance) *hub {
+	return &hub{
+		clearance: c, masters: map[string]frame{}, updates: map[uint64][]frame{}, events: map[uint64]frame{},
+	}
 }
 
 // masterUpdatesSince returns a frame for each master that changed in st after the given index,
@@ -131,12 +137,12 @@ func (h *hub) masterFrame(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.advanceTo(st) {
-		return encodeMaster(st, m) // A slow watcher's old state is not worth caching.
+		return encodeMaster(st, m, h.clearance) // A slow watcher's old state is not worth caching.
 	}
 	if f, ok := h.masters[m.Name]; ok {
 		return f, nil
 	}
-	f, err := encodeMaster(st, m)
+	f, err := encodeMaster(st, m, h.clearance)
 	if err == nil {
 		h.masters[m.Name] = f
 	}
@@ -164,10 +170,12 @@ func (h *hub) advanceTo(st *raftfsm.State) (newest bool) {
 }
 
 // encodeMaster returns the frame with the value of m in st, without this node's observations.
-func encodeMaster(st *raftfsm.State, m *raftfsm.Master) (frame, error) {
+func encodeMaster(st *raftfsm.State, m *raftfsm.Master, c acl.Clearance) (frame, error) {
+	master := view{st: st}.master(m)
+	master.Options.RenameCommand = watchNames(m, c)
 	return encode(&sentinelv1.WatchMastersResponse{
 		ClusterId: st.Cluster().PublicID, Revision: m.Revision,
-		Update: &sentinelv1.WatchMastersResponse_Master{Master: view{st: st}.master(m)},
+		Update: &sentinelv1.WatchMastersResponse_Master{Master: master},
 	})
 }
 

@@ -49,6 +49,9 @@ func updateOptionValues(
 	for _, path := range mask {
 		if command, ok := strings.CutPrefix(path, renamePath+"."); ok {
 			name, set := o.GetRenameCommand()[command]
+			if name == raftfsm.HiddenName && now.RenameCommand[strings.ToLower(command)] != "" {
+				continue
+			}
 			if !set {
 				name = command // Renaming a command to itself removes the renaming.
 			}
@@ -91,14 +94,15 @@ func (s *adminService) checkOptionChanges(st *raftfsm.State, name string, stored
 }
 
 // renameCommandDiff returns the rename-command values that turn the renamings in from into those in
-// to. A renaming is removed by renaming the command to itself.
+// to. A renaming is removed by renaming the command to itself. [raftfsm.HiddenName] keeps the
+// name in from, so a client can send back a map that it has read.
 func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 	lower := map[string]string{}
 	var out []*raftlogv1.OptionValue
 	for _, k := range slices.Sorted(maps.Keys(to)) {
 		name := strings.ToLower(k)
 		lower[name] = to[k]
-		if from[name] != to[k] {
+		if keeps := to[k] == raftfsm.HiddenName && from[name] != ""; !keeps && from[name] != to[k] {
 			out = append(out, &raftlogv1.OptionValue{Name: options.Rename, Value: k + " " + to[k]})
 		}
 	}
@@ -111,13 +115,14 @@ func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 }
 
 // optionsMessage converts options to their message. It omits secrets and shows only whether a
-// password is set.
+// password is set, and which commands are renamed.
 func optionsMessage(o raftfsm.Options) *sentinelv1.MasterOptions {
-	out := &sentinelv1.MasterOptions{AuthPassSet: !o.AuthPass.IsZero(), RenameCommand: maps.Clone(o.RenameCommand)}
+	out := &sentinelv1.MasterOptions{AuthPassSet: !o.AuthPass.IsZero()}
 	for _, opt := range scalarOptions {
 		if !opt.Secret {
 			opt.Put(out, &o)
 		}
 	}
+	out.RenameCommand = hideNames(o, func(string) bool { return false })
 	return out
 }

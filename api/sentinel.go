@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -15,7 +16,9 @@ import (
 type sentinelService struct {
 	sentinelv1.UnimplementedSentinelServiceServer
 
-	hub          *hub
+	// hubs has a hub for each clearance, so that no watcher gets a frame that was cached for another.
+	hubs         [acl.AllSecrets + 1]*hub
+	auth         *authorizer
 	reader       *stateReader
 	watchLoop    *watchLoop
 	standalone   *standaloneProxies
@@ -37,7 +40,7 @@ func (s *sentinelService) GetMaster(
 	}
 	s.applications.trackLookup(ctx, m.Name)
 	return &sentinelv1.GetMasterResponse{
-		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.reader.view(st).master(m),
+		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Master: s.converter(ctx, st)(m),
 	}, nil
 }
 
@@ -52,7 +55,7 @@ func (s *sentinelService) ListMasters(
 	}
 	masters, more, err := paginate(st.Masters(), req.GetPageSize(), req.GetPageToken(), "masters",
 		func(m *raftfsm.Master, last string) bool { return m.Name > last },
-		func(m *raftfsm.Master) string { return m.Name }, s.reader.view(st).master)
+		func(m *raftfsm.Master) string { return m.Name }, s.converter(ctx, st))
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +64,24 @@ func (s *sentinelService) ListMasters(
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Masters: masters, NextPageToken: more,
 		Total: uint32(st.MasterCount()),
 	}, nil
+}
+
+// converter returns the function that converts the masters of st for the caller of a lookup.
+func (s *sentinelService) converter(ctx context.Context, st *raftfsm.State) func(*raftfsm.Master) *sentinelv1.Master {
+	v, clearance := s.reader.view(st), s.auth.clearance(ctx)
+	return func(m *raftfsm.Master) *sentinelv1.Master {
+		out := v.master(m)
+		out.Options.RenameCommand = lookupNames(m, clearance)
+		return out
+	}
+}
+
+// hubFor returns the hub for the caller of a watch of masters.
+func (s *sentinelService) hubFor(ctx context.Context) *hub {
+	if _, remote := grpc.Method(ctx); !remote { // The dashboard is no proxy.
+		return s.hubs[acl.NoSecrets]
+	}
+	return s.hubs[s.auth.clearance(ctx)]
 }
 
 // ListReplicas returns a page of the replicas of one master.
@@ -107,8 +128,8 @@ func (s *sentinelService) WatchMasters(
 	defer s.applications.trackWatch(stream.Context(), req.GetNames())()
 	defer s.standalone.trackWatch(stream.Context(), req)()
 	return s.watchLoop.run(stream.Context(), &masterWatch{
-		hub: s.hub, stream: stream, names: req.GetNames(), cluster: req.GetAfterClusterId(),
-		sent: req.GetAfterRevision(),
+		hub: func() *hub { return s.hubFor(stream.Context()) }, stream: stream, names: req.GetNames(),
+		cluster: req.GetAfterClusterId(), sent: req.GetAfterRevision(),
 	})
 }
 
@@ -118,7 +139,7 @@ func (s *sentinelService) WatchEvents(
 	req *sentinelv1.WatchEventsRequest,
 	stream grpc.ServerStreamingServer[sentinelv1.WatchEventsResponse],
 ) error {
-	w := &eventWatch{hub: s.hub, stream: stream, master: req.GetMaster()}
+	w := &eventWatch{hub: s.hubs[acl.NoSecrets], stream: stream, master: req.GetMaster()}
 	if after := req.GetAfter(); after != nil {
 		w.hasCursor = true
 		w.cluster = after.GetClusterId()

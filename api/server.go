@@ -20,6 +20,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/status"
 	"github.com/raftsentinel/raftsentinel/api/zones"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/localkey"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -57,6 +59,8 @@ type Options struct {
 	// the cluster's nodes are served.
 	Access    *access.Gate
 	Protected bool
+	// LocalKey gives credentials to the callers that can read the data directory. It may be nil.
+	LocalKey *localkey.Key
 	// Limiter limits client connections. Nil means no limit.
 	Limiter *access.Limiter
 	// UsersFile returns the path of the file that defines the node's own users, for error messages.
@@ -115,7 +119,9 @@ func New(o Options) (*Server, error) {
 	s := &Server{node: o.Node, health: health.NewServer(), conns: &connLimiter{limit: o.Limiter, fromNode: o.FromNode}}
 	errs := &errorMapper{classify: o.Classify, log: o.Log}
 	s.reader = &stateReader{node: o.Node, fleet: o.Fleet, errs: errs, createdAt: time.Now()}
-	s.auth = &authorizer{node: o.Node, access: o.Access, protected: o.Protected, fromNode: o.FromNode}
+	s.auth = &authorizer{
+		node: o.Node, access: o.Access, protected: o.Protected, fromNode: o.FromNode, localKey: o.LocalKey,
+	}
 	commits := &committer{
 		node: o.Node, classify: o.Classify, log: o.Log, errs: errs, reader: s.reader, auth: s.auth,
 	}
@@ -153,8 +159,11 @@ func New(o Options) (*Server, error) {
 
 	standalone := newStandaloneProxies()
 	s.sentinel = &sentinelService{
-		hub: newHub(), reader: s.reader, watchLoop: s.watchLoop, standalone: standalone,
+		auth: s.auth, reader: s.reader, watchLoop: s.watchLoop, standalone: standalone,
 		applications: newApplications(o.FromNode),
+	}
+	for c := range s.sentinel.hubs {
+		s.sentinel.hubs[c] = newHub(acl.Clearance(c))
 	}
 	s.cluster = &clusterService{
 		node: o.Node, version: o.Version, log: o.Log, errs: errs, reader: s.reader, committer: commits,

@@ -94,6 +94,9 @@ func (um *userManager) setUser(
 	if err != nil {
 		return nil, err
 	}
+	if err := requireCredentials(ctx, base, "change users"); err != nil {
+		return nil, err
+	}
 	shared := clusterUsers(base)
 	u, _ := shared.Get(name)
 	if !shared.Defines(name) && name != acl.DefaultUser {
@@ -144,6 +147,9 @@ func (um *userManager) removeUser(
 	}
 	base, err := um.reader.readForChange(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := requireCredentials(ctx, base, "change users"); err != nil {
 		return nil, err
 	}
 	out, err := um.committer.Commit(ctx, base, change.Request{

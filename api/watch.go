@@ -102,7 +102,8 @@ func (l *watchLoop) run(ctx context.Context, w watch) error {
 // masterWatch is a [watch] of masters. It buffers nothing, but reads from each state the changes
 // after the revision that the client has.
 type masterWatch struct {
-	hub    *hub
+	// hub returns the hub for the client's current clearance.
+	hub    func() *hub
 	stream grpc.ServerStream
 	names  []string
 	// cluster and sent are the cluster ID and the revision that the client has. cluster is "" if
@@ -130,7 +131,7 @@ func (w *masterWatch) sendUpdates(st *raftfsm.State, age time.Duration) error {
 	if st.Index() < w.sent {
 		return nil // The client has seen a newer state on another node.
 	}
-	frames, err := w.hub.masterUpdatesSince(st, w.sent, w.names)
+	frames, err := w.hub().masterUpdatesSince(st, w.sent, w.names)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -112,7 +113,7 @@ func TestSlowWatcherCoalesces(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "a", "10.0.0.1")
 	r.monitor(t, "b", "10.0.0.2")
-	w := masterWatch{hub: newHub(), stream: &recorder{}}
+	w := masterWatch{hub: func() *hub { return newHub(acl.NoSecrets) }, stream: &recorder{}}
 	if err := w.sendUpdates(r.node.State(), 0); err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +350,7 @@ func TestWatchesAtTheSameIndexShareMessages(t *testing.T) {
 	r.quorum(t, "b", 1)
 	r.remove(t, "a")
 	st := r.node.State()
-	h := newHub()
+	h := newHub(acl.NoSecrets)
 	updates := func(st *raftfsm.State, after uint64, names ...string) (frames []frame, got string) {
 		t.Helper()
 		frames, err := h.masterUpdatesSince(st, after, names)
@@ -401,7 +402,7 @@ func TestWatchesAtTheSameIndexShareMessages(t *testing.T) {
 // TestWatchMessageCacheIsLimited checks that the cache does not grow without limit if watchers
 // resume from many different indexes of the same state.
 func TestWatchMessageCacheIsLimited(t *testing.T) {
-	h, st := newHub(), raftfsm.New()
+	h, st := newHub(acl.NoSecrets), raftfsm.New()
 	for after := range uint64(3 * maxCachedUpdates) {
 		if _, err := h.masterUpdatesSince(st, after, nil); err != nil {
 			t.Fatal(err)
@@ -418,7 +419,7 @@ func TestMessagesAreEncodedOnceForAllWatchers(t *testing.T) {
 	r.monitor(t, "a", "10.0.0.1")
 	st := r.node.State()
 	m, _ := st.Master("a")
-	h := newHub()
+	h := newHub(acl.NoSecrets)
 	f, err := h.masterFrame(st, m)
 	g, _ := h.masterFrame(st, m)
 	if err != nil || &f[0] != &g[0] {

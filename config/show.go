@@ -54,8 +54,9 @@ func (c *Config) Show() []string {
 				continue
 			case !known || option.Secret:
 				values = []string{withheld}
-			case option.Repeated: // The value is a pair of words.
-				values = strings.Fields(v.GetValue())
+			case option.Repeated: // The value is a command and its secret name.
+				command, _, _ := strings.Cut(v.GetValue(), " ")
+				values = []string{command, withheld}
 			}
 			line(append([]string{"sentinel", v.GetName(), s.Name}, values...)...)
 		}

@@ -25,7 +25,7 @@ proxy-allow 10.0.0.0/8 192.168.1.7
 sentinel monitor cache 10.0.1.1 6379 2
 sentinel auth-pass cache geheim-4
 sentinel down-after-milliseconds cache 1500
-sentinel rename-command cache CONFIG CFG
+sentinel rename-command cache CONFIG geheim-5
 `
 	c := parseText(t, text)
 	lines := strings.Join(c.Show(), "\n") + "\n"
@@ -39,7 +39,7 @@ sentinel rename-command cache CONFIG CFG
 		"loglevel notice\n",
 		"sentinel monitor cache 10.0.1.1 6379 2\n", "sentinel auth-pass cache (withheld)\n",
 		"sentinel down-after-milliseconds cache 1500\n",
-		"sentinel rename-command cache ",
+		"sentinel rename-command cache config (withheld)\n",
 		"cluster-peers 10.0.0.1:26479 10.0.0.2:26479 10.0.0.3:26479\n", "failover-brake 40\n", "protected-mode yes\n",
 		"proxy cache 6379 master\n", "proxy cache 10.0.0.1:6380 replicas master\n",
 		"proxy-allow 10.0.0.0/8 192.168.1.7/32\n",

@@ -42,7 +42,13 @@ func (r eventRing) since(c Cursor) iter.Seq[Event] {
 
 // EventsSince returns the events after the cursor, in order. ok is false if some of them have
 // already been dropped from the ring ("compacted"). The sequence then starts with the oldest
-// remaining event.
+// remaining event. The events contain no secrets.
 func (s *State) EventsSince(c Cursor) (events iter.Seq[Event], ok bool) {
-	return s.events.since(c), c.Compare(s.events.dropped) >= 0
+	return func(yield func(Event) bool) {
+		for e := range s.events.since(c) {
+			if !yield(e.withoutSecret()) {
+				return
+			}
+		}
+	}, c.Compare(s.events.dropped) >= 0
 }

@@ -373,8 +373,8 @@ func optionNames() string {
 func setRename(o *Options, v string) error {
 	words := strings.Fields(v)
 	if len(words) != 2 {
-		return fmt.Errorf("%q has %d words instead of 2; command names must not be empty or contain spaces",
-			v, len(words))
+		return fmt.Errorf("the value has %d words instead of 2; command names must not be empty or contain spaces",
+			len(words))
 	}
 	name := strings.ToLower(words[0])
 	if strings.EqualFold(words[0], words[1]) {

@@ -28,6 +28,9 @@ func (s *Service) CompareInstances(
 	g := checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
 		return s.inspector.CheckUp(ctx, m, a, CheckOptions{Scope: Comparison})
 	})
+	shown := *m // The printed commands contain the names of renamed commands.
+	shown.Options.RenameCommand = s.api.VisibleNames(ctx, m)
+	g.Master = &shown
 	c := doctor.Compare(g, cmp.Or(req.GetRedisCli(), "redis-cli"))
 	out := &sentinelv1.CompareInstancesResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String(),

@@ -46,11 +46,13 @@ func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
 const errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
 
 // setUser marks the connection as authenticated as user, without checking that the user exists.
-// Later changes through the API name that user as their actor.
-func (c *conn) setUser(user string) {
+// Later changes through the API name that user as their actor. hasCredentials is false for a user
+// without a password, and stays false if the user gets one later.
+func (c *conn) setUser(user string, hasCredentials bool) {
 	c.setAuthenticated(true)
 	c.provisionalLogin = false
-	c.user, c.ctx = user, api.WithActor(c.baseCtx, api.Actor(user, c.nc.RemoteAddr()))
+	ctx := api.WithCaller(c.baseCtx, user, hasCredentials)
+	c.user, c.ctx = user, api.WithActor(ctx, api.Actor(user, c.nc.RemoteAddr()))
 	c.updateInfo(func(t *clientInfo) { t.user = user })
 }
 
@@ -67,7 +69,7 @@ func (c *conn) loginByCertificate() {
 	}
 	for _, name := range names {
 		if u, known := c.s.o.Access.Users().Get(name); known && u.On {
-			c.setUser(name)
+			c.setUser(name, !u.NoPass)
 			return
 		}
 	}
@@ -77,7 +79,7 @@ func (c *conn) loginByCertificate() {
 // leaves the connection unauthenticated. If the cluster's users have not loaded yet, the result is
 // provisional; see checkAccess.
 func (c *conn) logout() {
-	c.setUser(acl.DefaultUser)
+	c.setUser(acl.DefaultUser, false)
 	if !c.s.o.Access.Users().Default().Open() {
 		c.user = ""
 		c.setAuthenticated(false)
@@ -129,8 +131,8 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 // current user. Wrong credentials are recorded in the ACL log under command. login blocks while the
 // cluster's users load, and delays its result after repeated failures.
 func (s *Server) login(ctx context.Context, c *conn, command, user, password string) reply {
-	if _, in := s.o.Access.Login(ctx, "", c.addr, user, password); in {
-		c.setUser(user)
+	if u, in := s.o.Access.Login(ctx, "", c.addr, user, password); in {
+		c.setUser(user, !u.NoPass)
 		return nil
 	}
 	if !s.o.Access.UsersLoaded() {

@@ -3,6 +3,8 @@
 package options
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -140,6 +142,17 @@ func IgnoredWarnings(sent *sentinelv1.MasterOptions, created *sentinelv1.Master)
 		}
 	}
 	return warnings
+}
+
+// CommandName returns the name under which the instances accept a command, given the renamed commands
+// in a response. It fails if the cluster has hidden that name.
+func CommandName(renamed map[string]string, command string) (string, error) {
+	name := cmp.Or(renamed[strings.ToLower(command)], command)
+	if name == raftfsm.HiddenName {
+		return "", fmt.Errorf("the command %s is renamed, and the nodes reveal its name only to an administrator; "+
+			"use --user and --password-file, or run sentinelctl as root on a node", strings.ToUpper(command))
+	}
+	return name, nil
 }
 
 // Shown returns the name and display value of each option that has a value. The password is masked

@@ -62,6 +62,7 @@ func (c *Conn) Slowlog(ctx context.Context) ([]SlowCall, error) {
 		client, _ := element[string](fields, 4)
 		name, _ := element[string](fields, 5)
 		if command, ok := element[string](args, 0); ok {
+			command = standardName(c.rename, command)
 			out = append(out, SlowCall{
 				Command: forDisplay(strings.ToUpper(command)),
 				Key:     forDisplay(firstKey(strings.ToLower(command), args)),

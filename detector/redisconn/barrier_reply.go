@@ -113,7 +113,7 @@ func (r *reader) readHeader(kind byte) (int64, error) {
 	case err != nil:
 		return 0, err
 	case len(line) > 0 && line[0] == '-':
-		return 0, ReplyError{Text: string(line[1:])}
+		return 0, newReplyError(r.rename, string(line[1:]))
 	case len(line) == 0 || line[0] != kind:
 		return 0, fmt.Errorf("%w: the reply starts with %.20q", errProtocol, line)
 	}

@@ -99,7 +99,10 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	if d.DirectIO {
 		nc = socket.Direct(nc)
 	}
-	c := &Conn{net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc}, noConfigRewrite: t.NoConfigRewrite}
+	c := &Conn{
+		net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc, rename: t.Rename},
+		noConfigRewrite: t.NoConfigRewrite,
+	}
 	if err := c.initSession(ctx, t, clientName); err != nil {
 		_ = nc.Close()
 		return nil, err

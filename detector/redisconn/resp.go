@@ -50,6 +50,8 @@ type reader struct {
 	small []byte
 	pos   int // The bytes before this index have been parsed.
 	limit int // The maximum size of one exchange, in bytes.
+	// rename has the renamed commands, whose names are removed from error replies.
+	rename map[string]string
 }
 
 // begin empties the buffer for a new exchange. Unparsed bytes are an unsolicited reply, which is an
@@ -179,7 +181,7 @@ func (r *reader) readValue(depth int) (any, error) {
 	case '+':
 		return text, nil
 	case '-':
-		return ReplyError{Text: text}, nil
+		return newReplyError(r.rename, text), nil
 	case ':':
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {

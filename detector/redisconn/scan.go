@@ -86,7 +86,7 @@ func (c *Conn) countScanned(ctx context.Context, command ...string) (next uint64
 	var refused error
 	err = c.roundTrip(ctx, maxReply, func() (err error) {
 		in := bufio.NewReaderSize(c.in.src, infoBuffer)
-		next, names, err = readScanReply(in)
+		next, names, err = readScanReply(in, c.rename)
 		if _, is := errors.AsType[ReplyError](err); is {
 			refused, err = err, nil
 		}
@@ -102,13 +102,13 @@ func (c *Conn) countScanned(ctx context.Context, command ...string) (next uint64
 }
 
 // readScanReply reads a reply to SCAN, and returns its cursor and its number of keys.
-func readScanReply(in *bufio.Reader) (cursor uint64, keys int64, err error) {
+func readScanReply(in *bufio.Reader, rename map[string]string) (cursor uint64, keys int64, err error) {
 	if first, _ := in.Peek(1); string(first) == "-" {
 		text, err := readScanLine(in, "-")
 		if err != nil {
 			return 0, 0, err
 		}
-		return 0, 0, ReplyError{Text: text}
+		return 0, 0, newReplyError(rename, text)
 	}
 	// The reply starts with the length of the array, the length of the cursor, the cursor and the key count.
 	var header [4]uint64

@@ -56,7 +56,7 @@ func TestScanDiscardsHugeKeyNames(t *testing.T) {
 	const size = 512 << 20
 	reply := io.MultiReader(strings.NewReader(fmt.Sprintf("*2\r\n$1\r\n0\r\n*1\r\n$%d\r\n", size)),
 		io.LimitReader(zeros{}, size), strings.NewReader("\r\n"))
-	if _, keys, err := readScanReply(bufio.NewReader(reply)); keys != 1 || err != nil {
+	if _, keys, err := readScanReply(bufio.NewReader(reply), nil); keys != 1 || err != nil {
 		t.Errorf("got %d keys, %v; want 1", keys, err)
 	}
 }

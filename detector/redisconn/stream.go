@@ -146,7 +146,7 @@ func (c *Conn) psync(replID string, offset int64) (io.Reader, error) {
 	}
 	line = strings.TrimRight(line, "\r\n")
 	if text, refused := strings.CutPrefix(line, "-"); refused {
-		return nil, ReplyError{Text: text}
+		return nil, newReplyError(c.rename, text)
 	}
 	if line != "+CONTINUE" && !strings.HasPrefix(line, "+CONTINUE ") {
 		return nil, fmt.Errorf("%w: it replied %.60q", errFullSync, line)

@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"context"
+	"encoding/base64"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"google.golang.org/grpc/metadata"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -21,7 +24,19 @@ func TestConcurrentEditsThroughTwoNodesAreBothApplied(t *testing.T) {
 	ctx, reader := t.Context(), l.Nodes[2]
 	// This waits for the feature level.
 	s.setOption("quarantine", &sentinelv1.MasterOptions{Quarantine: new(true)})
-	clients := []*redis.Client{l.client(l.Nodes[0].Addr(), ""), l.client(l.Nodes[1].Addr(), "")}
+	// Renamed commands are secrets, so the edits need credentials.
+	l.ctl(reader, 0, "user", "set", "admin", "on", ">door", "+@all")
+	var clients []*redis.Client
+	for _, n := range l.Nodes[:2] {
+		o := lab.Plain(n.Addr())
+		o.Username, o.Password = "admin", "door"
+		c := redis.NewClient(o)
+		t.Cleanup(func() { _ = c.Close() })
+		l.eventually("the node has the user", waitLimit, func(ctx context.Context) error { return c.Ping(ctx).Err() })
+		clients = append(clients, c)
+	}
+	ctx = metadata.AppendToOutgoingContext(ctx, "authorization",
+		"Basic "+base64.StdEncoding.EncodeToString([]byte("admin:door")))
 	together := func(commands ...[]any) {
 		t.Helper()
 		l.must(lab.Each([]int{0, 1}, func(i int) error { return clients[i].Do(ctx, commands[i]...).Err() }))

@@ -67,9 +67,9 @@ func (w *harness) dialOption() grpc.DialOption {
 }
 
 // connect returns an operator's connection to a host.
-func (w *harness) connect(host string) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+host+":26479", w.dialOption(),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
+func (w *harness) connect(host string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+host+":26479",
+		append(options, w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 }
 
 // submit sends a command to a node without waiting for the response. It does nothing if the node is

@@ -78,6 +78,7 @@ func (n *simNode) config() *config.Config {
 		"bind " + n.host, "dir " + n.dir, "node-id " + n.String(), "cluster-name sim", "announce-ip " + n.host,
 		"cluster-peers " + strings.Join(peers, " "), fmt.Sprint("bootstrap-expect ", n.expect), "protected-mode no",
 		"loglevel debug", "cluster-secret-file " + filepath.Join(n.w.dir, "secret"),
+		"user admin on >door &* +@all",
 	}
 	if n.w.useProxies {
 		lines = append(lines, fmt.Sprint("proxy m ", proxyPort))

@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -153,7 +154,8 @@ func (h *history) race(ctx context.Context, w *harness, r rng) {
 func (x *racer) start(ctx context.Context, r rng) error {
 	for i := range x.hosts {
 		x.hosts[i] = nodeHost(1 + r.IntN(x.w.size))
-		conn, err := x.w.connect(x.hosts[i])
+		// After a command has been renamed, changes of users need credentials.
+		conn, err := x.w.connect(x.hosts[i], client.WithLogin("admin", "door"))
 		if err != nil {
 			return err
 		}

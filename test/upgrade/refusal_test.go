@@ -5,12 +5,14 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/internal/localkey"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -110,13 +112,13 @@ func (c *cluster) checkRefusal(n *node, old []*node) {
 	}
 }
 
-// readData returns the content of each file in a data directory, apart from the lock. For raft.db, it
-// returns each key with its value, because opening that file raises bbolt's transaction counter.
+// readData returns the content of each file in a data directory, apart from the lock and the local key. For
+// raft.db, it returns each key with its value, because opening that file raises bbolt's transaction counter.
 func readData(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	data := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() && e.Name() != "lock" && e.Name() != "raft.db" {
+		if err == nil && !e.IsDir() && !slices.Contains([]string{"lock", localkey.File, "raft.db"}, e.Name()) {
 			data[path] = string(must(os.ReadFile(path))(t))
 		}
 		return err

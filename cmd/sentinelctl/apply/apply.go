@@ -92,6 +92,9 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 		}
 		out.Settings = applyplan.Settings(w.Settings, now.GetSettings())
 	}
+	if err := a.confirmHiddenNames(ctx, w.Seeds, present); err != nil {
+		return err
+	}
 	passwords, err := a.changedPasswords(ctx, w.Seeds, present)
 	if err != nil {
 		return err

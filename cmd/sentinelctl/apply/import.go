@@ -46,6 +46,9 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 	if err != nil {
 		return err
 	}
+	if err := a.confirmHiddenNames(ctx, file, present); err != nil {
+		return err
+	}
 	passwords, err := a.changedPasswords(ctx, file, present)
 	if err != nil {
 		return err

@@ -61,7 +61,7 @@ func (g group) putOptions(o *sentinelv1.MasterOptions, named []string) ([]string
 }
 
 // create returns the change that starts monitoring the group, with every named option as a
-// difference and the password masked. If the request cannot be built, the change has Err set.
+// difference and the secrets masked. If the request cannot be built, the change has Err set.
 func (g group) create() *Change {
 	c := newChange(g.name, g.address.String(), create)
 	c.group = g
@@ -69,6 +69,9 @@ func (g group) create() *Change {
 		for _, v := range g.values(name) {
 			if name == passOption && v != "" {
 				v = options.Hidden
+			}
+			if command, _, _ := strings.Cut(v, " "); name == options.Rename {
+				v = command + " " + options.Hidden
 			}
 			c.Differences = append(c.Differences, Difference{Option: name, Wanted: v})
 		}
@@ -83,19 +86,20 @@ func (g group) create() *Change {
 func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 	c := newChange(g.name, addressOf(m.GetAddress()).String(), None)
 	c.group, c.Master = g, m
+	hidden := map[bool]string{true: options.Hidden}
 	for _, name := range g.named {
 		switch name {
 		case options.Rename:
 			have := m.GetOptions().GetRenameCommand()
 			for _, command := range slices.Sorted(maps.Keys(g.options.RenameCommand)) {
-				if to := g.options.RenameCommand[command]; have[command] != to {
-					c.Differences = append(c.Differences, Difference{name + " " + command, have[command], to})
+				if was, renamed := have[command]; was != g.options.RenameCommand[command] {
+					c.Differences = append(c.Differences,
+						Difference{name + " " + command, hidden[renamed], options.Hidden})
 				}
 			}
 		case passOption:
 			has, wants := m.GetOptions().GetAuthPassSet(), !g.options.AuthPass.IsZero()
 			if has != wants || wants && otherPassword {
-				hidden := map[bool]string{true: options.Hidden}
 				c.Differences = append(c.Differences, Difference{name, hidden[has], hidden[wants]})
 			}
 		default:
@@ -179,4 +183,23 @@ func PasswordChecks(
 		out = append(out, q)
 	}
 	return out, nil
+}
+
+// NameChecks returns validate-only requests whose responses show whether the names of renamed
+// commands in a file differ from those that the cluster has hidden. Each request has one command.
+func NameChecks(seeds []config.Seed, masters map[string]*sentinelv1.Master) (out []*sentinelv1.UpdateMasterRequest) {
+	for _, seed := range seeds {
+		have, wanted := masters[seed.Name].GetOptions().GetRenameCommand(), seed.Options.RenameCommand
+		for _, command := range slices.Sorted(maps.Keys(wanted)) {
+			if have[command] != raftfsm.HiddenName {
+				continue
+			}
+			out = append(out, &sentinelv1.UpdateMasterRequest{
+				Name: seed.Name, ValidateOnly: true, Force: true,
+				Options:    &sentinelv1.MasterOptions{RenameCommand: map[string]string{command: wanted[command]}},
+				UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{options.Named(options.Rename).Field + "." + command}},
+			})
+		}
+	}
+	return out
 }

@@ -56,7 +56,7 @@ type Change struct {
 	mayDropScripts bool
 }
 
-// Difference is the current and the desired value of one option. Passwords are masked.
+// Difference is the current and the desired value of one option. Secrets are masked.
 type Difference struct {
 	Option string `json:"option"`
 	Was    string `json:"was"`

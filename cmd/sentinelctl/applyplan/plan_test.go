@@ -62,7 +62,7 @@ func TestApplyPlansARequestForEachDifference(t *testing.T) {
 		{
 			"a renamed command keeps the other renames",
 			"sentinel monitor m 10.0.0.1 6379 2\nsentinel rename-command m CONFIG GUESSME", false, set,
-			"rename-command config none -> GUESSME",
+			"rename-command config none -> ******",
 			&sentinelv1.UpdateMasterRequest{
 				Name: "m", ExpectedRevision: 7,
 				Options: &sentinelv1.MasterOptions{

@@ -3,6 +3,7 @@ package applyplan
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -34,6 +35,10 @@ func (c *Change) ValidationRequest(holder *sentinelv1.Master) (*sentinelv1.Updat
 		slices.ContainsFunc(holder.GetInstances(), mayLoseZone) {
 		return nil, errors.New("cross-zone-failover manual could prevent a rollback, because the zones of the " +
 			"instances may be unknown after the removal; set the option to auto until the master is renamed")
+	}
+	if slices.Contains(slices.Collect(maps.Values(holder.GetOptions().GetRenameCommand())), raftfsm.HiddenName) {
+		return nil, errors.New("a rollback would need the names of the renamed commands, which the nodes reveal " +
+			"only to an administrator; use --user and --password-file")
 	}
 	named := slices.Clone(c.group.named)
 	for _, name := range loginOptions {

@@ -25,6 +25,7 @@ copy of the cluster state, which may be stale. The command reports when it has u
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
 		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completeFile,
+		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return backup.Save(cmd.Context(), a.session.Reader(), a.console, args[0], force)
 		},
@@ -81,6 +82,7 @@ also refused if the backup has a higher feature level (Raft log format version) 
 		Args:              argsBetween(1, 1),
 		Annotations:       changesState,
 		ValidArgsFunction: completeFile,
+		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			restorer := &backup.Restorer{
 				API: a.session.API, Console: a.console, Timeout: a.session.Settings.Timeout, Replace: replace,

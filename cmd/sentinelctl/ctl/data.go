@@ -64,6 +64,7 @@ that has more than twice as many keys as the newest one.`,
   sentinelctl data backup mymaster - | age -R recipients.txt >mymaster.rdb.age`,
 		Args:              argsBetween(2, 2),
 		ValidArgsFunction: completer{a}.masterThenFile,
+		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if b.Keep < 0 || b.Keep == 0 && cmd.Flags().Changed("keep") {
 				return exit.Usagef("--keep %d: must be at least 1", b.Keep)
@@ -147,6 +148,7 @@ interruption of that wait undoes nothing, and causes only a warning.`,
   sentinelctl data restore mymaster dump.rdb`,
 		Args:              argsBetween(1, 2),
 		ValidArgsFunction: completer{a}.masterThenFile,
+		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cancel != (len(args) == 1) || cancel && r.DryRun {
 				return exit.Usagef("usage: %s", usageLine(cmd))

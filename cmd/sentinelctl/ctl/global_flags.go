@@ -88,6 +88,9 @@ func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 	return nil
 }
 
+// preferOwnNode prepares a command that may need stored secrets; see [session.Session.PreferOwnNode].
+func (a *app) preferOwnNode(cmd *cobra.Command, _ []string) { a.session.PreferOwnNode(cmd.Context()) }
+
 // setFlag sets a flag to a value from the environment or a file. A switch also accepts the spellings
 // of redis.conf.
 func setFlag(f *pflag.Flag, value string) error {

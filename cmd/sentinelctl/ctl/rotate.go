@@ -30,6 +30,7 @@ command connects directly to Redis with your credentials, which must be those of
 		Args:              argsBetween(1, 1),
 		Annotations:       changesState,
 		ValidArgsFunction: completer{a}.master,
+		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.Account == "" {
 				return exit.Usagef("--redis-account USER is required; for requirepass, the user is default")

@@ -87,6 +87,7 @@ To change a user that is defined in a node's configuration file, edit that file.
   sentinelctl user set app off`,
 		Args:        argsBetween(1, -1),
 		Annotations: changesState,
+		PreRun:      a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			rules, password := args[1:], ""
 			switch {
@@ -161,6 +162,7 @@ func userRemoveCmd(a *app) *cobra.Command {
 		Example:     "  sentinelctl user remove app",
 		Args:        argsBetween(1, 1),
 		Annotations: changesState,
+		PreRun:      a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeAndPrint(cmd.Context(), a.console, a.session.API.RemoveUser,
 				&sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed",

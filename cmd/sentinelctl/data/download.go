@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rdbfile"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
+	"github.com/raftsentinel/raftsentinel/config/options"
 )
 
 // download writes an RDB file with the data of source to out, and verifies it. It returns the
@@ -87,7 +88,13 @@ func (in instance) renamed(command string) string {
 	return cmp.Or(in.group.GetOptions().GetRenameCommand()[strings.ToLower(command)], command)
 }
 
+// authenticate begins a download. It fails if the name of one of the download's commands is hidden.
 func authenticate(w wire, in instance, o redis.Options) (err error) {
+	for _, command := range []string{"AUTH", "REPLCONF", "PSYNC"} {
+		if _, err := options.CommandName(in.group.GetOptions().GetRenameCommand(), command); err != nil {
+			return err
+		}
+	}
 	if o.Password != "" {
 		_, err = w.call(in.renamed("AUTH"), cmp.Or(o.Username, "default"), o.Password)
 	}
@@ -102,11 +109,11 @@ func requestRDB(w wire, source instance, o redis.Options, server info) (replID s
 	}
 	// With eof, the server need not overwrite its own RDB file. With rdb-only, the connection does
 	// not count as a replica. Valkey 9 needs a version that supports its newest format.
-	options := [][]string{{"capa", "eof"}, {"rdb-only", "1"}}
+	settings := [][]string{{"capa", "eof"}, {"rdb-only", "1"}}
 	if version := server.release().Valkey; version != "" {
-		options = append(options, []string{"version", version})
+		settings = append(settings, []string{"version", version})
 	}
-	for _, option := range options {
+	for _, option := range settings {
 		_, err := w.call(source.renamed("REPLCONF"), option[0], option[1])
 		// An old server rejects the options that it does not know.
 		if err != nil && !redis.HasErrorPrefix(err, "Unrecognized REPLCONF option") {

@@ -10,11 +10,11 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/raftsentinel/raftsentinel/config/options"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -77,7 +77,11 @@ func (s *Server) send(ctx context.Context, commands ...[]string) ([]any, error) 
 	for part := range slices.Chunk(commands, 4*batchSize) {
 		pipe := s.conn.Pipeline()
 		for _, c := range part {
-			args := []any{cmp.Or(s.renamed[strings.ToLower(c[0])], c[0])}
+			name, err := options.CommandName(s.renamed, c[0])
+			if err != nil {
+				return nil, err
+			}
+			args := []any{name}
 			for _, arg := range c[1:] {
 				args = append(args, arg)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/localkey"
 )
 
 // Settings are the connection flags.
@@ -81,8 +82,9 @@ func (s *Session) Client() (*client.Client, error) {
 	}
 	// The nodes use the agent to distinguish operators from applications.
 	agent := []grpc.DialOption{grpc.WithUserAgent("sentinelctl")}
+	proof := localkey.DialOptions(secretMethods...)
 	c, err := client.Dial(s.Settings.EndpointList(),
-		slices.Concat(agent, secure, login, s.unconfirmed.dialOptions(), s.Settings.DialOptions)...)
+		slices.Concat(agent, secure, login, proof, s.unconfirmed.dialOptions(), s.Settings.DialOptions)...)
 	if err != nil {
 		return nil, exit.Usagef("%w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/localkey"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
@@ -61,3 +62,16 @@ func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 // statePollInterval is how often a node that has just started checks whether its state is
 // available.
 const statePollInterval = 50 * time.Millisecond
+
+// createLocalKey returns the key with which callers prove that they can read the data directory. It
+// returns nil if the key cannot be written, because the node must also start on a full disk.
+func (d *Daemon) createLocalKey() *localkey.Key {
+	if d.config.Dir == "" {
+		return nil
+	}
+	key, err := localkey.Create(d.config.Dir)
+	if err != nil {
+		d.log.Warn("cannot write the local key; until the next start, root needs a password for backups", "error", err)
+	}
+	return key
+}

@@ -294,6 +294,7 @@ type MasterOptions struct {
 	// master-reboot-down-after-period: 0 = off.
 	MasterRebootDownAfterMs *int64 `protobuf:"varint,10,opt,name=master_reboot_down_after_ms,json=masterRebootDownAfterMs,proto3,oneof" json:"master_reboot_down_after_ms,omitempty"`
 	// rename-command: maps the standard name of a command to its name on the instances. An update replaces the whole map.
+	// A name that the caller may not get is "(name hidden)". In an update, that value keeps the stored name.
 	RenameCommand map[string]string `protobuf:"bytes,11,rep,name=rename_command,json=renameCommand,proto3" json:"rename_command,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Tls           *TlsMode          `protobuf:"varint,12,opt,name=tls,proto3,enum=sentinel.v1.TlsMode,oneof" json:"tls,omitempty"`
 	// failover-cooldown: the minimum time between automatic failovers, in milliseconds. It takes effect after two

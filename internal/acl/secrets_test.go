@@ -1,0 +1,40 @@
+package acl
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestClearance(t *testing.T) {
+	const lookUp = " +subscribe +sentinel|get-master-addr-by-name"
+	for _, c := range []struct {
+		rules         string
+		with, without Clearance // credentials
+	}{
+		{"+@all", AllSecrets, ProxyNames},
+		{"+shutdown", AllSecrets, ProxyNames},
+		{"+sentinel|set", AllNames, ProxyNames},
+		{lookUp, BackupNames, ProxyNames},
+		{"+@all -@admin" + lookUp, BackupNames, ProxyNames},
+		{"+@all " + WithoutSecrets, NoSecrets, NoSecrets},
+		{"+@all " + WithoutSecrets + " +shutdown", AllSecrets, ProxyNames},
+		{applicationMark + lookUp, NoSecrets, NoSecrets},
+	} {
+		u, err := New("ada").With(strings.Fields(c.rules)...)
+		if with, without := u.Clearance(true), u.Clearance(false); err != nil || with != c.with || without != c.without {
+			t.Errorf("%s: got %d and %d, %v; want %d and %d", c.rules, with, without, err, c.with, c.without)
+		}
+	}
+}
+
+func TestWithoutSecretsKeepsTheSentinelCommands(t *testing.T) {
+	u, err := Open().With(strings.Fields(WithoutSecrets)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range commands {
+		if strings.HasPrefix(c.name, "sentinel") && !u.May(c.name) {
+			t.Errorf("%s is denied", c.name)
+		}
+	}
+}
