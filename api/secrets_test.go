@@ -178,3 +178,13 @@ func TestHiddenNameIsNeverStored(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestBackupOmitsFormerNames(t *testing.T) {
+	r := newSecretsHarness(t)
+	r.commitOption(t, "rename-command", "config hush")
+	r.commitOption(t, "rename-command", "config config")
+	data, _, err := r.backup(t, sentinelv1.Consistency_CONSISTENCY_LOCAL)
+	if err != nil || r.node.State().StoresSecret() || bytes.Contains(data, []byte("hush")) {
+		t.Errorf("got %v, or a former name counts as stored or is in the backup", err)
+	}
+}

@@ -66,6 +66,9 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Tombstone{Tombstone: t}})
 	}
 	for e := range s.events.since(Cursor{}) {
+		if backup != nil { // A restore omits the events, and the name may belong to a removed master.
+			e = e.withoutSecret()
+		}
 		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Event{Event: eventRecord(e)}})
 	}
 	trailer := &raftlogv1.SnapshotTrailer{Records: out.records, Crc32C: out.crc}
