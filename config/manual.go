@@ -328,7 +328,8 @@ var manual = []Chapter{
 					"The lag measurement can be up to 20 seconds old. 0 means no limit.",
 			),
 			entryWithExample("proxy-allow", "10.0.0.0/8 127.0.0.1",
-				"Networks that are allowed to connect to the proxy ports. By default, all networks are allowed. "+
+				"Networks that are allowed to connect to the proxy ports. By default, all networks are allowed, "+
+					"unless Redis has no password and accepts only local clients. "+
 					"Proxy clients authenticate with their Redis credentials, not with sentineld credentials."),
 			entryWithDefault("tls-proxy", "no",
 				"If set to yes, the proxy ports terminate TLS with the node's certificate. "+

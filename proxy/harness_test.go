@@ -78,13 +78,13 @@ type stage struct {
 }
 
 // withProxy runs a test with a proxy that has one service for the given role.
-func withProxy(t *testing.T, to Role, test func(s *stage)) {
+func withProxy(t *testing.T, to Role, test func(s *stage), alter ...func(*Options)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &stage{
 			t: t, net: sim.NewNetwork(0), source: &fakeSource{changed: make(chan struct{})}, lines: map[string]int{},
 		}
-		p, err := New(Options{
+		o := Options{
 			Source: s.source, Limit: func() int { return 100 }, Log: slog.New(slog.DiscardHandler),
 			Listen: func(ctx context.Context, v Service) (net.Listener, error) {
 				return s.net.Listen(ctx, "tcp", "10.0.0.1:"+v.Address())
@@ -92,7 +92,11 @@ func withProxy(t *testing.T, to Role, test func(s *stage)) {
 			Dial: func(ctx context.Context, addr string, _ bool) (net.Conn, error) {
 				return s.net.From("10.0.0.1")(ctx, "tcp", addr)
 			},
-		}, Settings{Services: []Service{{Name: "m", Port: port, To: to}}, Wait: holdFor, Grace: graceFor})
+		}
+		for _, f := range alter {
+			f(&o)
+		}
+		p, err := New(o, Settings{Services: []Service{{Name: "m", Port: port, To: to}}, Wait: holdFor, Grace: graceFor})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -162,7 +166,12 @@ type client struct {
 
 func (s *stage) client() *client {
 	s.t.Helper()
-	c, err := s.net.From("10.2.0.1")(s.t.Context(), "tcp", at)
+	return s.clientFrom("10.2.0.1")
+}
+
+func (s *stage) clientFrom(host string) *client {
+	s.t.Helper()
+	c, err := s.net.From(host)(s.t.Context(), "tcp", at)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -27,6 +27,13 @@ type Options struct {
 	// DialInspector connects to the master of the named group for a drain. If it is nil or fails,
 	// blocked clients are closed without being unblocked.
 	DialInspector func(ctx context.Context, name string, master Backend) (Inspector, error)
+	// IsLocalOnly reports whether an instance of the named group needs no password and accepts only
+	// local clients. Remote clients of such an instance are refused, unless [Settings.Allow] names them.
+	// If it is nil, no instance counts as local-only.
+	IsLocalOnly func(ctx context.Context, name string, instance Backend) (bool, error)
+	// IsExempt reports whether a service serves the remote clients of a local-only instance anyway, and
+	// only reports that. An exemption can end, but never begins while the service runs. It may be nil.
+	IsExempt func(Service) bool
 	// Limit returns the current maximum number of clients, for all services together.
 	Limit func() int
 	Log   *slog.Logger
@@ -59,6 +66,12 @@ func New(o Options, s Settings) (*Proxy, error) {
 		o.DialBarrier = func(context.Context, string, Backend, uint64) (BarrierConn, error) {
 			return nil, errors.New("this proxy does not support synchronous mode")
 		}
+	}
+	if o.IsLocalOnly == nil {
+		o.IsLocalOnly = func(context.Context, string, Backend) (bool, error) { return false, nil }
+	}
+	if o.IsExempt == nil {
+		o.IsExempt = func(Service) bool { return false }
 	}
 	o.Log = o.Log.With("component", "proxy")
 	p := &Proxy{

@@ -43,6 +43,7 @@ type service struct {
 	proxy    *Proxy
 	log      *slog.Logger
 	registry *registry
+	verdicts *verdicts
 	count    counters
 	clients  sync.WaitGroup
 	drains   sync.WaitGroup
@@ -60,6 +61,7 @@ type service struct {
 func newService(p *Proxy, spec Service) *service {
 	s := &service{
 		Service: spec, proxy: p, log: p.options.Log.With("master", spec.Name, "port", spec.Address(), "to", spec.To),
+		verdicts: newVerdicts(),
 	}
 	s.registry = newRegistry(spec.To, func() Group { return p.options.Source.Group(spec.Name) })
 	if spec.To != Replicas {
@@ -88,6 +90,7 @@ func (s *service) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() { s.watchSource(ctx) })
+	watching.Go(s.watchExposure)
 	for s.serving.Err() == nil {
 		if l := s.listen(); l != nil {
 			s.accept(l)
@@ -272,9 +275,9 @@ func (s *service) handshake(client net.Conn, config *tls.Config) (net.Conn, erro
 }
 
 // connect connects a client to an instance, retrying for up to settings.Wait. It returns nil if
-// that time expires, the client disconnects or the service stops. A half-close can count as a
-// disconnect; see [halfCloseWindow]. After a success, the caller must release the link and close
-// its server connection.
+// that time expires, the client disconnects or is refused, or the service stops. A half-close can
+// count as a disconnect; see [halfCloseWindow]. After a success, the caller must release the link
+// and close its server connection.
 func (s *service) connect(client net.Conn, settings *Settings) *link {
 	s.count.waiting.Add(1)
 	defer s.count.waiting.Add(-1)
@@ -293,6 +296,11 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 			continue
 		}
 		server, err := s.dial(dialCtx, l, settings.TLS != nil)
+		if err == nil {
+			if err = s.checkLocalOnly(dialCtx, settings, client, server, l.target.Backend); err != nil {
+				_ = underlyingConn(server).Close()
+			}
+		}
 		late := time.Since(began) >= halfCloseWindow && hasDisconnected(client)
 		if err == nil && !late && s.registry.attach(l, client, server) {
 			return l
@@ -302,6 +310,9 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 			_ = underlyingConn(server).Close()
 		}
 		switch {
+		case errors.Is(err, errLocalOnly):
+			s.denyRemoteClient(client, l.target.TLS && settings.TLS == nil)
+			return nil
 		case late:
 			cancel()
 		case err != nil:

@@ -47,8 +47,11 @@ type Settings struct {
 	Wait time.Duration
 	// Grace is how long connections keep working after their service has stopped. They are then drained.
 	Grace time.Duration
-	// Allow lists the networks that clients may connect from. If it is empty, all are allowed.
+	// Allow lists the networks that clients may connect from. If it is empty, all are allowed, except
+	// as described for [Options.IsLocalOnly].
 	Allow []netip.Prefix
+	// BindsLoopbackOnly is set if all bind addresses are loopback addresses.
+	BindsLoopbackOnly bool
 	// TLS, if not nil, makes the proxy terminate TLS for its clients.
 	TLS *tls.Config
 }

@@ -19,15 +19,18 @@ type Status struct {
 	Service
 	// ListenError is the reason why the port is not open, or "" if it is open.
 	ListenError string
+	// Exposes is the address of a local-only instance that remote clients can use because the service is
+	// exempt, or "" if there is none. See [Options.IsExempt].
+	Exposes string
 	// HasTarget is set if an instance is currently available for new clients.
 	HasTarget bool
 	// Open counts the connected clients, and Waiting those of them that are waiting for an
 	// instance.
 	Open, Waiting int64
 	// Accepted counts all accepted connections. Refused counts failed accepts, and clients that
-	// were rejected by the limit, the allowlist or the TLS handshake. Unserved counts clients that
-	// timed out or left while waiting for an instance. Switched counts connections that were closed
-	// because their instance was no longer a valid target.
+	// were rejected by the limit, the allowlist, a local-only instance or the TLS handshake. Unserved
+	// counts clients that timed out or left while waiting for an instance. Switched counts connections
+	// that were closed because their instance was no longer a valid target.
 	Accepted, Refused, Unserved, Switched int64
 	// Sent counts the bytes from clients to instances, and Received the bytes back to clients.
 	Sent, Received int64
@@ -53,7 +56,7 @@ func (p *Proxy) Status() []Status {
 		group := s.registry.group()
 		st := Status{
 			Service: s.Service, HasTarget: s.registry.hasTarget(group), Open: c.open.Load(), Waiting: c.waiting.Load(),
-			Accepted: c.accepted.Load(), Refused: c.refused.Load(),
+			Accepted: c.accepted.Load(), Refused: c.refused.Load(), Exposes: s.exposedInstance(group),
 			Unserved: c.unserved.Load(), Switched: c.switched.Load(), Sent: c.sent.Load(), Received: c.received.Load(),
 		}
 		if g := s.registry.gate; g != nil {

@@ -26,6 +26,7 @@ func (d *Daemon) newProxy(dialer *redisconn.Dialer) (err error) {
 	d.proxy, err = proxy.New(proxy.Options{
 		Source: d.proxySource, Listen: d.listenAndAnnounce, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
 		DialBarrier: masters.dialBarrier, DialInspector: masters.dialInspector, Confirm: d.proxySource.Confirm,
+		IsLocalOnly: masters.isLocalOnly, IsExempt: d.exemptProxies.Contains,
 		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
@@ -77,8 +78,21 @@ func (m masterDialer) dialInspector(ctx context.Context, name string, master pro
 	return conn, nil
 }
 
-// syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also
-// periodically releases proxy ports that have come into conflict.
+// isLocalOnly implements [proxy.Options.IsLocalOnly].
+func (m masterDialer) isLocalOnly(ctx context.Context, name string, instance proxy.Backend) (bool, error) {
+	group, ok := m.daemon.node.State().Master(name)
+	if !ok {
+		return false, fmt.Errorf("no master named %s", name)
+	}
+	addr, err := raftfsm.ParseAddr(instance.Addr)
+	if err != nil {
+		return false, err
+	}
+	return m.dialer.IsLocalOnly(ctx, redisconn.TargetOf(group, addr))
+}
+
+// syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also updates
+// the exempt proxies, and periodically releases proxy ports that have come into conflict.
 func (d *Daemon) syncClusterProxies(ctx context.Context) error {
 	tick := time.NewTicker(portCheckInterval)
 	defer tick.Stop()
@@ -92,6 +106,7 @@ func (d *Daemon) syncClusterProxies(ctx context.Context) error {
 				d.proxy.Set(d.proxySettings(d.live.Load()))
 			}
 			d.configMu.Unlock()
+			d.exemptProxies.Update(d.live.Load().Proxy.Services, st.Proxies())
 		}
 		select {
 		case <-ctx.Done():

@@ -15,7 +15,7 @@ import (
 func ProxySettings(c *config.Config, own *certs.Store) proxy.Settings {
 	s := proxy.Settings{
 		Wait: time.Duration(c.Proxy.Wait) * time.Second, Grace: time.Duration(c.Proxy.Grace) * time.Second,
-		Allow: c.Proxy.Allow,
+		Allow: c.Proxy.Allow, BindsLoopbackOnly: !c.BindsBeyondLoopback(),
 	}
 	if c.TLS.Proxy {
 		s.TLS = own.Server()

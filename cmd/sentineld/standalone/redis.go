@@ -132,6 +132,15 @@ func (m masterDialer) dialInspector(ctx context.Context, name string, master pro
 	return conn, nil
 }
 
+// isLocalOnly implements [proxy.Options.IsLocalOnly].
+func (m masterDialer) isLocalOnly(ctx context.Context, name string, instance proxy.Backend) (bool, error) {
+	dialer, target, err := m.prepare(name, instance)
+	if err != nil {
+		return false, err
+	}
+	return dialer.IsLocalOnly(ctx, target)
+}
+
 // clientNameOf replaces the characters that Redis rejects in a client name.
 func clientNameOf(host string) string {
 	return strings.Map(func(r rune) rune {
