@@ -185,6 +185,15 @@ var nodeEntries = map[string]Entry{
 
 		ClientsFailing: true,
 	},
+	"proxy_exposes_redis": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A proxy from before the upgrade from v0.16.0 accepts remote clients for an instance that has no " +
+			"password and accepts only local clients. A new proxy would refuse them.",
+		Why: "any host that can reach the port can read and change the data, because Redis sees the proxy as a " +
+			"local client",
+		Advice: "set a password on Redis, or list the networks of the clients in proxy-allow and reload node {node}",
+	},
 	"proxy_unknown": {
 		Severity:  Problem,
 		Effect:    effectSomeClients,

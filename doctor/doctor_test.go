@@ -144,6 +144,9 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"proxy_closed", "node b", "the proxy for m on port 6379: in use", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6379", ListenError: "in use"}}
 		}},
+		{"proxy_exposes_redis", "node b", "lets remote clients into 127.0.0.1:6379", func(f *Facts) {
+			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6400", Exposes: "127.0.0.1:6379"}}
+		}},
 		{"proxy_unknown", "node b", "a proxy on port 6379 for n", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "n", Port: "6379", Unknown: true}}
 		}},

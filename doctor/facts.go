@@ -120,6 +120,9 @@ type Proxy struct {
 	ListenError string
 	// Restricted is set if proxy-allow limits the clients of the port.
 	Restricted bool
+	// Exposes is the address of an instance that accepts only local clients, but that remote clients can
+	// use through the port. It is "" if there is none.
+	Exposes string
 }
 
 // Disk describes the file system of a node's data directory.

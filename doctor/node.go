@@ -139,6 +139,10 @@ func checkConfig(rep *reporter, c Config) {
 			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.ListenError).
 				Masters = []string{p.Master}
 		}
+		if p.Exposes != "" {
+			rep.add("proxy_exposes_redis", "has a proxy on port %s that lets remote clients into %s, which has no "+
+				"password and accepts only local clients", p.Port, p.Exposes).Masters = []string{p.Master}
+		}
 		if p.Unknown {
 			rep.add("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
 		}

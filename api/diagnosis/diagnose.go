@@ -210,7 +210,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 	for _, p := range c.GetProxies() {
 		out.Config.Proxies = append(out.Config.Proxies, doctor.Proxy{
 			Master: p.GetMaster(), Port: p.GetPort(), Unknown: p.GetUnknown(), ListenError: p.GetError(),
-			Restricted: p.GetRestricted(),
+			Restricted: p.GetRestricted(), Exposes: p.GetExposes(),
 		})
 	}
 	for _, e := range c.GetEditedOptions() {

@@ -190,6 +190,7 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 	for _, p := range c.Proxies {
 		out.Proxies = append(out.Proxies, &sentinelv1.ProxyExamination{
 			Master: p.Master, Port: p.Port, Unknown: p.Unknown, Error: p.ListenError, Restricted: p.Restricted,
+			Exposes: p.Exposes,
 		})
 	}
 	for _, e := range c.EditedOptions {

@@ -64,17 +64,13 @@ func (h processInfo) Config() doctor.Config {
 	for _, s := range h.d.proxy.Status() {
 		p := doctor.Proxy{
 			Master: s.Name, Port: s.Address(), ListenError: s.ListenError, Restricted: len(live.Proxy.Allow) > 0,
+			Exposes: s.Exposes,
 		}
 		if loading == nil {
 			_, known := st.Master(s.Name)
 			p.Unknown = !known && !h.d.options.ProxiesAwaitMasters
 		}
 		out.Proxies = append(out.Proxies, p)
-		if s.Exposes != "" {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("the proxy for %s on port %s lets remote clients into %s, "+
-				"which has no password and accepts only local clients. Set a password on Redis, or list the "+
-				"networks of the clients in proxy-allow", s.Name, s.Address(), s.Exposes))
-		}
 	}
 	if h.d.options.Reload == nil {
 		return out

@@ -963,7 +963,10 @@ type ProxyExamination struct {
 	// Why the port is not open; empty if it is open.
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// proxy-allow restricts the port to certain networks.
-	Restricted    bool `protobuf:"varint,5,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	Restricted bool `protobuf:"varint,5,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	// The address of an instance that has no password and accepts only local clients, but that remote clients can use
+	// through this port; empty if there is none.
+	Exposes       string `protobuf:"bytes,6,opt,name=exposes,proto3" json:"exposes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1031,6 +1034,13 @@ func (x *ProxyExamination) GetRestricted() bool {
 		return x.Restricted
 	}
 	return false
+}
+
+func (x *ProxyExamination) GetExposes() string {
+	if x != nil {
+		return x.Exposes
+	}
+	return ""
 }
 
 // DiskExamination describes the file system that contains a node's dir.
@@ -1874,7 +1884,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x0fCertificateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
 	"\n" +
-	"public_key\x18\x02 \x01(\fR\tpublicKey\"\x8e\x01\n" +
+	"public_key\x18\x02 \x01(\fR\tpublicKey\"\xa8\x01\n" +
 	"\x10ProxyExamination\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x12\n" +
@@ -1882,7 +1892,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\x05 \x01(\bR\n" +
-	"restricted\"\x8f\x02\n" +
+	"restricted\x12\x18\n" +
+	"\aexposes\x18\x06 \x01(\tR\aexposes\"\x8f\x02\n" +
 	"\x0fDiskExamination\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
