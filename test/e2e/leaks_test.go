@@ -19,12 +19,12 @@ const installedConfig = "/etc/sentineld/sentineld.conf"
 func TestGeneratedSetupsRevealNoSecret(t *testing.T) {
 	t.Parallel()
 	for name, generate := range map[string]func(*testing.T) leaks.Setup{
-		"init":                         initSetup,
-		"migration":                    func(t *testing.T) leaks.Setup { return migratedSetup(t, "mark-sentinel-password") },
-		"migration without a password": func(t *testing.T) leaks.Setup { return migratedSetup(t, "") },
-		"package":                      packageSetup,
-		"compose":                      func(t *testing.T) leaks.Setup { return composeSetup(t, "compose.yaml") },
-		"compose beside Sentinels":     func(t *testing.T) leaks.Setup { return composeSetup(t, "beside-sentinels.yaml") },
+		"init":           initSetup,
+		"migration":      func(t *testing.T) leaks.Setup { return migratedSetup(t, "mark-sentinel-password") },
+		"open migration": func(t *testing.T) leaks.Setup { return migratedSetup(t, "") },
+		"package":        packageSetup,
+		"compose":        func(t *testing.T) leaks.Setup { return composeSetup(t, "compose.yaml") },
+		"compose beside": func(t *testing.T) leaks.Setup { return composeSetup(t, "beside-sentinels.yaml") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			schedule(t)
@@ -71,7 +71,7 @@ func initSetup(t *testing.T) leaks.Setup {
 func migratedSetup(t *testing.T, password string) leaks.Setup {
 	t.Helper()
 	const redisPassword = "mark-password-in-sentinel-conf"
-	conf := "port 26379\nsentinel monitor mymaster 127.0.0.1 6379 2\nsentinel auth-pass mymaster " + redisPassword + "\n"
+	conf := "sentinel monitor mymaster 127.0.0.1 6379 2\nsentinel auth-pass mymaster " + redisPassword + "\n"
 	if password != "" {
 		conf += "requirepass " + password + "\n"
 	}

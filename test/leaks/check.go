@@ -176,7 +176,8 @@ func (r *run) monitor() {
 // plant stores the secrets of the master.
 func (r *run) plant() {
 	r.ctl("set", Master, "--force", "auth-pass="+r.marks[formerPassword])
-	r.ctl("set", Master, "--force", "auth-pass="+r.marks[redisPassword], "rename-command=CONFIG "+r.marks[renamedCommand])
+	r.ctl("set", Master, "--force", "auth-pass="+r.marks[redisPassword],
+		"rename-command=CONFIG "+r.marks[renamedCommand])
 }
 
 // restoreMaster adds the master again if a call has removed it, which a node without a password allows.

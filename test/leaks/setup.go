@@ -37,11 +37,14 @@ type Setup struct {
 // placement matches the directives that tie a node to the hosts and ports of a real deployment.
 const placement = `bind|announce.ip|cluster.peers|bootstrap.expect|(grpc.|raft.|http.)?port|dir|proxy`
 
+// hostPaths matches the directories and files that the setups use on a node's host.
+const hostPaths = `/etc/sentineld|/var/lib/sentineld|/run/sentineld|/secret|/sentineld-admin|/admin-password`
+
 var (
 	placementLine     = regexp.MustCompile(`(?m)^(` + placement + `|(sentinel )?known-replica) .*$`)
 	placementVariable = regexp.MustCompile(`(?i)^SENTINELD_CONF_(` + placement + `)=`)
 	monitorLine       = regexp.MustCompile(`(?m)(^|=)((?:sentinel )?monitor ` + Master + `) .*$`)
-	hostPath          = regexp.MustCompile(`(^|[\s"=])(/etc/sentineld|/var/lib/sentineld|/run/sentineld|/secret|/sentineld-admin|/admin-password)`)
+	hostPath          = regexp.MustCompile(`(^|[\s"=])(` + hostPaths + `)`)
 )
 
 // localize moves the paths in text below the root, points the master to the test's Redis, and removes the
