@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -11,26 +12,28 @@ import (
 	"time"
 )
 
-// listCommands returns the names of all commands and subcommands that COMMAND reports, such as "sentinel|masters".
-func (r *run) listCommands() (names []string) {
+// listCommands returns the arity of every command and subcommand that COMMAND reports, by a name such as
+// "sentinel|masters". The arity is the number of words, or its negative if more words may follow.
+func (r *run) listCommands() map[string]int {
+	arities := map[string]int{}
 	table, err := r.lab.Login(r.sentinelAddr, r.Admin.User, r.Admin.Password).Do(r.t.Context(), "COMMAND").Slice()
 	r.must(err)
 	const subcommands = 9 // the position in an entry
 	for len(table) > 0 {
 		entry := table[0].([]any)
-		names, table = append(names, entry[0].(string)), append(table[1:], entry[subcommands].([]any)...)
+		arities[entry[0].(string)] = int(entry[1].(int64))
+		table = append(table[1:], entry[subcommands].([]any)...)
 	}
-	if !slices.Contains(names, "sentinel|masters") {
-		r.t.Fatalf("COMMAND reports no subcommands: %v", names)
+	if arities["sentinel|masters"] == 0 {
+		r.t.Fatalf("COMMAND reports no subcommands: %v", arities)
 	}
-	slices.Sort(names)
-	return names
+	return arities
 }
 
-// callCommands sends every command except SHUTDOWN, with each list of arguments that some command accepts.
-func (r *run) callCommands(caller Login, names []string) {
+// callCommands sends every command except SHUTDOWN, with each of the usual lists of arguments that fits its arity.
+func (r *run) callCommands(caller Login, arities map[string]int) {
 	address := loopback + " " + strconv.Itoa(r.redis.Port())
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(arities)) {
 		lists := []string{
 			"", "*", "3", "default", "marked", "everything", "get *", Master, Master + " quorum 1",
 			Master + " " + address + " 1", address + " 0 *",
@@ -41,10 +44,18 @@ func (r *run) callCommands(caller Login, names []string) {
 		case "auth":
 			lists = []string{"wrong"} // A node delays its replies after many failed logins.
 		}
+		source := "command " + name + " " + caller.String()
+		sent := false
 		for _, args := range lists {
 			words := append(strings.Split(name, "|"), strings.Fields(args)...)
-			r.record("command "+name+" "+caller.String(), r.send(caller, words...))
-			r.restoreMaster()
+			if arity := arities[name]; len(words) == arity || arity < 0 && len(words) >= -arity {
+				r.record(source, r.send(caller, words...))
+				r.restoreMaster()
+				sent = true
+			}
+		}
+		if !sent {
+			r.t.Errorf("no list of arguments fits %s; add one in test/leaks", name)
 		}
 	}
 }
