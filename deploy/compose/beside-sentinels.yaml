@@ -2,6 +2,7 @@
 # nothing, so you can try the dashboard, explain and doctor on your own installation.
 #
 #   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # first time only; arm64 also works
+#   (umask 077; for v in ADMIN_PASSWORD CLUSTER_SECRET; do echo "SENTINELD_$v=$(openssl rand -hex 20)"; done >.env)   # first time only
 #   export COMPOSE_FILE=beside-sentinels.yaml
 #   docker compose up -d --wait
 #   docker compose exec n1 sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379
@@ -18,9 +19,6 @@
 #
 # See docs/guides/migrate-from-sentinel.md for all steps, including how to import masters that require a password. The dashboard is at
 # http://127.0.0.1:26679/. Three nodes on one host do not survive the loss of that host. In production, run each node on its own host.
-#
-# The default values of SENTINELD_ADMIN_PASSWORD and SENTINELD_CLUSTER_SECRET are public. Before you import a Redis password, set
-# your own in the file .env.
 name: sentineld-beside
 
 x-node: &node
@@ -36,7 +34,7 @@ x-node: &node
     # Applications can only look up masters and subscribe to events. sentinelctl authenticates as the administrator.
     SENTINELD_CONF_USER: |
       default on nopass &* -@all +@connection -@dangerous +@pubsub -publish +info +role +acl|whoami +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas +sentinel|slaves +sentinel|get-primary-addr-by-name +sentinel|primary +sentinel|primaries +sentinel|sentinels +sentinel|myid +sentinel|ckquorum
-      admin on ">${SENTINELD_ADMIN_PASSWORD:-only-for-trying}" &* +@all
+      admin on ">${SENTINELD_ADMIN_PASSWORD:?set it in the file .env}" &* +@all
     SENTINELCTL_USER: admin
     SENTINELCTL_PASSWORD_FILE: /admin-password
   configs:
@@ -50,6 +48,6 @@ services:
   n3: {<<: *node, hostname: n3, volumes: ["n3:/var/lib/sentineld"]}
 
 configs:
-  secret: {content: "${SENTINELD_CLUSTER_SECRET:-a secret of 32 bytes at least, for trying}"}
-  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:-only-for-trying}"}
+  secret: {content: "${SENTINELD_CLUSTER_SECRET:?set it in the file .env}"}
+  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:?set it in the file .env}"}
 volumes: {n1: , n2: , n3: }

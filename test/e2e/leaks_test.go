@@ -105,6 +105,8 @@ func composeSetup(t *testing.T, file string) leaks.Setup {
 		Configs map[string]struct{ Content string }
 	}
 	text := regexp.MustCompile(`\$\{\w+:-([^}]*)\}`).ReplaceAllString(contentOf(t, "../../deploy/compose/"+file), "$1")
+	// The operator sets the variables that have no default.
+	text = regexp.MustCompile(`\$\{(\w+):\?[^}]*\}`).ReplaceAllString(text, "the-operators-value-of-$1")
 	if err := yaml.Unmarshal([]byte(text), &compose); err != nil {
 		t.Fatal(err)
 	}

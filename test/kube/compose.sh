@@ -54,7 +54,7 @@ run r2 redis-server --protected-mode no --replicaof "$(address r1)" 6379
 for s in s1 s2 s3; do
 	run $s sh -c "printf 'protected-mode no\nsentinel monitor mymaster $(address r1) 6379 2\n' >/data/s.conf; exec redis-server /data/s.conf --sentinel"
 done
-export COMPOSE_FILE=beside-sentinels.yaml
+export COMPOSE_FILE=beside-sentinels.yaml SENTINELD_ADMIN_PASSWORD=a-test-password SENTINELD_CLUSTER_SECRET=a-test-secret-of-at-least-32-bytes
 docker-compose up -d --wait --wait-timeout 40 --pull never
 all=$(address s1):26379,$(address s2):26379,$(address s3):26379
 until_ 20 ctl import --from-sentinel "$all"
