@@ -18,6 +18,7 @@ func TestClearance(t *testing.T) {
 		{"+@all -@admin" + lookUp, BackupNames, ProxyNames},
 		{"+@all " + WithoutSecrets, NoSecrets, NoSecrets},
 		{"+@all " + WithoutSecrets + " +shutdown", AllSecrets, ProxyNames},
+		{ApplicationRules, NoSecrets, NoSecrets},
 		{applicationMark + lookUp, NoSecrets, NoSecrets},
 	} {
 		u, err := New("ada").With(strings.Fields(c.rules)...)
