@@ -40,7 +40,7 @@ func TestTLSFromConnectsLikeANode(t *testing.T) {
 		accepted, err := listener.Accept()
 		must(err)
 		result := make(chan error)
-		go func() { result <- tls.Server(accepted, node.ServerWithClientAuth()).HandshakeContext(t.Context()) }()
+		go func() { result <- tls.Server(accepted, node.Server()).HandshakeContext(t.Context()) }()
 		clientErr := tls.Client(raw, config).HandshakeContext(t.Context())
 		if serverErr := <-result; (clientErr == nil && serverErr == nil) != wantAccepted {
 			t.Errorf("with tls-verify-hostnames %s, got the errors %v and %v", verify, clientErr, serverErr)
