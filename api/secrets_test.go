@@ -97,7 +97,10 @@ func TestRenamedCommandsDependOnTheCaller(t *testing.T) {
 	check := func(call, user string, m *sentinelv1.Master, want string) {
 		t.Helper()
 		names := m.GetOptions().GetRenameCommand()
-		shown := slices.DeleteFunc(slices.Sorted(maps.Keys(names)), func(c string) bool { return names[c] != "hush-"+c })
+		shown := slices.DeleteFunc(
+			slices.Sorted(maps.Keys(names)),
+			func(c string) bool { return names[c] != "hush-"+c },
+		)
 		if len(names) != 3 || strings.Join(shown, " ") != want {
 			t.Errorf("%s as %q: got %v; want three commands, with the names of %q", call, user, names, want)
 		}

@@ -135,9 +135,12 @@ var manual = []Chapter{
 				"If set to yes and the default user has no password, the node accepts only loopback clients, regardless of bind. "+
 					"Other nodes that have the cluster secret can still connect.",
 			),
-			entryWithExample("rename-command", `SHUTDOWN ""`,
+			entryWithExample(
+				"rename-command",
+				`SHUTDOWN ""`,
 				"Renames a command on this node's Sentinel ports, or disables it if the new name is empty or already taken. "+
-					"Use one line per command. It does not affect sentinelctl, gRPC or HTTP, which only ACL users restrict."),
+					"Use one line per command. It does not affect sentinelctl, gRPC or HTTP, which only ACL users restrict.",
+			),
 			entryWithExample("requirepass", "a-long-secret",
 				"Password of the default user, which applies to any client that does not specify a user name. "+
 					"The same password is used by Redis clients (AUTH), sentinelctl (--password-file) and gRPC clients."),
@@ -219,14 +222,19 @@ var manual = []Chapter{
 					"If no enabled user has that name, the client is treated as the default user, like a client without a certificate."),
 			entryWithExample("tls-protocols", "\"TLSv1.2 TLSv1.3\"",
 				"TLS versions to allow. By default, both TLS 1.2 and TLS 1.3 are allowed."),
-			entryWithExample("tls-ciphers", "ECDHE+AESGCM",
+			entryWithExample(
+				"tls-ciphers",
+				"ECDHE+AESGCM",
 				"TLS 1.2 ciphers to allow, as an OpenSSL cipher list of names or expressions, such as HIGH:!aNULL:!MD5. "+
 					"The supported ciphers use ECDHE with AES-GCM, ChaCha20-Poly1305 or AES-CBC with SHA-1. "+
-					"The order and @SECLEVEL up to 2 have no effect, and higher levels are refused."),
-			entryWithExample("tls-ciphersuites",
+					"The order and @SECLEVEL up to 2 have no effect, and higher levels are refused.",
+			),
+			entryWithExample(
+				"tls-ciphersuites",
 				"TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256",
 				"TLS 1.3 cipher suites to allow. sentineld cannot disable any of these three, so a list without one of "+
-					"them is refused while TLS 1.3 is allowed. To restrict ciphers, use tls-protocols TLSv1.2 and tls-ciphers."),
+					"them is refused while TLS 1.3 is allowed. To restrict ciphers, use tls-protocols TLSv1.2 and tls-ciphers.",
+			),
 			entryWithExample("tls-groups", "X25519:P-256",
 				"Colon-separated list of the key exchange groups to allow, using OpenSSL names. The order is ignored. "+
 					"The supported groups are X25519, P-256 (prime256v1), P-384 (secp384r1) and P-521 (secp521r1), "+

@@ -31,7 +31,10 @@ func checkMinLevel(r *report, st *raftfsm.State) {
 	for m := range st.Masters() {
 		// The leader cannot take a failed replica out of the fence or the in-sync set either.
 		if m.Fence != nil || m.Sync != nil {
-			f.setEffect("clients cannot write while a master, or a replica of a fenced or synchronous master, is down", false)
+			f.setEffect(
+				"clients cannot write while a master, or a replica of a fenced or synchronous master, is down",
+				false,
+			)
 			break
 		}
 	}

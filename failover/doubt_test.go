@@ -123,7 +123,11 @@ func TestPreviousMasterIsDemotedAfterAnAdoption(t *testing.T) {
 	s.apply(&raftlogv1.Command{
 		Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2).Proto()}},
 	})
-	if r := is[steps.Repoint](t, s.next()); len(r.Actions) != 1 || r.Actions[0].Addr != addr(1) || !r.Actions[0].Demote {
+	if r := is[steps.Repoint](
+		t,
+		s.next(),
+	); len(r.Actions) != 1 || r.Actions[0].Addr != addr(1) ||
+		!r.Actions[0].Demote {
 		t.Errorf("got %+v; want %s demoted", r, addr(1))
 	}
 }

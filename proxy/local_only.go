@@ -147,7 +147,10 @@ func (s *service) watchExposure() {
 	for s.serving.Err() == nil && s.isExempt() {
 		if s.admitsAnyHost() {
 			for _, at := range s.backends(s.registry.group()) {
-				if host, _, _ := net.SplitHostPort(at.Addr); isLoopbackHost(host) || s.verdicts.last(at.Addr).localOnly {
+				if host, _, _ := net.SplitHostPort(
+					at.Addr,
+				); isLoopbackHost(host) ||
+					s.verdicts.last(at.Addr).localOnly {
 					s.verdictOn(s.serving, at, verdict.needsNoReport)
 				}
 			}

@@ -75,7 +75,9 @@ func usesFeatureOfLevel(c *raftlogv1.Command, level uint32) bool {
 			c.GetPause().GetRestoreInstance() != nil || c.GetResume().GetFinishRestore() != "" ||
 			evidence.GetMayHaveExpired() || evidence.GetCause() == raftfsm.QuarantineRepaired ||
 			evidence.GetCause() == raftfsm.QuarantineMoreData ||
-			c.GetEndQuarantine().GetReason() == raftfsm.EndKeysExpired || reports((*raftlogv1.InstanceFacts).GetSafeStart)
+			c.GetEndQuarantine().
+				GetReason() ==
+				raftfsm.EndKeysExpired || reports((*raftlogv1.InstanceFacts).GetSafeStart)
 	case 14:
 		return c.GetRegisterNode().GetRepair() != nil || evidence.GetCause() == raftfsm.QuarantineReplacedData ||
 			c.GetSetRedisUsers().GetCommandRules() != nil || len(c.GetSetRedisUsers().GetReinstated()) > 0 ||

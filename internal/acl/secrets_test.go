@@ -22,7 +22,12 @@ func TestClearance(t *testing.T) {
 		{applicationMark + lookUp, NoSecrets, NoSecrets},
 	} {
 		u, err := New("ada").With(strings.Fields(c.rules)...)
-		if with, without := u.Clearance(true), u.Clearance(false); err != nil || with != c.with || without != c.without {
+		if with, without := u.Clearance(
+			true,
+		), u.Clearance(
+			false,
+		); err != nil || with != c.with ||
+			without != c.without {
 			t.Errorf("%s: got %d and %d, %v; want %d and %d", c.rules, with, without, err, c.with, c.without)
 		}
 	}

@@ -26,10 +26,11 @@ const (
 	UserKeyPrefix = "password-"
 	// ClusterSecretKey is the key of the secret with which nodes authenticate each other.
 	ClusterSecretKey = "cluster-secret"
-	// AdminUser is the administrator of the nodes, and AdminKey is the key of its password. The key is optional.
-	// Without it, the default user is the administrator, as in releases that were installed before v0.17.0.
+	// AdminUser is the administrator of the nodes.
 	AdminUser = "sentineld-admin"
-	AdminKey  = AdminUser + "-password"
+	// AdminKey is the optional key of that user's password. Without it, the default user is the administrator, as in
+	// releases that were installed before v0.17.0.
+	AdminKey = AdminUser + "-password"
 	// SecondaryPrefix turns a key into its secondary key.
 	SecondaryPrefix = "secondary-"
 )

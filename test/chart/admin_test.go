@@ -20,7 +20,9 @@ func TestEverySentinelctlCanAuthenticateAsTheAdministrator(t *testing.T) {
 	} {
 		m := render(t, chartDir, values+more)
 		pods := []string{
-			redisPod, "CronJob/r-backup spec jobTemplate spec template spec ", optionsJob(t, m) + " spec template spec ",
+			redisPod,
+			"CronJob/r-backup spec jobTemplate spec template spec ",
+			optionsJob(t, m) + " spec template spec ",
 		}
 		if more != onSharedNodes {
 			pods = append(pods, nodePod)

@@ -20,7 +20,7 @@ import (
 	_ "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	_ "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	_ "github.com/raftsentinel/raftsentinel/proto/peer/v1" // Registers the messages of the calls between nodes.
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 

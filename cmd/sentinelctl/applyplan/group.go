@@ -195,9 +195,13 @@ func NameChecks(seeds []config.Seed, masters map[string]*sentinelv1.Master) (out
 				continue
 			}
 			out = append(out, &sentinelv1.UpdateMasterRequest{
-				Name: seed.Name, ValidateOnly: true, Force: true,
-				Options:    &sentinelv1.MasterOptions{RenameCommand: map[string]string{command: wanted[command]}},
-				UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{options.Named(options.Rename).Field + "." + command}},
+				Name:         seed.Name,
+				ValidateOnly: true,
+				Force:        true,
+				Options:      &sentinelv1.MasterOptions{RenameCommand: map[string]string{command: wanted[command]}},
+				UpdateMask: &fieldmaskpb.FieldMask{
+					Paths: []string{options.Named(options.Rename).Field + "." + command},
+				},
 			})
 		}
 	}

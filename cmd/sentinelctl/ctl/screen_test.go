@@ -18,15 +18,33 @@ func TestMain(m *testing.M) {
 func deadMaster() *cluster {
 	const reason = "no replica can be promoted: 10.0.0.2:6379: replica-priority is 0"
 	const down = "master cache at 10.0.0.1:6379 is down: 3 votes, quorum 2; failover is blocked: " + reason
-	findings := []*sentinelv1.Finding{{
-		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "master_down", Subject: "master cache", Master: "cache",
-		Instance: addr("10.0.0.1", 6379), What: down, Text: down, Effect: "clients cannot write", ClientsFailing: new(true),
-		Advice:   "start Redis on 10.0.0.1:6379 first, because its disk has the most recent data",
-		Commands: []string{"sentinelctl status", "sentinelctl explain cache", "sentinelctl doctor cache"},
-	}, {
-		Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "no_promotable", Subject: "master cache", Master: "cache",
-		What: reason, Text: "master cache: " + reason, Advice: "check each replica",
-	}}
+	findings := []*sentinelv1.Finding{
+		{
+			Severity: sentinelv1.Severity_SEVERITY_PROBLEM,
+			Code:     "master_down",
+			Subject:  "master cache",
+			Master:   "cache",
+			Instance: addr(
+				"10.0.0.1",
+				6379,
+			),
+			What:           down,
+			Text:           down,
+			Effect:         "clients cannot write",
+			ClientsFailing: new(true),
+			Advice:         "start Redis on 10.0.0.1:6379 first, because its disk has the most recent data",
+			Commands:       []string{"sentinelctl status", "sentinelctl explain cache", "sentinelctl doctor cache"},
+		},
+		{
+			Severity: sentinelv1.Severity_SEVERITY_PROBLEM,
+			Code:     "no_promotable",
+			Subject:  "master cache",
+			Master:   "cache",
+			What:     reason,
+			Text:     "master cache: " + reason,
+			Advice:   "check each replica",
+		},
+	}
 	c := sample()
 	c.status.Verdict = &sentinelv1.Verdict{Headline: "2 problems need attention", Problems: 2, Findings: findings}
 	blockers := []*sentinelv1.Blocker{{Code: "no_good_replica", Detail: reason}}

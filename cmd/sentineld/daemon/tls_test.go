@@ -136,7 +136,8 @@ func TestReloadKeepsTheCertificateThatWorks(t *testing.T) {
 		check := func(when string, want []x509.ExtKeyUsage, wantFaults int) {
 			t.Helper()
 			got := r.certs.Client("").Certificates[0].Leaf.ExtKeyUsage
-			if faults := (processInfo{r.Daemon}).Config().Faults; !slices.Equal(got, want) || len(faults) != wantFaults {
+			if faults := (processInfo{r.Daemon}).Config().Faults; !slices.Equal(got, want) ||
+				len(faults) != wantFaults {
 				t.Errorf("%s: got the usages %v and the faults %q; want %v and %d", when, got, faults, want, wantFaults)
 			}
 		}
