@@ -176,7 +176,7 @@ func TestBadRequestWritesNothing(t *testing.T) {
 		"no such file":             {Hosts: threeHosts, SentinelConf: "missing.conf"},
 		"not the configuration of": {Hosts: threeHosts, SentinelConf: conf("port 6379\n")},
 		"rename that user":         {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nuser sentinelctl on\n")},
-		"binds only loopback":      {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nbind 127.0.0.1 -::1\n")},
+		"binds only localhost":     {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nbind 127.0.0.1 -::1\n")},
 		"disables both":            {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nport 0\n")},
 		"fixed name":               {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\ntls-expected-peer-name a")},
 		"already used as":          {Hosts: threeHosts, SentinelConf: conf("sentinel myid a\nport 26479\n")},

@@ -77,8 +77,8 @@ func readSentinel(out *console.Console, path string) (*config.SentinelAccess, er
 	case s.Port == 0 && s.TLS.Port == 0:
 		return nil, fmt.Errorf("%s disables both port and tls-port, so the Sentinel refuses all TCP clients; "+
 			"to admit them, set a port in a copy of the file, and use that copy", path)
-	case !slices.ContainsFunc(s.Bind, func(b config.Bind) bool { return !b.Loopback() }):
-		return nil, fmt.Errorf("%s binds only loopback addresses, but the nodes must accept connections from other "+
+	case !slices.ContainsFunc(s.Bind, func(b config.Bind) bool { return !isLocalhost(b) }):
+		return nil, fmt.Errorf("%s binds only localhost, but the nodes must accept connections from other "+
 			"hosts; to allow that, add this host's address to bind in a copy of the file, and use that copy", path)
 	}
 	return s, nil
@@ -117,6 +117,12 @@ func migrationFileSet(sentinel *config.SentinelAccess, host string) fileSet {
 	return s
 }
 
+// isLocalhost reports whether b is the loopback address that every host has. Another address in 127.0.0.0/8
+// tells apart several Sentinels on one machine, so it is a particular address of its Sentinel.
+func isLocalhost(b config.Bind) bool {
+	return b.Loopback() && (b.Host == "127.0.0.1" || !strings.HasPrefix(b.Host, "127."))
+}
+
 // bindsFor returns the bind addresses of a host. The host's address replaces the Sentinel's particular ones.
 func bindsFor(sentinel *config.SentinelAccess, host string) []string {
 	var ipv4, ipv6 bool // The Sentinel listens on all addresses of the family.
@@ -125,7 +131,7 @@ func bindsFor(sentinel *config.SentinelAccess, host string) []string {
 		switch {
 		case b.IsWildcard():
 			ipv4, ipv6 = ipv4 || b.Host != "::", ipv6 || b.Host != "0.0.0.0"
-		case b.Loopback():
+		case isLocalhost(b):
 			loopbacks = append(loopbacks, b)
 		}
 	}
@@ -201,7 +207,7 @@ func migrationNotices(sentinel *config.SentinelAccess) (notices []string) {
 			"%s. Each node announces its HOST. To change that, edit its %s",
 			strings.Join(sentinel.HostSpecific, ", "), nodeConf))
 	}
-	if slices.ContainsFunc(sentinel.Bind, func(b config.Bind) bool { return !b.IsWildcard() && !b.Loopback() }) {
+	if slices.ContainsFunc(sentinel.Bind, func(b config.Bind) bool { return !b.IsWildcard() && !isLocalhost(b) }) {
 		notices = append(notices, "The Sentinel listens on particular addresses, so each node listens on its HOST. "+
 			"A host name must not resolve to a loopback address on its own host.")
 	}
