@@ -10,8 +10,8 @@ import (
 )
 
 // TestEveryCommandRequiresAnACLPermission runs every command and subcommand without authentication,
-// and as the operator, application and exporter users from docs/guides/security.md. A new command
-// is denied to the last two, and also to the operator until ACL rules can name it.
+// and as each user from docs/guides/security.md. A new command is denied to all but the administrator,
+// and also to that user until ACL rules can name it.
 func TestEveryCommandRequiresAnACLPermission(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/security.md")
 	if err != nil {
@@ -31,7 +31,15 @@ func TestEveryCommandRequiresAnACLPermission(t *testing.T) {
 	}
 	// These commands authenticate, or close the connection.
 	free := strings.Fields("auth hello quit reset host: post")
-	passwords := map[string]string{"ada": "a-long-secret", "app": "another-secret", "prometheus": "a-third-secret"}
+	// The categories in the line of the applications' user allow these commands.
+	may["default"] = append(may["default"], strings.Fields(`+ping +subscribe +unsubscribe +psubscribe +punsubscribe
+		+client|caching +client|getname +client|getredir +client|help +client|id +client|info +client|reply
+		+client|setinfo +client|setname +client|tracking +client|trackinginfo +command +command|count +command|docs
+		+command|getkeys +command|getkeysandflags +command|help +command|info +command|list`)...)
+	passwords := map[string]string{
+		"default": "a-long-secret", "sentinelctl": "another-secret", "prometheus": "a-third-secret",
+		"proxy": "a-fourth-secret",
+	}
 	r := newHarness(t, nil, func(o *Options) { o.Access.SetFileUsers(users) })
 	try := func(cmd command) {
 		if cmd.handler == nil { // The command has only subcommands.
@@ -41,13 +49,13 @@ func TestEveryCommandRequiresAnACLPermission(t *testing.T) {
 		for len(words) < max(cmd.arity, -cmd.arity) {
 			words = append(words, "x")
 		}
-		for _, user := range []string{"", "app", "prometheus", "ada"} {
+		for _, user := range []string{"", "default", "prometheus", "proxy", "sentinelctl"} {
 			c := r.client(t)
 			if user != "" {
 				c.converse(step{"AUTH " + user + " " + passwords[user], "+OK"})
 			}
 			got := c.do(words...)
-			want := user == "ada" || slices.Contains(free, cmd.name) || slices.Contains(may[user], "+"+cmd.name)
+			want := user == "sentinelctl" || slices.Contains(free, cmd.name) || slices.Contains(may[user], "+"+cmd.name)
 			refused := got == string("-"+errNoAuth) || strings.HasPrefix(got, "-NOPERM ")
 			if refused == want || user == "" && refused && got != string("-"+errNoAuth) {
 				t.Errorf("%s as %q: got %s; want refused: %v", cmd.name, user, got, want)
