@@ -106,10 +106,11 @@ func TestExpiredNodeCertificateIsReportedAndRenewed(t *testing.T) {
 	installed := filepath.Join(t.TempDir(), "node.crt")
 	f.restartWithCertificate(installed, expiry)
 
-	for _, surface := range []string{"status", "doctor"} {
+	// The default user of these nodes is an administrator, which only doctor warns about.
+	for surface, headline := range map[string]string{"status": oneProblem, "doctor": oneProblem + "; 1 warning"} {
 		f.eventually(surface+" names the certificate", waitLimit, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
-			if !strings.HasPrefix(out, oneProblem+"\n") || !strings.Contains(out, renewCommand+"\n") ||
+			if !strings.HasPrefix(out, headline+"\n") || !strings.Contains(out, renewCommand+"\n") ||
 				!strings.Contains(out,
 					"node n3: its certificate expired on "+expiry.UTC().Format("2006-01-02 15:04")) {
 				return fmt.Errorf("it prints:\n%s", out)
