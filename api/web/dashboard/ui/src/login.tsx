@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "preact/hooks"
+import { useLayoutEffect, useRef, useState } from "preact/hooks"
 import { live, send } from "./live"
 import type { Refusal } from "./types"
 
@@ -9,7 +9,8 @@ import type { Refusal } from "./types"
 export function Login({ why, done, leave }: { why: Refusal | null; done: () => void; leave?: () => void }) {
   const [error, setError] = useState("")
   const password = useRef<HTMLInputElement>(null)
-  useEffect(() => password.current!.focus(), []) // the user is filled in
+  // The user is filled in. A deferred effect could take the focus away from a field that is already being edited.
+  useLayoutEffect(() => password.current!.focus(), [])
   const before = why && live.overview?.who.user
   const submit = async (e: SubmitEvent) => {
     e.preventDefault()
