@@ -171,6 +171,38 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 	}
 }
 
+// The demotion does not wait for a slow disk or link, so the old master is quarantined at first.
+func TestQuarantineEndsOnceLostWritesAreSaved(t *testing.T) {
+	const slow = 2500 * time.Millisecond
+	for name, delay := range map[string]struct{ link, disk time.Duration }{
+		"slow link": {link: slow},
+		"slow disk": {disk: slow},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(t *testing.T, w *harness) {
+				all := w.redis(1, "keep-lost-writes", "on")
+				w.lost = &lostStream{
+					read: func(ctx context.Context, _ redisconn.StreamPosition, _, _ io.Writer) (redisconn.Writes, error) {
+						time.Sleep(delay.link)
+						return redisconn.Writes{Commands: 2}, ctx.Err()
+					},
+					keep: func(name string, write func(io.Writer) error) (string, error) {
+						defer time.Sleep(delay.disk)
+						return name, write(io.Discard)
+					},
+				}
+				w.lead("a", nil)
+				w.diverge(all)
+				all[0].Heal()
+				w.until("quarantined", 30*time.Second, func() bool { return w.master().Quarantined(addr(1)) })
+				w.until("converged", 30*time.Second, func() bool {
+					return !w.master().Quarantined(addr(1)) && w.converged()
+				})
+			})
+		})
+	}
+}
+
 // partition isolates a master that keeps accepting writes, and reconnects it once it has been
 // replaced.
 func (w *harness) partition(all []*fakeredis.Instance) {

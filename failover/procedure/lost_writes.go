@@ -41,13 +41,15 @@ type lostWrites struct {
 	err error
 }
 
-// keepTask is the background task that saves lost writes. With a slow disk, it can outlast
+// keepTask is the background task that saves lost writes. With a slow disk or link, it can outlast
 // keepTimeout. Its methods accept a nil receiver.
 type keepTask struct {
 	limited bool // the instance's min-replicas-to-write was changed
-	done    chan struct{}
-	text    string
-	files   raftfsm.KeptFiles
+	// pausedUntil is the earliest time at which the write pause expires.
+	pausedUntil time.Time
+	done        chan struct{}
+	text        string
+	files       raftfsm.KeptFiles
 	// complete is set if all of the writes are in files.
 	complete bool
 }
@@ -62,8 +64,10 @@ func (x *execution) keepWrites(
 	c Conn,
 	old, master *detector.Info,
 ) *keepTask {
-	ctx, cancel := x.clock.WithTimeout(ctx, keepTimeout)
-	k := &keepTask{done: make(chan struct{})}
+	saving, endSaving := x.clock.WithTimeout(ctx, diskTimeout)
+	ctx, cancel := x.clock.WithTimeout(saving, keepTimeout)
+	defer cancel()
+	k := &keepTask{done: make(chan struct{}), pausedUntil: x.clock.Now().Add(x.keepPause())}
 	f := m.LastSwitchFrom(a)
 	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master)
 	var stopErr error
@@ -74,12 +78,12 @@ func (x *execution) keepWrites(
 		k.limited, stopErr = x.stopWrites(ctx, m, a, c)
 	}
 	x.o.Workers.Go(func() {
-		defer cancel()
+		defer endSaving()
 		defer close(k.done)
 		var l lostWrites
 		switch {
 		case known:
-			l = x.saveWrites(ctx, m, a,
+			l = x.saveWrites(saving, m, a,
 				redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
@@ -98,7 +102,7 @@ func (x *execution) keepWrites(
 	return k
 }
 
-// diskTimeout is how long a worker waits for this node's disk.
+// diskTimeout limits the reading of lost writes, and the wait for this node's disk after the demotion.
 const diskTimeout = 5 * time.Second
 
 // wait waits for the task, and returns a description of what was saved, or "" if no writes were
@@ -144,6 +148,14 @@ func (k *keepTask) savedAll() bool {
 	}
 }
 
+// blockedWritesAt reports whether the instance was still unable to accept writes at the time t.
+func (k *keepTask) blockedWritesAt(t time.Time) bool { return k.limited || t.Before(k.pausedUntil) }
+
+// keepPause returns the length of the write pause, which covers the wait for the file and the demotion.
+func (x *execution) keepPause() time.Duration {
+	return keepTimeout + x.o.Deadline + candidates.PauseSlack
+}
+
 // allowWrites lifts the write pause that stopWrites has set, even if ctx is canceled, and only logs
 // a failure. It does not restore min-replicas-to-write. Call it after a demotion too, because a
 // paused replica does not apply its master's writes.
@@ -168,7 +180,7 @@ func (x *execution) stopWrites(
 	a raftfsm.Addr,
 	c Conn,
 ) (limited bool, err error) {
-	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+x.o.Deadline+candidates.PauseSlack))
+	refused, err := splitRefusal(c.PauseWrites(ctx, x.keepPause()))
 	if refused == nil {
 		return false, err
 	}

@@ -166,7 +166,7 @@ func (x *execution) repointOnConn(
 	switch {
 	case order.Quarantine == nil:
 	case task.savedAll():
-		to, o.isolated, o.allSaved = raftfsm.QuarantineAddr, true, true
+		to, o.isolated = raftfsm.QuarantineAddr, true
 	default:
 		to, o.isolated, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; it is quarantined"
 		if err := x.quarantine(ctx, m, act.Addr, order.Quarantine); err != nil {
@@ -178,8 +178,11 @@ func (x *execution) repointOnConn(
 	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.instances.Deadline(act.Addr))
 	defer cancel()
 	had, rewriteErr, err := c.Follow(ctx, to, demote || o.isolated)
+	followedAt := x.clock.Now()
 	x.o.OnPoint(after)
 	o.kept = task.wait(x.clock)
+	// A file that was finished only after the demotion ends the quarantine again.
+	o.allSaved = order.Quarantine != nil && task.savedAll() && task.blockedWritesAt(followedAt)
 	o.keptFiles = task.savedFiles()
 	if err != nil {
 		return repointResult{limited: o.limited, err: err}

@@ -27,7 +27,7 @@ import (
 // each in its database.
 func TestLostWritesAreSavedToAFile(t *testing.T) {
 	tier.Extended(t)
-	runAlone(t) // if saving the writes takes more than a second, the old master is quarantined instead of demoted
+	runAlone(t) // Redis 6 closes the stream at the demotion, which waits only a second for the lost writes.
 	l := newLab(t)
 	turn := parallelLimiter(2)
 	for n := range rounds(t, 2) {
