@@ -27,6 +27,7 @@ type Node struct {
 	log       *slog.Logger
 	hooks     hooks
 	link      *link.Link // nil in tests that have their own transport
+	peerUsers *peerUsers // nil if link is
 	formation *formation.Formation
 
 	// Each part depends only on parts that are listed before it.
@@ -98,8 +99,10 @@ func newNode(o Options, h hooks) (*Node, error) {
 	var creds *link.Credentials
 	refusal := func(string) string { return "" }
 	if h.transport == nil {
+		n.peerUsers = loadPeerUsers(&n.o, id.Get().ClusterID != "", n.log)
 		auth := link.Auth{
 			ClusterName: o.ClusterName, Secret: o.Secret, SecondarySecret: o.SecondarySecret, RaftID: id.Get().RaftID,
+			CheckUser: n.peerUsers.check,
 		}
 		n.link = link.New(o.RaftListener, auth, o.Raft, o.DialContext, n.log)
 		creds = link.NewCredentials(auth, n.log)

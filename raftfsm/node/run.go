@@ -305,6 +305,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.comparer.requestAfterStart(life, r) })
 	wg.Go(func() { n.repairer.run(life) })
 	wg.Go(func() { n.repairer.recordPeers(life) })
+	wg.Go(func() { n.peerUsers.record(life, r) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})

@@ -46,6 +46,24 @@ type Auth struct {
 	// SecondarySecret, if set, is also accepted from other nodes. This node never dials with it.
 	SecondarySecret raftfsm.Secret
 	RaftID          raft.ServerID
+	// CheckUser, if set, takes the place of a missing Secret. It returns an error unless a trusted user
+	// owns the other end of a connection.
+	CheckUser func(net.Conn) error
+}
+
+// RefuseUser returns the error of [Auth.CheckUser] for a node that runs as an untrusted user.
+func RefuseUser(own, other int) error {
+	return refusal{fmt.Sprintf("the nodes run as different users (%d and %d): run them as one user, "+
+		"or give every node the same cluster-secret-file", own, other)}
+}
+
+// checkUser calls CheckUser if there is no secret. Both sides need it, because any local user can
+// also listen on the port of a stopped node.
+func (a Auth) checkUser(conn net.Conn) error {
+	if !a.Secret.IsZero() || a.CheckUser == nil {
+		return nil
+	}
+	return a.CheckUser(conn)
 }
 
 // currentAuth holds the Auth for new handshakes. Open connections are not authenticated again.
@@ -120,6 +138,10 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	if c.Refusal != "" {
 		return remoteRefusal(c.Refusal)
 	}
+	// The other socket has an owner only after it was accepted, which the challenge shows.
+	if err := a.checkUser(conn); err != nil {
+		return err
+	}
 	if _, err := writeFrame(conn, proofMsg{MAC: mac(a.Secret, "dialler", hello, challenge)}); err != nil {
 		return err
 	}
@@ -152,7 +174,10 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 	if err != nil {
 		return h, err
 	}
-	if err := a.checkHello(h, purpose, conn.RemoteAddr()); err != nil {
+	if err = a.checkHello(h, purpose, conn.RemoteAddr()); err == nil {
+		err = a.checkUser(conn)
+	}
+	if err != nil {
 		_, werr := writeFrame(conn, challengeMsg{Refusal: err.Error()})
 		return h, errors.Join(err, werr)
 	}
