@@ -175,6 +175,7 @@ func (c *Client) tryNodes(
 		reason := status.Convert(err).Message()
 		if isProtocolMismatch(reason) && speaksTLS(ctx, c.endpoints[i]) {
 			reason = "this node requires TLS and, depending on tls-auth-clients, a client certificate"
+			failed.TLSRequired = true
 		}
 		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: reason})
 		if ctx.Err() != nil {
@@ -294,6 +295,8 @@ type NoNodeError struct {
 	Attempts []Attempt
 	// Sent is true if a node may have received the request before its connection failed.
 	Sent bool
+	// TLSRequired is true if a node requires TLS, and the client has connected without it.
+	TLSRequired bool
 }
 
 func (e *NoNodeError) Error() string {

@@ -55,10 +55,12 @@ func TestFirstRunMistakesGetHelpfulMessages(t *testing.T) {
 	const nodeRequiresTLS, portRequiresTLS = "this node requires TLS", "this port requires TLS"
 	f.startAndWaitLog("proxy", nodeRequiresTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m",
 		fmt.Sprint(f.port()))
-	f.waitOutput("sentinelctl", nodeRequiresTLS, func(context.Context) string {
-		_, _, stderr := execute(t, paths.ctl, "masters", "--endpoints", f.endpoints[0])
-		return stderr
-	})
+	for _, want := range []string{nodeRequiresTLS, "--cacert", "--tls-from"} {
+		f.waitOutput("sentinelctl", want, func(context.Context) string {
+			_, _, stderr := execute(t, paths.ctl, "masters", "--endpoints", f.endpoints[0])
+			return stderr
+		})
+	}
 	f.waitOutput("the Sentinel port", "-ERR "+portRequiresTLS, func(context.Context) string {
 		return sendPlaintext(resp, "PING\r\n")
 	})

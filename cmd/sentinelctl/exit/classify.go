@@ -15,6 +15,10 @@ import (
 // unimplemented methods get an explanation instead. err must not be nil.
 func Message(err error) string {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
+		if none.TLSRequired {
+			return none.Error() + "; use --cacert FILE (and --cert and --key), or --tls-from with a node's " +
+				"configuration file"
+		}
 		return none.Error()
 	}
 	if IsTimeout(err) {
