@@ -48,6 +48,8 @@ func TestRestrictionsThatCannotBeAppliedStopOnlyANewNode(t *testing.T) {
 		"tls-ciphers DHE+AESGCM":                  "none of these ciphers is supported",
 		"tls-ciphers HIGH:@SECLEVEL=3":            "@SECLEVEL=3 is not supported",
 		"rename-command SHUTDOWN":                 "wrong number of arguments",
+		`rename-command PING ""`:                  "Sentinel clients need PING",
+		"rename-command sentinel hidden":          "Sentinel clients need SENTINEL",
 	} {
 		checkTolerated(t, input(line), want)
 	}
@@ -80,6 +82,13 @@ func TestMigrationKeepsRestrictions(t *testing.T) {
 		if !slices.Contains(access.Lines, line) {
 			t.Errorf("got %q; want the line %s", access.Lines, line)
 		}
+	}
+}
+
+func TestRenamingACommandThatSomeClientsSendIsReported(t *testing.T) {
+	c, warnings := mustParse(t, input(`rename-command client ""`))
+	if len(c.RenamedCommands) != 1 || len(warnings) != 1 || !strings.Contains(warnings[0].Text, "CLIENT unavailable") {
+		t.Errorf("got %d renamed commands and %v; want one of each", len(c.RenamedCommands), warnings)
 	}
 }
 

@@ -90,7 +90,8 @@ var manual = []Chapter{
 			),
 			entryWithExample("cluster-secret-file", "/etc/sentineld/secret",
 				"File with the shared secret that nodes use to authenticate each other. "+
-					"The secret must be the same on every node. Required if nodes communicate over any address other than loopback. "+
+					"The secret must be the same on every node. "+
+					"Required if nodes run as different users, or communicate over any address other than loopback. "+
 					"Make the file readable only by the user that runs sentineld."),
 			entryWithExample("secondary-cluster-secret-file", "/etc/sentineld/secret.secondary",
 				"File with a second cluster secret that this node also accepts from other nodes. "+
@@ -139,6 +140,7 @@ var manual = []Chapter{
 				"rename-command",
 				`SHUTDOWN ""`,
 				"Renames a command on this node's Sentinel ports, or disables it if the new name is empty or already taken. "+
+					"Clients need AUTH, HELLO, PING, PSUBSCRIBE, SENTINEL and SUBSCRIBE, so these cannot be renamed. "+
 					"Use one line per command. It does not affect sentinelctl, gRPC or HTTP, which only ACL users restrict.",
 			),
 			entryWithExample("requirepass", "a-long-secret",

@@ -17,12 +17,22 @@ type RenamedCommand struct {
 	To raftfsm.Secret
 }
 
-// addRenamedCommand applies a rename-command line. Its fault shows no argument, which may be a secret.
+// addRenamedCommand applies a rename-command line. Its messages show only standard command names, because
+// any other argument may be a secret.
 func (p *parser) addRenamedCommand(l line) {
 	if len(l.words) != 3 {
 		p.addTolerable(l.location, `%s cannot be applied: wrong number of arguments (%d); expected COMMAND NAME, `+
 			`or COMMAND "" to disable the command%s`, renameDirective, len(l.words)-1, commentHint(l.words))
 		return
+	}
+	switch command := strings.ToUpper(l.words[1]); command {
+	case "AUTH", "HELLO", "PING", "PSUBSCRIBE", "SENTINEL", "SUBSCRIBE":
+		p.addTolerable(l.location, "%s cannot be applied: Sentinel clients need %s; remove the line, "+
+			"and restrict individual users with ACL rules", renameDirective, command)
+		return
+	case "CLIENT", "INFO", "ROLE":
+		p.warn(l.location, "%s makes %s unavailable, which some Sentinel clients send when they connect; "+
+			"if your clients fail, remove the line", renameDirective, command)
 	}
 	p.config.RenamedCommands = append(p.config.RenamedCommands, RenamedCommand{
 		From: raftfsm.NewSecret(strings.ToLower(l.words[1])), To: raftfsm.NewSecret(strings.ToLower(l.words[2])),
