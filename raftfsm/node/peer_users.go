@@ -51,6 +51,10 @@ func loadPeerUsers(o *Options, isMember bool, log *slog.Logger) *peerUsers {
 			"stored passwords; give every node the same cluster-secret-file", "error", err)
 	}
 	var others []int
+	if o.Dir == "" { // The node keeps its state in memory.
+		u.others.Store(&others)
+		return u
+	}
 	content, err := os.ReadFile(u.path())
 	if err == nil {
 		err = json.Unmarshal(content, &others)
