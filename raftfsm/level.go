@@ -9,7 +9,7 @@ import (
 
 const (
 	// Level is the feature level of this build: the highest command level that it can apply.
-	Level = 14
+	Level = 15
 	// MinLevel is the feature level of the previous release, and the lowest at which this build manages
 	// masters. Below it, the nodes serve lookups and raise the level, but change nothing else.
 	MinLevel = 14
