@@ -172,9 +172,9 @@ func (h *hub) advanceTo(st *raftfsm.State) (newest bool) {
 // encodeMaster returns the frame with the value of m in st, without this node's observations.
 func encodeMaster(st *raftfsm.State, m *raftfsm.Master, c acl.Clearance) (frame, error) {
 	master := view{st: st}.master(m)
-	master.Options.RenameCommand = watchNames(m, c)
+	master.Options.RenameCommand = watchNames(st, m, m.Sync != nil, c)
 	return encode(&sentinelv1.WatchMastersResponse{
-		ClusterId: st.Cluster().PublicID, Revision: m.Revision,
+		ClusterId: st.Cluster().PublicID, Revision: m.Revision, ProtectedMode: !st.IsLegacyMaster(m),
 		Update: &sentinelv1.WatchMastersResponse_Master{Master: master},
 	})
 }

@@ -58,25 +58,22 @@ func requireCredentials(ctx context.Context, st *raftfsm.State, action string) e
 			"of each node, reload the nodes, and authenticate as admin: user admin on >PASSWORD &* +@all", action)
 }
 
-var (
-	// proxyCommands are the Redis commands that a standalone proxy sends in synchronous mode.
-	proxyCommands = []string{"auth", "client", "exec", "info", "multi", "publish", "role", "spublish", "wait"}
-	// backupCommands are the Redis commands that a backup of the data sends.
-	backupCommands = []string{"auth", "info", "psync", "replconf"}
-)
+// backupCommands are the Redis commands that a backup of the data sends.
+var backupCommands = []string{"auth", "info", "psync", "replconf"}
 
 // lookupNames returns the renamed commands of m for the response to a lookup.
 func lookupNames(m *raftfsm.Master, c acl.Clearance) map[string]string {
 	return hideNames(m.Options, func(command string) bool {
-		return c >= acl.AllNames || c >= acl.BackupNames && slices.Contains(backupCommands, command)
+		return c >= acl.AllNames || c >= acl.ToolNames && slices.Contains(backupCommands, command)
 	})
 }
 
-// watchNames returns the renamed commands of m for a watch.
-func watchNames(m *raftfsm.Master, c acl.Clearance) map[string]string {
-	forProxy := c >= acl.ProxyNames && m.Sync != nil
+// watchNames returns the renamed commands of m for a watch. synchronous is true if m is in synchronous
+// mode, or is assumed to be.
+func watchNames(st *raftfsm.State, m *raftfsm.Master, synchronous bool, c acl.Clearance) map[string]string {
 	return hideNames(m.Options, func(command string) bool {
-		return c >= acl.AllNames || forProxy && slices.Contains(proxyCommands, command)
+		cleared := c >= acl.ToolNames || c >= acl.LegacyNames && st.IsLegacyName(m, command)
+		return c >= acl.AllNames || cleared && synchronous && slices.Contains(raftfsm.ProxyCommands, command)
 	})
 }
 

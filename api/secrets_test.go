@@ -26,15 +26,21 @@ import (
 // password is "door".
 func newSecretsHarness(t *testing.T) *harness {
 	t.Helper()
+	return newSecretsHarnessAt(t, raftfsm.Level)
+}
+
+func newSecretsHarnessAt(t *testing.T, level uint32) *harness {
+	t.Helper()
 	users, err := acl.Parse(`user admin on >door &* +@all
 		user guest on nopass &* +@all
 		user operator on >door &* +subscribe +sentinel
 		user reader on >door &* +subscribe +sentinel|get-master-addr-by-name +sentinel|masters
+		user app on >door &* +subscribe +sentinel|get-master-addr-by-name +sentinel|masters +sentinel|sentinels
 		user migrated on >door &* +@all ` + acl.WithoutSecrets)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newHarness(t, func(o *Options) {
+	r := newHarnessOn(t, newTestNodeAt(t, level), func(o *Options) {
 		o.Access = access.New(o.Log)
 		o.Access.SetFileUsers(users)
 	})
@@ -124,8 +130,9 @@ func TestRenamedCommandsDependOnTheCaller(t *testing.T) {
 		{"admin", all, all},
 		{"operator", all, all},
 		{"reader", "psync", "wait"},
-		{"", "", "wait"},
-		{"guest", "", "wait"},
+		{"app", "", ""},
+		{"", "", ""},
+		{"guest", "", ""},
 		{"migrated", "", ""},
 	} {
 		one, err := r.app.GetMaster(asUser(t, c.user), &sentinelv1.GetMasterRequest{Name: "m"})
@@ -155,6 +162,43 @@ func TestRenamedCommandsDependOnTheCaller(t *testing.T) {
 	})
 	if got := fmt.Sprint(public.String(), direct, conflict); err != nil || strings.Contains(got, "hush") {
 		t.Errorf("got %v, or a name in a bundle, an in-process response or an error: %s", err, got)
+	}
+}
+
+// A proxy keeps the names that it had before an upgrade, and is reported as soon as it needs another one.
+func TestProxiesKeepOnlyLegacyNames(t *testing.T) {
+	for _, user := range []string{"", "app"} {
+		r := newSecretsHarnessAt(t, 14)
+		r.commitOption(t, "rename-command", "wait old")
+		r.commitOption(t, "rename-command", "config old2")
+		r.commitOption(t, raftfsm.SyncOption, raftfsm.SyncOn)
+		check := func(step, wait, hidden string) {
+			t.Helper()
+			stream, err := r.app.WatchMasters(asUser(t, user), &sentinelv1.WatchMastersRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			first, err := stream.Recv()
+			want := map[string]string{"wait": wait, "config": raftfsm.HiddenName}
+			if got := first.GetMaster().GetOptions().GetRenameCommand(); !maps.Equal(got, want) ||
+				first.GetProtectedMode() {
+				t.Errorf("%s, as %q: got %v, %v; want %v without protected mode", step, user, first, err, want)
+			}
+			_, err = r.app.ReportProxy(asUser(t, user),
+				&sentinelv1.ReportProxyRequest{Proxies: []*sentinelv1.StandaloneProxy{{Master: "m"}}})
+			var got []string
+			for _, p := range r.server.FaultyProxies(slices.Collect(r.node.State().Masters())) {
+				got = append(got, p.GetHiddenCommands()...)
+			}
+			if err != nil || strings.Join(got, " ") != hidden {
+				t.Errorf("%s, as %q: %v is reported as hidden, %v; want %q", step, user, got, err, hidden)
+			}
+		}
+		check("during the upgrade", "old", "")
+		r.node.SetFeatureLevel(t, raftfsm.Level)
+		check("upgraded", "old", "")
+		r.commitOption(t, "rename-command", "wait new")
+		check("renamed again", raftfsm.HiddenName, "wait")
 	}
 }
 

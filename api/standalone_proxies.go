@@ -12,8 +12,10 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 const (
@@ -40,8 +42,8 @@ type standaloneProxies struct {
 }
 
 type proxyReport struct {
-	at      time.Time
-	proxies []*sentinelv1.StandaloneProxy
+	at                time.Time
+	proxies, exposing []*sentinelv1.StandaloneProxy
 }
 
 func newStandaloneProxies() *standaloneProxies {
@@ -55,19 +57,55 @@ func (s *sentinelService) ReportProxy(
 	ctx context.Context,
 	req *sentinelv1.ReportProxyRequest,
 ) (*sentinelv1.ReportProxyResponse, error) {
+	s.standalone.record(ctx, req, s.watchLoop.node.State(), s.auth.clearance(ctx))
+	return &sentinelv1.ReportProxyResponse{}, nil
+}
+
+// record stores the report of a client that has the given clearance.
+func (all *standaloneProxies) record(
+	ctx context.Context,
+	req *sentinelv1.ReportProxyRequest,
+	st *raftfsm.State,
+	c acl.Clearance,
+) {
 	from := fmt.Sprint(clientAddress(ctx))
-	for _, p := range req.GetProxies() {
+	for _, p := range slices.Concat(req.GetProxies(), req.GetExposing()) {
 		p.Address, p.Name, p.SyncError = from, printable(p.GetName()), printable(p.GetSyncError())
-		p.Unidentified = false
+		p.Exposes, p.Unidentified, p.HiddenCommands = printable(p.GetExposes()), false, nil
 	}
-	all := s.standalone
+	for _, p := range req.GetProxies() {
+		if m, ok := st.Master(p.GetMaster()); ok {
+			p.HiddenCommands = raftfsm.HiddenProxyCommands(watchNames(st, m, true, c))
+		}
+	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.dropExpired()
 	if _, known := all.reports[from]; known || len(all.reports) < maxProxyReports {
-		all.reports[from] = proxyReport{at: time.Now(), proxies: req.GetProxies()}
+		all.reports[from] = proxyReport{at: time.Now(), proxies: req.GetProxies(), exposing: req.GetExposing()}
 	}
-	return &sentinelv1.ReportProxyResponse{}, nil
+}
+
+// FaultyProxies returns the standalone proxies on this node that expose an instance of one of the masters,
+// or that lack the name of a command for a master in synchronous mode. They are sorted by address.
+func (s *Server) FaultyProxies(masters []*raftfsm.Master) (out []*sentinelv1.StandaloneProxy) {
+	byName := make(map[string]*raftfsm.Master, len(masters))
+	for _, m := range masters {
+		byName[m.Name] = m
+	}
+	all := s.sentinel.standalone
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.dropExpired()
+	for _, from := range slices.Sorted(maps.Keys(all.reports)) {
+		for _, p := range slices.Concat(all.reports[from].proxies, all.reports[from].exposing) {
+			m := byName[p.GetMaster()]
+			if m != nil && (p.GetExposes() != "" || m.Sync != nil && len(p.GetHiddenCommands()) > 0) {
+				out = append(out, p)
+			}
+		}
+	}
+	return out
 }
 
 // printable shortens a client's text and removes its control characters, because operators see it.

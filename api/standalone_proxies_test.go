@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/acl"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // callFrom returns the context of a call from a port of 10.0.0.9, with a user agent.
@@ -25,8 +27,26 @@ func callFrom(t *testing.T, port int, agent string) context.Context {
 func reportProxy(t *testing.T, all *standaloneProxies, port int, p *sentinelv1.StandaloneProxy) {
 	t.Helper()
 	request := &sentinelv1.ReportProxyRequest{Proxies: []*sentinelv1.StandaloneProxy{p}}
-	if _, err := (&sentinelService{standalone: all}).ReportProxy(callFrom(t, port, ""), request); err != nil {
+	all.record(callFrom(t, port, ""), request, raftfsm.New(), acl.NoSecrets)
+}
+
+func TestNewMastersAreProtectedAndExposuresAreReported(t *testing.T) {
+	r := newHarness(t)
+	r.monitor(t, "m", "10.0.0.1")
+	stream, err := r.app.WatchMasters(t.Context(), &sentinelv1.WatchMastersRequest{})
+	if err != nil {
 		t.Fatal(err)
+	}
+	if first, err := stream.Recv(); !first.GetProtectedMode() {
+		t.Errorf("got %v, %v; want protected mode", first, err)
+	}
+	_, err = r.app.ReportProxy(t.Context(), &sentinelv1.ReportProxyRequest{
+		Proxies:  []*sentinelv1.StandaloneProxy{{Master: "m"}},
+		Exposing: []*sentinelv1.StandaloneProxy{{Master: "m", Exposes: "r:1"}, {Master: "other", Exposes: "r:2"}},
+	})
+	got := r.server.FaultyProxies([]*raftfsm.Master{r.node.Master(t, "m")})
+	if err != nil || len(got) != 1 || got[0].GetExposes() != "r:1" {
+		t.Errorf("got %v, %v; want the proxy that exposes r:1", got, err)
 	}
 }
 

@@ -105,6 +105,11 @@ func (s *adminService) checkStandaloneProxies(
 				return refuse("standalone proxy %s (%s) has no Redis credentials, so it would stop serving "+
 					"master %s; restart it with --redis-password-file FILE or --redis-no-password",
 					p.GetName(), p.GetAddress(), name)
+			case len(p.GetHiddenCommands()) > 0:
+				return refuse("standalone proxy %s (%s) may not get the names of the renamed commands %s, so it "+
+					"would stop serving master %s; restart it with --login USER, and give that user a password "+
+					"and only the permissions of a proxy",
+					p.GetName(), p.GetAddress(), strings.Join(p.GetHiddenCommands(), ", "), name)
 			}
 		}
 	}

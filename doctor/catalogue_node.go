@@ -188,11 +188,21 @@ var nodeEntries = map[string]Entry{
 	"proxy_exposes_redis": {
 		Severity: Warning,
 		Effect:   effectNone,
-		Condition: "A proxy from before the upgrade from v0.16.0 accepts remote clients for an instance that has no " +
-			"password and accepts only local clients. A new proxy would refuse them.",
+		Condition: "A proxy accepts remote clients for an instance that has no password and accepts only local " +
+			"clients, because the proxy or its master existed before the upgrade from v0.16.0.",
 		Why: "any host that can reach the port can read and change the data, because Redis sees the proxy as a " +
 			"local client",
-		Advice: "set a password on Redis, or list the networks of the clients in proxy-allow and reload node {node}",
+		Advice: "set a password on Redis, or list the networks of the clients in proxy-allow and reload the node " +
+			"or the standalone proxy",
+	},
+	"proxy_names_hidden": {
+		Severity: Problem,
+		Effect:   effectSomeClients,
+		Condition: "A master in synchronous mode has renamed commands that a standalone proxy needs, but the proxy's " +
+			"user may not get their names.",
+		Why: "the proxy cannot serve the master; if it still knows the names, it stops serving when it restarts",
+		Advice: "add the line `user proxy on >PASSWORD &* +subscribe +sentinel|get-master-addr-by-name " +
+			"+sentinel|replicas` to each node, and restart the proxy with --login proxy --password-file FILE",
 	},
 	"proxy_unknown": {
 		Severity:  Problem,

@@ -76,7 +76,9 @@ var guides = map[string][]string{
 		"secret_overwritten",
 	},
 	"[DNS outages](../guides/proxy.md#dns-outages)": {"dns_unavailable"},
-	"[Proxy](../guides/proxy.md)":                   {"proxy_closed", "proxy_exposes_redis", "proxy_unknown"},
+	"[Proxy](../guides/proxy.md)": {
+		"proxy_closed", "proxy_exposes_redis", "proxy_names_hidden", "proxy_unknown",
+	},
 	"[Replicas and announced proxies](../guides/proxy.md#send-sentinel-clients-to-the-proxy)": {
 		"replica_through_proxy", "replica_behind_proxy",
 	},

@@ -147,6 +147,12 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"proxy_exposes_redis", "node b", "lets remote clients into 127.0.0.1:6379", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6400", Exposes: "127.0.0.1:6379"}}
 		}},
+		{"proxy_exposes_redis", "node b", "standalone proxy p (h:1), which lets remote", func(f *Facts) {
+			f.Nodes[1].StandaloneProxies = []StandaloneProxy{{Name: "p", Address: "h:1", Master: "m", Exposes: "r:1"}}
+		}},
+		{"proxy_names_hidden", "node b", "renamed commands of m: role, wait", func(f *Facts) {
+			f.Nodes[1].StandaloneProxies = []StandaloneProxy{{Master: "m", HiddenCommands: []string{"role", "wait"}}}
+		}},
 		{"proxy_unknown", "node b", "a proxy on port 6379 for n", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "n", Port: "6379", Unknown: true}}
 		}},

@@ -77,6 +77,18 @@ type Node struct {
 	// is set, which a node does only if no member has a Sentinel port.
 	MastersWithClients []string
 	ClientsKnown       bool
+	// StandaloneProxies lists the standalone proxies that are connected to the node and have a fault.
+	StandaloneProxies []StandaloneProxy
+}
+
+// StandaloneProxy describes how a standalone proxy serves one master.
+type StandaloneProxy struct {
+	// Name is the proxy's host name, and Address is the address from which it connects to the node.
+	Name, Address, Master string
+	// Exposes has the same meaning as in [Proxy].
+	Exposes string
+	// HiddenCommands are the renamed commands that the proxy needs, but whose names it may not get.
+	HiddenCommands []string
 }
 
 // Clock holds how far a node's clock is ahead of the queried node's clock, and the margin of error.

@@ -33,6 +33,7 @@ func checkNode(r *report, f Facts, n Node) {
 		"is a cluster member with the role "+n.Role, func(rep *reporter) { checkMembership(rep, f, n) })
 	r.runCheck(subject, "config", configPassedText(n.Config), func(rep *reporter) {
 		checkConfig(rep, n.Config)
+		checkStandaloneProxies(rep, n.StandaloneProxies)
 		if n.ID == f.QueriedNode {
 			checkDefaultUser(rep, f.Users)
 		}
@@ -122,6 +123,22 @@ func configPassedText(c Config) string {
 		return "its configuration is valid (no configuration file)"
 	}
 	return "its configuration is valid and in effect: " + c.File
+}
+
+// checkStandaloneProxies reports the faults of the standalone proxies that are connected to a node.
+func checkStandaloneProxies(rep *reporter, proxies []StandaloneProxy) {
+	for _, p := range proxies {
+		if p.Exposes != "" {
+			rep.add("proxy_exposes_redis", "is used by standalone proxy %s (%s), which lets remote clients into %s, "+
+				"although that instance has no password and accepts only local clients",
+				p.Name, p.Address, p.Exposes).Masters = []string{p.Master}
+		}
+		if len(p.HiddenCommands) > 0 {
+			rep.add("proxy_names_hidden", "is used by standalone proxy %s (%s), which may not get the names of these "+
+				"renamed commands of %s: %s",
+				p.Name, p.Address, p.Master, strings.Join(p.HiddenCommands, ", ")).Masters = []string{p.Master}
+		}
+	}
 }
 
 // checkConfig reports errors and warnings in a node's configuration, proxies that do not work, and

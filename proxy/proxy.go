@@ -32,7 +32,8 @@ type Options struct {
 	// If it is nil, no instance counts as local-only.
 	IsLocalOnly func(ctx context.Context, name string, instance Backend) (bool, error)
 	// IsExempt reports whether a service serves the remote clients of a local-only instance anyway, and
-	// only reports that. An exemption can end, but never begins while the service runs. It may be nil.
+	// only reports that. It should return true until the answer is known, because the periodic check for
+	// exposed instances stops at the first false. It may be nil.
 	IsExempt func(Service) bool
 	// Limit returns the current maximum number of clients, for all services together.
 	Limit func() int

@@ -305,6 +305,7 @@ func sameMaster(a, b *Master) bool {
 		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.FailbackSuspensions, b.FailbackSuspensions) &&
 		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) &&
 		slices.Equal(a.Conflicts, b.Conflicts) && slices.Equal(a.OwnLimits, b.OwnLimits) &&
+		a.legacy == b.legacy && slices.Equal(a.legacyRenames, b.legacyRenames) &&
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
 }
 

@@ -143,8 +143,7 @@ func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) applyStatus {
 			return refuse(LevelTooHigh, "node %s does not support feature level %d", d.s.NodeName(v.ID), level)
 		}
 	}
-	d.s.level = level
-	d.s.rebuildArchive()
+	d.raiseLevel(level)
 	d.changed = true
 	d.emit(Event{Kind: EventFeatureLevel})
 	return accept()

@@ -234,7 +234,7 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 		return status
 	}
 	e := d.edit(m.Name)
-	e.Options = opts
+	e.setOptions(opts)
 	for _, v := range c.GetOptions() {
 		d.emitOn(e, EventSet, e.Address, Event{Detail: optionEventDetail(v)})
 	}

@@ -17,6 +17,10 @@ const (
 	BaseLevel = 1
 )
 
+// closedDefaultsLevel is the level from which new proxies and new names of commands are protected. The
+// state records the older ones; see legacy.go.
+const closedDefaultsLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	switch c.GetOp().(type) {

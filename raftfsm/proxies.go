@@ -91,6 +91,7 @@ func (d *draft) removeProxy(p Proxy) applyStatus {
 		return accept()
 	}
 	d.s.proxies, d.changed = slices.Delete(slices.Clone(d.s.proxies), i, i+1), true
+	d.s.forgetLegacyProxy(p)
 	d.emit(Event{Kind: EventConfigure, Detail: "proxy " + p.Name + " " + p.ListenAddr() + " removed"})
 	return accept()
 }

@@ -26,8 +26,7 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 	d.s.servers = slices.Clone(servers)
 	d.dropNonMembers(servers)
 	// No older node is left, and no older build would understand the recovered state.
-	d.s.level = max(d.s.level, Level)
-	d.s.rebuildArchive()
+	d.raiseLevel(Level)
 	d.s.epoch = leapEpoch(d.s.epoch)
 	d.emit(
 		Event{

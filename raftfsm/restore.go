@@ -198,6 +198,9 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 	if d.s.level >= inheritLimitsLevel {
 		d.inheritLimits(m)
 	}
+	if c.GetLevel() < closedDefaultsLevel && d.s.level >= closedDefaultsLevel {
+		m.markLegacy()
+	}
 	m.Generation, m.Epoch = d.index, leapEpoch(d.s.epoch, c.GetEpoch())
 	m.Votes, m.Conflicts, m.ODown, m.ODownAtMs = nil, nil, 0, 0
 	for i := range m.Instances {

@@ -6,6 +6,19 @@ import "strings"
 // space, so no release accepts it as a name, and a client that writes it back cannot overwrite one.
 const HiddenName = "(name hidden)"
 
+// ProxyCommands are the Redis commands that a standalone proxy sends in synchronous mode.
+var ProxyCommands = []string{"auth", "client", "exec", "info", "multi", "publish", "role", "spublish", "wait"}
+
+// HiddenProxyCommands returns the [ProxyCommands] that names maps to [HiddenName].
+func HiddenProxyCommands(names map[string]string) (hidden []string) {
+	for _, command := range ProxyCommands {
+		if names[command] == HiddenName {
+			hidden = append(hidden, command)
+		}
+	}
+	return hidden
+}
+
 // renameEventPrefix starts the detail of a +set event for rename-command.
 const renameEventPrefix = "rename-command "
 

@@ -46,6 +46,7 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 		EventsDropped:    &raftlogv1.EventRecord{Index: s.events.dropped.Index, Ordinal: s.events.dropped.Ordinal},
 		FormerClusterIds: s.formerClusterIDs, Backup: backup,
 		Zones: mapSlice(s.zoneMap, MappedZone.record), ZoneDrains: mapSlice(s.zoneDrains, pauseRecord),
+		LegacyProxies: mapSlice(s.legacyProxies, Proxy.Command),
 	}
 	if s.cluster.PublicID != s.cluster.ID {
 		head.Era = s.cluster.PublicID
@@ -162,6 +163,7 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	}
 	s.formerClusterIDs, s.users, s.proxies = head.GetFormerClusterIds(), mapSlice(head.GetUsers(), userOf),
 		mapSlice(head.GetProxies(), proxyOf)
+	s.legacyProxies = mapSlice(head.GetLegacyProxies(), proxyOf)
 	s.zoneMap, s.zoneDrains = mapSlice(head.GetZones(), mappedZoneOf), mapSlice(head.GetZoneDrains(), pauseOf)
 	s.delivered = Cursor{Index: head.GetDelivered().GetIndex(), Ordinal: head.GetDelivered().GetOrdinal()}
 	if s.settings, err = s.settings.with(head.GetSettings(), false); err != nil {
@@ -303,6 +305,7 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 		FailbackSuspensions: mapSlice(m.FailbackSuspensions, pauseRecord), RedisUsers: m.RedisUsers.record(),
 		RestoreLoadedReplId: m.LastRestore.LoadedReplID, RestorePromotedReplId: m.LastRestore.PromotedReplID,
 		RestoreReplacedReplId: m.LastRestore.ReplacedReplID, RevertedPromotion: m.RevertedPromotion.record(),
+		Legacy: m.legacy, LegacyRenames: m.legacyRenames,
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
@@ -344,6 +347,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		FailbackSuspensions: mapSlice(r.GetFailbackSuspensions(), pauseOf),
 		RedisUsers:          redisUsersFromRecord(r.GetRedisUsers()),
 		RevertedPromotion:   revertedPromotionOf(r.GetRevertedPromotion()),
+		legacy:              r.GetLegacy(), legacyRenames: r.GetLegacyRenames(),
 		LastRestore: DataRestore{
 			LoadedReplID: r.GetRestoreLoadedReplId(), PromotedReplID: r.GetRestorePromotedReplId(),
 			ReplacedReplID: r.GetRestoreReplacedReplId(),

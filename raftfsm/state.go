@@ -21,6 +21,7 @@ type State struct {
 	settings         settingValues
 	users            []User
 	proxies          []Proxy
+	legacyProxies    []Proxy // see IsLegacyProxy
 	zoneMap          []MappedZone
 	zoneDrains       []*Pause
 	failingBack      string // name of the master with an open failback
@@ -158,6 +159,9 @@ type Master struct {
 	// group. Such an address belongs to another group ([Master.Disputed]), is a second address of
 	// an instance in this group, or is waiting for room.
 	Conflicts []Conflict
+
+	legacy        bool     // see [State.IsLegacyMaster]
+	legacyRenames []string // sorted commands; see [State.IsLegacyName]
 }
 
 // Instance is a Redis server in a group, with the facts that it reports about itself.

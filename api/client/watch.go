@@ -154,6 +154,9 @@ type Update struct {
 	// and Synced is false, the update only reports that Stale has changed.
 	Master  Master
 	Removed bool
+	// ProtectedMode is true if a proxy for Master must refuse the remote clients of an instance that has
+	// no password and accepts only local clients.
+	ProtectedMode bool
 	// Synced is true once the initial state of every master has been sent.
 	Synced bool
 	// Stale is true if, for 2 s, the watched node has had no contact with a leader or no node could
@@ -254,7 +257,7 @@ func (w *watcher) toUpdate(r *sentinelv1.WatchMastersResponse) (u Update, due bo
 			return Update{}, false
 		}
 		w.seen[m.Name] = m.Revision
-		return Update{Master: m}, true
+		return Update{Master: m, ProtectedMode: r.GetProtectedMode()}, true
 	case *sentinelv1.WatchMastersResponse_Removed:
 		delete(w.seen, v.Removed.GetName())
 		return Update{Master: Master{Name: v.Removed.GetName(), Cluster: w.cluster}, Removed: true}, true

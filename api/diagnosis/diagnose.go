@@ -213,6 +213,12 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			Restricted: p.GetRestricted(), Exposes: p.GetExposes(),
 		})
 	}
+	for _, p := range r.GetFaultyProxies() {
+		out.StandaloneProxies = append(out.StandaloneProxies, doctor.StandaloneProxy{
+			Name: p.GetName(), Address: p.GetAddress(), Master: p.GetMaster(), Exposes: p.GetExposes(),
+			HiddenCommands: p.GetHiddenCommands(),
+		})
+	}
 	for _, e := range c.GetEditedOptions() {
 		out.Config.EditedOptions = append(out.Config.EditedOptions, doctor.EditedOption{
 			Master: e.GetMaster(), Name: e.GetName(), File: e.GetFileValue(), Cluster: e.GetClusterValue(),

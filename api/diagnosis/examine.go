@@ -74,6 +74,7 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	if !doctor.HasSentinelPort(st) && !self.Loading {
 		out.GrpcClients = &sentinelv1.ClientExamination{Masters: s.api.MastersWithClients(st)}
 	}
+	out.FaultyProxies = s.api.FaultyProxies(masters)
 	if out.GetProbes() {
 		out.Braked = s.fleet.WithholdReason()
 		out.Unreached, out.MoreUnreached = s.unreachableInstances(masters)

@@ -10,9 +10,6 @@ import (
 // neither back up nor restore the cluster, change users, nor read their password hashes.
 const WithoutSecrets = "-shutdown -acl|setuser -acl|deluser -acl|load -acl|list -acl|getuser"
 
-// applicationMark holds the rules by which a generated user for applications is recognized.
-const applicationMark = "+@connection -@dangerous +@pubsub -publish"
-
 // Clearance is the part of the stored secrets that a caller may get. The secrets are the Redis
 // passwords and the names of renamed commands. Each clearance includes the lower ones.
 type Clearance int
@@ -21,10 +18,11 @@ type Clearance int
 const (
 	// NoSecrets shows only which commands are renamed.
 	NoSecrets Clearance = iota
-	// ProxyNames adds the names that a standalone proxy needs in synchronous mode.
-	ProxyNames
-	// BackupNames adds the names that a backup of the Redis data needs.
-	BackupNames
+	// LegacyNames adds the names that a standalone proxy needs in synchronous mode, but only those that
+	// v0.16.0 has already served to every client.
+	LegacyNames
+	// ToolNames adds all names that a standalone proxy and a backup of the Redis data need.
+	ToolNames
 	// AllNames adds the names of all renamed commands.
 	AllNames
 	// AllSecrets adds the passwords.
@@ -34,20 +32,21 @@ const (
 // Clearance decides which stored secrets a caller that acts as u may get. hasCredentials is true if
 // the caller has given a password of u, or can read the data directory of the node.
 //
-// Proxies and data backups need fewer permissions than an application has, and proxies need no
-// credentials. So a lack of permissions cannot deny their names. Only explicit rules do.
+// Proxies and data backups need fewer permissions than an application has, so a lack of permissions
+// cannot deny their names. An application is recognized by its permission to discover the other
+// Sentinels, which neither of them needs.
 func (u User) Clearance(hasCredentials bool) Clearance {
 	switch {
 	case hasCredentials && u.May("shutdown"):
 		return AllSecrets
-	case u.hasRules(WithoutSecrets), u.hasRules(applicationMark):
+	case u.hasRules(WithoutSecrets):
 		return NoSecrets
-	case !hasCredentials:
-		return ProxyNames
-	case u.May("sentinel|set"):
+	case hasCredentials && u.May("sentinel|set"):
 		return AllNames
+	case hasCredentials && !u.May("sentinel|sentinels"):
+		return ToolNames
 	}
-	return BackupNames
+	return LegacyNames
 }
 
 // hasRules reports whether the user has all the command rules, which are separated by spaces.

@@ -11,23 +11,19 @@ func TestClearance(t *testing.T) {
 		rules         string
 		with, without Clearance // credentials
 	}{
-		{"+@all", AllSecrets, ProxyNames},
-		{"+shutdown", AllSecrets, ProxyNames},
-		{"+sentinel|set", AllNames, ProxyNames},
-		{lookUp, BackupNames, ProxyNames},
-		{"+@all -@admin" + lookUp, BackupNames, ProxyNames},
+		{"+@all", AllSecrets, LegacyNames},
+		{"+shutdown", AllSecrets, LegacyNames},
+		{"+sentinel|set", AllNames, LegacyNames},
+		{lookUp, ToolNames, LegacyNames},
+		{"+@all -@admin" + lookUp, ToolNames, LegacyNames},
 		{"+@all " + WithoutSecrets, NoSecrets, NoSecrets},
-		{"+@all " + WithoutSecrets + " +shutdown", AllSecrets, ProxyNames},
-		{ApplicationRules, NoSecrets, NoSecrets},
-		{applicationMark + lookUp, NoSecrets, NoSecrets},
+		{"+@all " + WithoutSecrets + " +shutdown", AllSecrets, LegacyNames},
+		{ApplicationRules, LegacyNames, LegacyNames},
+		{"+ping +sentinel|sentinels" + lookUp, LegacyNames, LegacyNames},
 	} {
 		u, err := New("ada").With(strings.Fields(c.rules)...)
-		if with, without := u.Clearance(
-			true,
-		), u.Clearance(
-			false,
-		); err != nil || with != c.with ||
-			without != c.without {
+		with, without := u.Clearance(true), u.Clearance(false)
+		if err != nil || with != c.with || without != c.without {
 			t.Errorf("%s: got %d and %d, %v; want %d and %d", c.rules, with, without, err, c.with, c.without)
 		}
 	}

@@ -43,7 +43,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
-	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
 // Options configures a Daemon.
@@ -121,7 +120,6 @@ type Daemon struct {
 	webhooks       *notify.Webhooks
 	web            *web.Server
 	openProxies    ports.OpenProxies
-	exemptProxies  *ports.ExemptProxies
 	proxySource    *proxysource.Local
 	proxy          *proxy.Proxy
 	clusterProxies []raftfsm.Proxy // guarded by configMu
@@ -231,13 +229,11 @@ func New(o Options) (_ *Daemon, err error) {
 			}
 		}
 	}
-	isNewNode := identity.CheckUnused(o.Config.Dir) == nil
 	d.node, err = node.New(options)
 	if err != nil {
 		return nil, err
 	}
 	opened = append(opened, d.node)
-	d.exemptProxies = ports.LoadExemptProxies(o.Config.Dir, isNewNode, d.log)
 	if err := d.wire(o); err != nil {
 		return nil, err
 	}

@@ -26,10 +26,16 @@ func (d *Daemon) newProxy(dialer *redisconn.Dialer) (err error) {
 	d.proxy, err = proxy.New(proxy.Options{
 		Source: d.proxySource, Listen: d.listenAndAnnounce, Dial: setup.ProxyDialer(d.dialInstance, d.certs),
 		DialBarrier: masters.dialBarrier, DialInspector: masters.dialInspector, Confirm: d.proxySource.Confirm,
-		IsLocalOnly: masters.isLocalOnly, IsExempt: d.exemptProxies.Contains,
+		IsLocalOnly: masters.isLocalOnly, IsExempt: d.isExemptProxy,
 		Limit: d.fds.ProxyClients, Log: d.log,
 	}, d.proxySettings(d.config))
 	return err
+}
+
+// isExemptProxy implements [proxy.Options.IsExempt].
+func (d *Daemon) isExemptProxy(s proxy.Service) bool {
+	p := raftfsm.Proxy(s)
+	return d.node.State().IsLegacyProxy(p, slices.Contains(d.live.Load().Proxy.Services, p))
 }
 
 // masterDialer opens the connections on which a node's proxy sends commands of its own.
@@ -91,8 +97,8 @@ func (m masterDialer) isLocalOnly(ctx context.Context, name string, instance pro
 	return m.dialer.IsLocalOnly(ctx, redisconn.TargetOf(group, addr))
 }
 
-// syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also updates
-// the exempt proxies, and periodically releases proxy ports that have come into conflict.
+// syncClusterProxies applies changes to the cluster-wide proxies until ctx is done. It also
+// periodically releases proxy ports that have come into conflict.
 func (d *Daemon) syncClusterProxies(ctx context.Context) error {
 	tick := time.NewTicker(portCheckInterval)
 	defer tick.Stop()
@@ -106,7 +112,6 @@ func (d *Daemon) syncClusterProxies(ctx context.Context) error {
 				d.proxy.Set(d.proxySettings(d.live.Load()))
 			}
 			d.configMu.Unlock()
-			d.exemptProxies.Update(d.live.Load().Proxy.Services, st.Proxies())
 		}
 		select {
 		case <-ctx.Done():

@@ -35,6 +35,7 @@ type Remote struct {
 	restartWatch context.CancelFunc
 	groups       map[string]proxy.Group
 	renamed      map[string]map[string]string // the rename-command option, by master name
+	protected    map[string]bool              // see [client.Update.ProtectedMode], by master name
 	synced       bool
 	watchErr     error  // why the masters could not be fetched
 	lastLogged   string // the last routing error that was logged
@@ -47,7 +48,7 @@ type Remote struct {
 func NewRemote(cluster *client.Client, c *config.Config, log *slog.Logger) *Remote {
 	return &Remote{
 		cluster: cluster, log: log, config: c, restartWatch: func() {}, groups: map[string]proxy.Group{},
-		renamed: map[string]map[string]string{}, changed: make(chan struct{}),
+		renamed: map[string]map[string]string{}, protected: map[string]bool{}, changed: make(chan struct{}),
 	}
 }
 
@@ -60,6 +61,14 @@ func (r *Remote) Group(name string) proxy.Group {
 	g := r.groups[name]
 	g.Leaving = g.Leaving && !r.stale // A stale watch would never report how the failover ended.
 	return g
+}
+
+// IsExempt implements [proxy.Options.IsExempt]. A standalone proxy stores nothing, so the cluster
+// decides by the age of the master. Nodes of v0.16.0 exempt every master.
+func (r *Remote) IsExempt(s proxy.Service) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.protected[s.Name]
 }
 
 // Hosts returns the hosts of all instances that clients may currently be routed to.
@@ -214,7 +223,7 @@ func (r *Remote) watchMasters(ctx context.Context, c *config.Config) error {
 			if named != nil {
 				named[u.Master.Name] = true
 			}
-			r.applyMaster(u.Master, c)
+			r.applyMaster(u, c)
 		}
 	}
 	return ctx.Err()

@@ -107,6 +107,9 @@ func (m masterDialer) dialBarrier(
 	if !m.server.options.Redis.Configured() {
 		return nil, errNoRedisCredentials
 	}
+	if err := m.server.source.CheckNames(name); err != nil {
+		return nil, err
+	}
 	dialer, target, err := m.prepare(name, master)
 	if err != nil {
 		return nil, err

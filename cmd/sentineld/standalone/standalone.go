@@ -87,8 +87,7 @@ func Run(ctx context.Context, o Options) error {
 	srv.proxy, err = proxy.New(proxy.Options{
 		Source: srv.source, Listen: listenProxy, Dial: setup.ProxyDialer(dial, srv.certs),
 		DialBarrier: masters.dialBarrier, DialInspector: masters.dialInspector, Confirm: srv.source.Confirm,
-		// Without a data directory, a new proxy cannot be told from one that remote clients already use.
-		IsLocalOnly: masters.isLocalOnly, IsExempt: func(proxy.Service) bool { return true },
+		IsLocalOnly: masters.isLocalOnly, IsExempt: srv.source.IsExempt,
 		Limit: maxClients, Log: srv.log,
 	}, setup.ProxySettings(c, srv.certs))
 	if err != nil {

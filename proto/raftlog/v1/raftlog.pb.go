@@ -6730,8 +6730,10 @@ type SnapshotHeader struct {
 	// Level 8, in the order of their ports.
 	Proxies []*SetProxy `protobuf:"bytes,18,rep,name=proxies,proto3" json:"proxies,omitempty"`
 	// Level 12. The zone map and the drained zones, each in name order.
-	Zones         []*SetZone     `protobuf:"bytes,19,rep,name=zones,proto3" json:"zones,omitempty"`
-	ZoneDrains    []*PauseRecord `protobuf:"bytes,20,rep,name=zone_drains,json=zoneDrains,proto3" json:"zone_drains,omitempty"`
+	Zones      []*SetZone     `protobuf:"bytes,19,rep,name=zones,proto3" json:"zones,omitempty"`
+	ZoneDrains []*PauseRecord `protobuf:"bytes,20,rep,name=zone_drains,json=zoneDrains,proto3" json:"zone_drains,omitempty"`
+	// Level 15. The cluster-wide proxies that are older than that level.
+	LegacyProxies []*SetProxy `protobuf:"bytes,21,rep,name=legacy_proxies,json=legacyProxies,proto3" json:"legacy_proxies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6895,6 +6897,13 @@ func (x *SnapshotHeader) GetZones() []*SetZone {
 func (x *SnapshotHeader) GetZoneDrains() []*PauseRecord {
 	if x != nil {
 		return x.ZoneDrains
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetLegacyProxies() []*SetProxy {
+	if x != nil {
+		return x.LegacyProxies
 	}
 	return nil
 }
@@ -8404,8 +8413,12 @@ type MasterRecord struct {
 	RestoreReplacedReplId string `protobuf:"bytes,31,opt,name=restore_replaced_repl_id,json=restoreReplacedReplId,proto3" json:"restore_replaced_repl_id,omitempty"`
 	// Level 14.
 	RevertedPromotion *RevertedPromotionRecord `protobuf:"bytes,32,opt,name=reverted_promotion,json=revertedPromotion,proto3" json:"reverted_promotion,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Level 15. The master is older than that level.
+	Legacy bool `protobuf:"varint,33,opt,name=legacy,proto3" json:"legacy,omitempty"`
+	// Level 15. The renamed commands whose names are older than that level, in order.
+	LegacyRenames []string `protobuf:"bytes,34,rep,name=legacy_renames,json=legacyRenames,proto3" json:"legacy_renames,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
@@ -8658,6 +8671,20 @@ func (x *MasterRecord) GetRestoreReplacedReplId() string {
 func (x *MasterRecord) GetRevertedPromotion() *RevertedPromotionRecord {
 	if x != nil {
 		return x.RevertedPromotion
+	}
+	return nil
+}
+
+func (x *MasterRecord) GetLegacy() bool {
+	if x != nil {
+		return x.Legacy
+	}
+	return false
+}
+
+func (x *MasterRecord) GetLegacyRenames() []string {
+	if x != nil {
+		return x.LegacyRenames
 	}
 	return nil
 }
@@ -9254,7 +9281,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\askipped\x18\b \x01(\x0e2\x19.raftlog.v1.SkippedWritesR\askipped\";\n" +
 	"\tDelivered\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
-	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xdd\x05\n" +
+	"\aordinal\x18\x02 \x01(\rR\aordinal\"\x9a\x06\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -9277,7 +9304,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aproxies\x18\x12 \x03(\v2\x14.raftlog.v1.SetProxyR\aproxies\x12)\n" +
 	"\x05zones\x18\x13 \x03(\v2\x13.raftlog.v1.SetZoneR\x05zones\x128\n" +
 	"\vzone_drains\x18\x14 \x03(\v2\x17.raftlog.v1.PauseRecordR\n" +
-	"zoneDrains\"\x88\x01\n" +
+	"zoneDrains\x12;\n" +
+	"\x0elegacy_proxies\x18\x15 \x03(\v2\x14.raftlog.v1.SetProxyR\rlegacyProxies\"\x88\x01\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\vtaken_at_ms\x18\x01 \x01(\x03R\ttakenAtMs\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +
@@ -9431,7 +9459,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xb9\v\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xf8\v\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -9472,7 +9500,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x16restore_loaded_repl_id\x18\x1d \x01(\tR\x13restoreLoadedReplId\x127\n" +
 	"\x18restore_promoted_repl_id\x18\x1e \x01(\tR\x15restorePromotedReplId\x127\n" +
 	"\x18restore_replaced_repl_id\x18\x1f \x01(\tR\x15restoreReplacedReplId\x12R\n" +
-	"\x12reverted_promotion\x18  \x01(\v2#.raftlog.v1.RevertedPromotionRecordR\x11revertedPromotion\"\x84\x01\n" +
+	"\x12reverted_promotion\x18  \x01(\v2#.raftlog.v1.RevertedPromotionRecordR\x11revertedPromotion\x12\x16\n" +
+	"\x06legacy\x18! \x01(\bR\x06legacy\x12%\n" +
+	"\x0elegacy_renames\x18\" \x03(\tR\rlegacyRenames\"\x84\x01\n" +
 	"\x17RevertedPromotionRecord\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12#\n" +
@@ -9797,65 +9827,66 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	39,  // 132: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
 	34,  // 133: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
 	91,  // 134: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	85,  // 135: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	93,  // 136: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	86,  // 137: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	87,  // 138: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	84,  // 139: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	19,  // 140: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	91,  // 141: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 142: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	15,  // 143: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	15,  // 144: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	15,  // 145: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	15,  // 146: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 147: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 148: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	15,  // 149: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 150: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	43,  // 151: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	91,  // 152: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 153: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	62,  // 154: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 155: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 156: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	78,  // 157: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	3,   // 158: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 159: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	15,  // 160: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	88,  // 161: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	47,  // 162: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	48,  // 163: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 164: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	53,  // 165: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	57,  // 166: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 167: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	15,  // 168: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 169: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	15,  // 170: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	16,  // 171: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	15,  // 172: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	89,  // 173: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	88,  // 174: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	90,  // 175: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	90,  // 176: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	91,  // 177: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	91,  // 178: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	92,  // 179: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	58,  // 180: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	59,  // 181: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	60,  // 182: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	61,  // 183: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	74,  // 184: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	91,  // 185: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	72,  // 186: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	94,  // 187: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
-	15,  // 188: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
-	189, // [189:189] is the sub-list for method output_type
-	189, // [189:189] is the sub-list for method input_type
-	189, // [189:189] is the sub-list for extension type_name
-	189, // [189:189] is the sub-list for extension extendee
-	0,   // [0:189] is the sub-list for field type_name
+	39,  // 135: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
+	85,  // 136: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	93,  // 137: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	86,  // 138: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	87,  // 139: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	84,  // 140: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	19,  // 141: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	91,  // 142: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 143: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	15,  // 144: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	15,  // 145: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	15,  // 146: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	15,  // 147: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 148: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 149: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	15,  // 150: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 151: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	43,  // 152: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	91,  // 153: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 154: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	62,  // 155: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 156: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 157: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	78,  // 158: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	3,   // 159: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 160: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	15,  // 161: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	88,  // 162: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	47,  // 163: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	48,  // 164: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 165: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	53,  // 166: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	57,  // 167: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 168: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	15,  // 169: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	15,  // 170: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	15,  // 171: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	16,  // 172: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	15,  // 173: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	89,  // 174: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	88,  // 175: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	90,  // 176: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	90,  // 177: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	91,  // 178: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	91,  // 179: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	92,  // 180: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	58,  // 181: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	59,  // 182: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	60,  // 183: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	61,  // 184: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	74,  // 185: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	91,  // 186: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	72,  // 187: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	94,  // 188: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
+	15,  // 189: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
+	190, // [190:190] is the sub-list for method output_type
+	190, // [190:190] is the sub-list for method input_type
+	190, // [190:190] is the sub-list for extension type_name
+	190, // [190:190] is the sub-list for extension extendee
+	0,   // [0:190] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }

@@ -449,7 +449,9 @@ type ExamineNodeResponse struct {
 	// The node's Raft log or snapshot is damaged, so it does not run Raft.
 	Damaged bool `protobuf:"varint,20,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	// Unset if any node has a Sentinel port, or if the node's version does not track its gRPC clients.
-	GrpcClients   *ClientExamination `protobuf:"bytes,21,opt,name=grpc_clients,json=grpcClients,proto3" json:"grpc_clients,omitempty"`
+	GrpcClients *ClientExamination `protobuf:"bytes,21,opt,name=grpc_clients,json=grpcClients,proto3" json:"grpc_clients,omitempty"`
+	// The standalone proxies on this node that expose an instance, or that lack a name for a master in synchronous mode.
+	FaultyProxies []*StandaloneProxy `protobuf:"bytes,22,rep,name=faulty_proxies,json=faultyProxies,proto3" json:"faulty_proxies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -627,6 +629,13 @@ func (x *ExamineNodeResponse) GetDamaged() bool {
 func (x *ExamineNodeResponse) GetGrpcClients() *ClientExamination {
 	if x != nil {
 		return x.GrpcClients
+	}
+	return nil
+}
+
+func (x *ExamineNodeResponse) GetFaultyProxies() []*StandaloneProxy {
+	if x != nil {
+		return x.FaultyProxies
 	}
 	return nil
 }
@@ -1803,7 +1812,7 @@ var File_proto_sentinel_v1_diagnose_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\"\x8a\x01\n" +
+	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\x1a\x1eproto/sentinel/v1/master.proto\"\x8a\x01\n" +
 	"\x0fDiagnoseRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12%\n" +
@@ -1830,7 +1839,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\rcommon_causes\x18\n" +
 	" \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\"*\n" +
 	"\x12ExamineNodeRequest\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xf2\x06\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xb7\a\n" +
 	"\x13ExamineNodeResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12\x18\n" +
@@ -1856,7 +1865,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x0emore_unreached\x18\x12 \x01(\bR\rmoreUnreached\x12)\n" +
 	"\x10masters_unjudged\x18\x13 \x01(\rR\x0fmastersUnjudged\x12\x18\n" +
 	"\adamaged\x18\x14 \x01(\bR\adamaged\x12A\n" +
-	"\fgrpc_clients\x18\x15 \x01(\v2\x1e.sentinel.v1.ClientExaminationR\vgrpcClients\"-\n" +
+	"\fgrpc_clients\x18\x15 \x01(\v2\x1e.sentinel.v1.ClientExaminationR\vgrpcClients\x12C\n" +
+	"\x0efaulty_proxies\x18\x16 \x03(\v2\x1c.sentinel.v1.StandaloneProxyR\rfaultyProxies\"-\n" +
 	"\x11ClientExamination\x12\x18\n" +
 	"\amasters\x18\x01 \x03(\tR\amasters\"~\n" +
 	"\fEditedOption\x12\x16\n" +
@@ -2007,7 +2017,8 @@ var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
 	(*Finding)(nil),                  // 22: sentinel.v1.Finding
 	(NodeRole)(0),                    // 23: sentinel.v1.NodeRole
 	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
-	(*Address)(nil),                  // 25: sentinel.v1.Address
+	(*StandaloneProxy)(nil),          // 25: sentinel.v1.StandaloneProxy
+	(*Address)(nil),                  // 26: sentinel.v1.Address
 }
 var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
 	21, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
@@ -2023,29 +2034,30 @@ var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
 	13, // 10: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
 	14, // 11: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
 	6,  // 12: sentinel.v1.ExamineNodeResponse.grpc_clients:type_name -> sentinel.v1.ClientExamination
-	24, // 13: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
-	10, // 14: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
-	9,  // 15: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
-	7,  // 16: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
-	0,  // 17: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	25, // 18: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	25, // 19: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	21, // 20: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
-	19, // 21: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
-	20, // 22: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
-	1,  // 23: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	4,  // 24: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	15, // 25: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	17, // 26: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
-	2,  // 27: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	5,  // 28: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	16, // 29: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	18, // 30: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
-	27, // [27:31] is the sub-list for method output_type
-	23, // [23:27] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	25, // 13: sentinel.v1.ExamineNodeResponse.faulty_proxies:type_name -> sentinel.v1.StandaloneProxy
+	24, // 14: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	10, // 15: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
+	9,  // 16: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
+	7,  // 17: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
+	0,  // 18: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
+	26, // 19: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	26, // 20: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	21, // 21: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
+	19, // 22: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
+	20, // 23: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
+	1,  // 24: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 25: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	15, // 26: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	17, // 27: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
+	2,  // 28: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 29: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	16, // 30: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	18, // 31: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
+	28, // [28:32] is the sub-list for method output_type
+	24, // [24:28] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }
@@ -2056,6 +2068,7 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 	file_proto_sentinel_v1_cluster_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_finding_proto_init()
+	file_proto_sentinel_v1_master_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1705,9 +1705,14 @@ type StandaloneProxy struct {
 	SyncError string `protobuf:"bytes,6,opt,name=sync_error,json=syncError,proto3" json:"sync_error,omitempty"`
 	// Only address and master are known. The client is a standalone proxy of v0.13.0 or earlier, or another Go program
 	// that watches the master without a newer SDK. The node sets it.
-	Unidentified  bool `protobuf:"varint,7,opt,name=unidentified,proto3" json:"unidentified,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unidentified bool `protobuf:"varint,7,opt,name=unidentified,proto3" json:"unidentified,omitempty"`
+	// The address of an instance that has no password and accepts only local clients, but that remote clients can use
+	// through the proxy. It is set only in ReportProxyRequest.exposing and ExamineNodeResponse.
+	Exposes string `protobuf:"bytes,8,opt,name=exposes,proto3" json:"exposes,omitempty"`
+	// The renamed commands that the proxy needs in synchronous mode, but whose names its user may not get. The node sets it.
+	HiddenCommands []string `protobuf:"bytes,9,rep,name=hidden_commands,json=hiddenCommands,proto3" json:"hidden_commands,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StandaloneProxy) Reset() {
@@ -1787,6 +1792,20 @@ func (x *StandaloneProxy) GetUnidentified() bool {
 		return x.Unidentified
 	}
 	return false
+}
+
+func (x *StandaloneProxy) GetExposes() string {
+	if x != nil {
+		return x.Exposes
+	}
+	return ""
+}
+
+func (x *StandaloneProxy) GetHiddenCommands() []string {
+	if x != nil {
+		return x.HiddenCommands
+	}
+	return nil
 }
 
 var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
@@ -1973,7 +1992,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x0evalkey_version\x18\x17 \x01(\tR\rvalkeyVersion\x12\x17\n" +
 	"\x04keys\x18\x18 \x01(\x03H\x00R\x04keys\x88\x01\x01\x12!\n" +
 	"\funsaved_data\x18\x19 \x01(\bR\vunsavedDataB\a\n" +
-	"\x05_keys\"\xe6\x01\n" +
+	"\x05_keys\"\xa9\x02\n" +
 	"\x0fStandaloneProxy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
@@ -1982,7 +2001,9 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\fsync_version\x18\x05 \x01(\x04R\vsyncVersion\x12\x1d\n" +
 	"\n" +
 	"sync_error\x18\x06 \x01(\tR\tsyncError\x12\"\n" +
-	"\funidentified\x18\a \x01(\bR\funidentified*F\n" +
+	"\funidentified\x18\a \x01(\bR\funidentified\x12\x18\n" +
+	"\aexposes\x18\b \x01(\tR\aexposes\x12'\n" +
+	"\x0fhidden_commands\x18\t \x03(\tR\x0ehiddenCommands*F\n" +
 	"\aTlsMode\x12\x18\n" +
 	"\x14TLS_MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fTLS_MODE_YES\x10\x01\x12\x0f\n" +

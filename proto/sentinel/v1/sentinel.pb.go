@@ -538,7 +538,10 @@ type WatchMastersResponse struct {
 	//	*WatchMastersResponse_Synced
 	//	*WatchMastersResponse_Progress
 	//	*WatchMastersResponse_Reset_
-	Update        isWatchMastersResponse_Update `protobuf_oneof:"update"`
+	Update isWatchMastersResponse_Update `protobuf_oneof:"update"`
+	// Set with master if a standalone proxy must refuse the remote clients of an instance that has no password and accepts
+	// only local clients. It is false for a master that is older than feature level 15.
+	ProtectedMode bool `protobuf:"varint,8,opt,name=protected_mode,json=protectedMode,proto3" json:"protected_mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -637,6 +640,13 @@ func (x *WatchMastersResponse) GetReset_() *WatchReset {
 		}
 	}
 	return nil
+}
+
+func (x *WatchMastersResponse) GetProtectedMode() bool {
+	if x != nil {
+		return x.ProtectedMode
+	}
+	return false
 }
 
 type isWatchMastersResponse_Update interface {
@@ -1389,8 +1399,11 @@ func (x *Event) GetPayload() string {
 
 // ReportProxyRequest has one entry for each port that may route to a master.
 type ReportProxyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Proxies       []*StandaloneProxy     `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Proxies []*StandaloneProxy     `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	// One entry with name, master and exposes for each port that exposes an instance. Unlike proxies, this list includes
+	// the ports that route only to replicas.
+	Exposing      []*StandaloneProxy `protobuf:"bytes,2,rep,name=exposing,proto3" json:"exposing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1428,6 +1441,13 @@ func (*ReportProxyRequest) Descriptor() ([]byte, []int) {
 func (x *ReportProxyRequest) GetProxies() []*StandaloneProxy {
 	if x != nil {
 		return x.Proxies
+	}
+	return nil
+}
+
+func (x *ReportProxyRequest) GetExposing() []*StandaloneProxy {
+	if x != nil {
+		return x.Exposing
 	}
 	return nil
 }
@@ -1514,7 +1534,7 @@ const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
 	"\x13WatchMastersRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12(\n" +
 	"\x10after_cluster_id\x18\x02 \x01(\tR\x0eafterClusterId\x12%\n" +
-	"\x0eafter_revision\x18\x03 \x01(\x04R\rafterRevision\"\xe1\x02\n" +
+	"\x0eafter_revision\x18\x03 \x01(\x04R\rafterRevision\"\x88\x03\n" +
 	"\x14WatchMastersResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1523,7 +1543,8 @@ const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
 	"\aremoved\x18\x04 \x01(\v2\x1a.sentinel.v1.MasterRemovedH\x00R\aremoved\x122\n" +
 	"\x06synced\x18\x05 \x01(\v2\x18.sentinel.v1.WatchSyncedH\x00R\x06synced\x128\n" +
 	"\bprogress\x18\x06 \x01(\v2\x1a.sentinel.v1.WatchProgressH\x00R\bprogress\x12/\n" +
-	"\x05reset\x18\a \x01(\v2\x17.sentinel.v1.WatchResetH\x00R\x05resetB\b\n" +
+	"\x05reset\x18\a \x01(\v2\x17.sentinel.v1.WatchResetH\x00R\x05reset\x12%\n" +
+	"\x0eprotected_mode\x18\b \x01(\bR\rprotectedModeB\b\n" +
 	"\x06update\"#\n" +
 	"\rMasterRemoved\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\r\n" +
@@ -1574,9 +1595,10 @@ const file_proto_sentinel_v1_sentinel_proto_rawDesc = "" +
 	"\x05cause\x18\r \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x12\x16\n" +
 	"\x06detail\x18\x0e \x01(\tR\x06detail\x12\x1b\n" +
 	"\toffset_ms\x18\x0f \x01(\x01R\boffsetMs\x12\x18\n" +
-	"\apayload\x18\x10 \x01(\tR\apayload\"L\n" +
+	"\apayload\x18\x10 \x01(\tR\apayload\"\x86\x01\n" +
 	"\x12ReportProxyRequest\x126\n" +
-	"\aproxies\x18\x01 \x03(\v2\x1c.sentinel.v1.StandaloneProxyR\aproxies\"\x15\n" +
+	"\aproxies\x18\x01 \x03(\v2\x1c.sentinel.v1.StandaloneProxyR\aproxies\x128\n" +
+	"\bexposing\x18\x02 \x03(\v2\x1c.sentinel.v1.StandaloneProxyR\bexposing\"\x15\n" +
 	"\x13ReportProxyResponse2\x81\x04\n" +
 	"\x0fSentinelService\x12J\n" +
 	"\tGetMaster\x12\x1d.sentinel.v1.GetMasterRequest\x1a\x1e.sentinel.v1.GetMasterResponse\x12P\n" +
@@ -1660,23 +1682,24 @@ var file_proto_sentinel_v1_sentinel_proto_depIdxs = []int32{
 	25, // 26: sentinel.v1.Event.to:type_name -> sentinel.v1.Address
 	27, // 27: sentinel.v1.Event.cause:type_name -> sentinel.v1.Cause
 	28, // 28: sentinel.v1.ReportProxyRequest.proxies:type_name -> sentinel.v1.StandaloneProxy
-	0,  // 29: sentinel.v1.SentinelService.GetMaster:input_type -> sentinel.v1.GetMasterRequest
-	2,  // 30: sentinel.v1.SentinelService.ListMasters:input_type -> sentinel.v1.ListMastersRequest
-	4,  // 31: sentinel.v1.SentinelService.ListReplicas:input_type -> sentinel.v1.ListReplicasRequest
-	6,  // 32: sentinel.v1.SentinelService.WatchMasters:input_type -> sentinel.v1.WatchMastersRequest
-	13, // 33: sentinel.v1.SentinelService.WatchEvents:input_type -> sentinel.v1.WatchEventsRequest
-	18, // 34: sentinel.v1.SentinelService.ReportProxy:input_type -> sentinel.v1.ReportProxyRequest
-	1,  // 35: sentinel.v1.SentinelService.GetMaster:output_type -> sentinel.v1.GetMasterResponse
-	3,  // 36: sentinel.v1.SentinelService.ListMasters:output_type -> sentinel.v1.ListMastersResponse
-	5,  // 37: sentinel.v1.SentinelService.ListReplicas:output_type -> sentinel.v1.ListReplicasResponse
-	7,  // 38: sentinel.v1.SentinelService.WatchMasters:output_type -> sentinel.v1.WatchMastersResponse
-	14, // 39: sentinel.v1.SentinelService.WatchEvents:output_type -> sentinel.v1.WatchEventsResponse
-	19, // 40: sentinel.v1.SentinelService.ReportProxy:output_type -> sentinel.v1.ReportProxyResponse
-	35, // [35:41] is the sub-list for method output_type
-	29, // [29:35] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	28, // 29: sentinel.v1.ReportProxyRequest.exposing:type_name -> sentinel.v1.StandaloneProxy
+	0,  // 30: sentinel.v1.SentinelService.GetMaster:input_type -> sentinel.v1.GetMasterRequest
+	2,  // 31: sentinel.v1.SentinelService.ListMasters:input_type -> sentinel.v1.ListMastersRequest
+	4,  // 32: sentinel.v1.SentinelService.ListReplicas:input_type -> sentinel.v1.ListReplicasRequest
+	6,  // 33: sentinel.v1.SentinelService.WatchMasters:input_type -> sentinel.v1.WatchMastersRequest
+	13, // 34: sentinel.v1.SentinelService.WatchEvents:input_type -> sentinel.v1.WatchEventsRequest
+	18, // 35: sentinel.v1.SentinelService.ReportProxy:input_type -> sentinel.v1.ReportProxyRequest
+	1,  // 36: sentinel.v1.SentinelService.GetMaster:output_type -> sentinel.v1.GetMasterResponse
+	3,  // 37: sentinel.v1.SentinelService.ListMasters:output_type -> sentinel.v1.ListMastersResponse
+	5,  // 38: sentinel.v1.SentinelService.ListReplicas:output_type -> sentinel.v1.ListReplicasResponse
+	7,  // 39: sentinel.v1.SentinelService.WatchMasters:output_type -> sentinel.v1.WatchMastersResponse
+	14, // 40: sentinel.v1.SentinelService.WatchEvents:output_type -> sentinel.v1.WatchEventsResponse
+	19, // 41: sentinel.v1.SentinelService.ReportProxy:output_type -> sentinel.v1.ReportProxyResponse
+	36, // [36:42] is the sub-list for method output_type
+	30, // [30:36] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_sentinel_proto_init() }
