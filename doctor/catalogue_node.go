@@ -200,9 +200,10 @@ var nodeEntries = map[string]Entry{
 		Effect:   effectSomeClients,
 		Condition: "A master in synchronous mode has renamed commands that a standalone proxy needs, but the proxy's " +
 			"user may not get their names.",
-		Why: "the proxy cannot serve the master; if it still knows the names, it stops serving when it restarts",
-		Advice: "add the line `user proxy on >PASSWORD &* +subscribe +sentinel|get-master-addr-by-name " +
-			"+sentinel|replicas` to each node, and restart the proxy with --login proxy --password-file FILE",
+		Why:    "the proxy cannot serve the master; if it still knows the names, it stops serving when it restarts",
+		Advice: "create a user for the proxy, and restart the proxy with --login proxy --password-file FILE",
+		Commands: run("sentinelctl user set proxy on '&*' +subscribe '+sentinel|get-master-addr-by-name' " +
+			"'+sentinel|replicas' --generate"),
 	},
 	"proxy_unknown": {
 		Severity:  Problem,

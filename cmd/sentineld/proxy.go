@@ -56,8 +56,10 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		if err != nil {
 			return nil, nil, err
 		}
+		host, _ := os.Hostname() // It only names the proxy in reports.
 		return config.ParseProxy(config.Input{
 			Args: args, Env: os.Environ(), WorkDir: dir, Open: files.Open, CheckCertificates: setup.CheckCertificates,
+			HostName: host,
 		})
 	}
 	var warnings []config.Warning
