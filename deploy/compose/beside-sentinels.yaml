@@ -2,7 +2,7 @@
 # nothing, so you can try the dashboard, explain and doctor on your own installation.
 #
 #   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # first time only; arm64 also works
-#   (umask 077; for v in ADMIN_PASSWORD CLUSTER_SECRET; do echo "SENTINELD_$v=$(openssl rand -hex 20)"; done >.env)   # first time only
+#   (umask 077; for v in ADMIN_PASSWORD CLUSTER_SECRET; do echo "SENTINELD_$v=$(openssl rand -hex 20)"; done >>.env)   # first time only
 #   export COMPOSE_FILE=beside-sentinels.yaml
 #   docker compose up -d --wait
 #   docker compose exec n1 sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379
@@ -34,7 +34,7 @@ x-node: &node
     # Applications can only look up masters and subscribe to events. sentinelctl authenticates as the administrator.
     SENTINELD_CONF_USER: |
       default on nopass &* -@all +@connection -@dangerous +@pubsub -publish +info +role +acl|whoami +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas +sentinel|slaves +sentinel|get-primary-addr-by-name +sentinel|primary +sentinel|primaries +sentinel|sentinels +sentinel|myid +sentinel|ckquorum
-      admin on ">${SENTINELD_ADMIN_PASSWORD:?set it in the file .env}" &* +@all
+      admin on ">${SENTINELD_ADMIN_PASSWORD:?generate it with the command at the top of the Compose file}" &* +@all
     SENTINELCTL_USER: admin
     SENTINELCTL_PASSWORD_FILE: /admin-password
   configs:
@@ -48,6 +48,6 @@ services:
   n3: {<<: *node, hostname: n3, volumes: ["n3:/var/lib/sentineld"]}
 
 configs:
-  secret: {content: "${SENTINELD_CLUSTER_SECRET:?set it in the file .env}"}
-  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:?set it in the file .env}"}
+  secret: {content: "${SENTINELD_CLUSTER_SECRET:?generate it with the command at the top of the Compose file}"}
+  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:?generate it with the command at the top of the Compose file}"}
 volumes: {n1: , n2: , n3: }

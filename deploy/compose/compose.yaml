@@ -1,6 +1,7 @@
 # Runs a master with two replicas, three sentineld nodes that monitor them, and a proxy that routes clients to the master.
 #
 #   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # first time only; arm64 also works
+#   (umask 077; for v in ADMIN_PASSWORD CLUSTER_SECRET; do echo "SENTINELD_$v=$(openssl rand -hex 20)"; done >>.env)   # first time only
 #   docker compose up -d --wait                    # returns when the master accepts writes and can be failed over
 #   redis-cli -p 6379 set greeting hello           # goes through the proxy
 #   docker compose kill redis1                     # crashes the master; a replica takes over after 2 s
@@ -10,8 +11,8 @@
 #   docker compose down -v
 #
 # The dashboard is at http://127.0.0.1:26679/. REDIS_IMAGE can be any image of Redis 6.2 to 8 or Valkey.
-# Redis has no password, so use this setup only for evaluation on a single host. To make changes in the dashboard, log in as admin.
-# The default values of SENTINELD_ADMIN_PASSWORD and SENTINELD_CLUSTER_SECRET are public. Set your own in the file .env.
+# Redis has no password, so use this setup only for evaluation on a single host. To make changes in the dashboard, log in as admin,
+# with the SENTINELD_ADMIN_PASSWORD from the file .env.
 name: sentineld
 
 x-redis: &redis
@@ -37,7 +38,7 @@ x-node: &node
     # Applications can only look up masters and subscribe to events. sentinelctl authenticates as the administrator.
     SENTINELD_CONF_USER: |
       default on nopass &* -@all +@connection -@dangerous +@pubsub -publish +info +role +acl|whoami +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas +sentinel|slaves +sentinel|get-primary-addr-by-name +sentinel|primary +sentinel|primaries +sentinel|sentinels +sentinel|myid +sentinel|ckquorum
-      admin on ">${SENTINELD_ADMIN_PASSWORD:-only-for-trying}" &* +@all
+      admin on ">${SENTINELD_ADMIN_PASSWORD:?generate it with the command at the top of the Compose file}" &* +@all
     SENTINELCTL_USER: admin
     SENTINELCTL_PASSWORD_FILE: /admin-password
   configs:
@@ -77,6 +78,6 @@ services:
     healthcheck: {test: [CMD, sentineld, health, readyz], interval: 2s, timeout: 5s, retries: 30}
 
 configs:
-  secret: {content: "${SENTINELD_CLUSTER_SECRET:-a secret of 32 bytes at least, for trying}"}
-  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:-only-for-trying}"}
+  secret: {content: "${SENTINELD_CLUSTER_SECRET:?generate it with the command at the top of the Compose file}"}
+  admin-password: {content: "${SENTINELD_ADMIN_PASSWORD:?generate it with the command at the top of the Compose file}"}
 volumes: {redis1: , redis2: , redis3: , n1: , n2: , n3: }

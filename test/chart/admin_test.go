@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -110,12 +111,15 @@ func renderSecretInCluster(t *testing.T, data, flag string) string {
 	return string(out)
 }
 
-func TestComposeLimitsTheDefaultUserToApplicationRules(t *testing.T) {
+func TestComposeGivesApplicationsNoAdministratorAccess(t *testing.T) {
 	for _, name := range []string{"compose.yaml", "beside-sentinels.yaml"} {
 		text, err := os.ReadFile("../../deploy/compose/" + name)
 		must(t, err)
 		if want := " default on nopass " + acl.ApplicationRules + "\n"; !strings.Contains(string(text), want) {
 			t.Errorf("%s does not have the line %q", name, want)
+		}
+		if found := regexp.MustCompile(`\$\{\w*(PASSWORD|SECRET):?-.*`).Find(text); found != nil {
+			t.Errorf("%s has a public default credential: %s", name, found)
 		}
 	}
 }

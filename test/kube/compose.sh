@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Tests deploy/compose with the real docker-compose. Run by `lab.sh compose`. STARTS sets the number of fresh starts.
 set -euo pipefail
-cd "$1"
+cd "$(mktemp -d)" # The commands write the file .env.
+cp "$1"/*.yaml .
 export REDIS_IMAGE=localhost/redis:8 SENTINELD_IMAGE=localhost/sentineld:latest
 trap 'code=$?; [ $code = 0 ] || { docker-compose ps -a; docker-compose logs --tail 30; }; docker-compose down -v -t 1 >/dev/null 2>&1; exit $code' EXIT
 
@@ -26,6 +27,11 @@ rejoined() {
 	[ "$(redis-cli -p 6379 info replication | grep -c state=online)" = 2 ] &&
 		[ "$(ctl events | grep -c maintenance)" = 0 ]
 }
+
+for file in *.yaml; do
+	if output=$(docker-compose -f "$file" config 2>&1); then echo "$file has default credentials"; exit 1; fi
+	expect 'generate it with the command'
+done
 
 # The commands at the top of compose.yaml run as written, with no wait or retry between them. Only the line that builds
 # the image is omitted, because lab.sh has built it. The final "down" waits until the old master has rejoined.
@@ -54,7 +60,9 @@ run r2 redis-server --protected-mode no --replicaof "$(address r1)" 6379
 for s in s1 s2 s3; do
 	run $s sh -c "printf 'protected-mode no\nsentinel monitor mymaster $(address r1) 6379 2\n' >/data/s.conf; exec redis-server /data/s.conf --sentinel"
 done
-export COMPOSE_FILE=beside-sentinels.yaml SENTINELD_ADMIN_PASSWORD=a-test-password SENTINELD_CLUSTER_SECRET=a-test-secret-of-at-least-32-bytes
+export COMPOSE_FILE=beside-sentinels.yaml
+rm .env
+eval "$(sed -n '/>>.env/s/^#   //p' $COMPOSE_FILE)"
 docker-compose up -d --wait --wait-timeout 40 --pull never
 all=$(address s1):26379,$(address s2):26379,$(address s3):26379
 until_ 20 ctl import --from-sentinel "$all"
