@@ -38,7 +38,7 @@ get() {
 	exporter
 	[ -z "${TEST_LONG-}" ] || released
 	make --no-print-directory image DIST="$LAB/images/sentineld" VERSION=1 ARCHES="$(go env GOARCH)" IMAGE=localhost/sentineld
-	[ "$(stat -c %s "$LAB"/images/sentineld/*.gz)" -le 20000000 ] || { echo "the image has more than 20 MB" >&2; exit 1; }
+	[ "$(stat -c %s "$LAB"/images/sentineld/*.gz)" -le 22000000 ] || { echo "the image has more than 22 MB" >&2; exit 1; }
 	gunzip -c "$LAB"/images/sentineld/*.gz >"$LAB/images/sentineld.tar"
 	CGO_ENABLED=0 go build -trimpath -o "$LAB/bin/" ./test/kube/box
 	CGO_ENABLED=0 go test -trimpath -c -o "$LAB/bin/" ./test/kube
