@@ -15,7 +15,7 @@ synchronous: false
 # If true, pods prefer different availability zones, and nodes and Valkey take their zone from the pod's topology.kubernetes.io/zone label (see docs/reference/helm-chart.md).
 zoneAware: true
 # Name of an existing Secret with the keys `password` (for Redis and the nodes), `cluster-secret` (at least 32 bytes) and `password-NAME` for each user.
-# Also add `sentineld-admin-password`, for the nodes' administrator. Without that key, `password` has all permissions on the nodes.
+# The optional key `sentineld-admin-password` lets you log in as the nodes' administrator from outside the pods.
 # Passwords must not contain quotes, backslashes or line breaks. If empty, the chart generates a Secret. Set it if you render manifests without cluster access.
 existingSecret: ""
 # Additional users and their Redis ACL rules, for example app: "~app:* &* +@all -@admin". On the sentineld nodes, these users can only look up the master.

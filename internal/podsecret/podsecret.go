@@ -28,8 +28,8 @@ const (
 	ClusterSecretKey = "cluster-secret"
 	// AdminUser is the administrator of the nodes.
 	AdminUser = "sentineld-admin"
-	// AdminKey is the optional key of that user's password. Without it, the default user is the administrator, as in
-	// releases that were installed before v0.17.0.
+	// AdminKey is the optional key of that user's password. The user also has a password that is derived from the
+	// cluster secret.
 	AdminKey = AdminUser + "-password"
 	// SecondaryPrefix turns a key into its secondary key.
 	SecondaryPrefix = "secondary-"
@@ -90,7 +90,11 @@ type State struct {
 // empty, which would open the server to everyone or lock everyone out.
 func (s State) Next(data Data) (State, error) {
 	next := State{Data: data, Overwritten: map[string][]string{}}
-	for _, key := range s.passwordKeys() {
+	keys := s.passwordKeys()
+	if s.Data[PasswordKey] != "" && s.Data[ClusterSecretKey] != "" {
+		keys = append(keys, ClusterSecretKey) // A password of the administrator is derived from it.
+	}
+	for _, key := range keys {
 		if data[key] == "" && key == AdminKey {
 			continue // A rollback may remove this key.
 		}
@@ -163,25 +167,14 @@ func Load(dir string) (State, error) {
 type Dirs struct {
 	// Secret is the mount point of the Secret, and Run is a writable directory in memory.
 	Secret, Run string
+	// Admin is the mount point of [AdminKey] and [ClusterSecretKey] from the Secret of the nodes.
+	Admin string
 }
 
 // DirsFromEnvironment returns the directories that the chart names in the pod's environment.
 func DirsFromEnvironment() Dirs {
-	return Dirs{Secret: os.Getenv("SENTINELD_POD_SECRET_DIR"), Run: os.Getenv("SENTINELD_POD_RUN_DIR")}
-}
-
-// adminFileVariable names the path at which the chart mounts [AdminKey], if the Secret of the nodes has that key.
-const adminFileVariable = "SENTINELD_POD_ADMIN_PASSWORD_FILE"
-
-// MountsAdminPassword reports whether the pod receives the password of [AdminUser] once the Secret has one.
-func MountsAdminPassword() bool { return os.Getenv(adminFileVariable) != "" }
-
-// AdminPasswordFile returns the file with the password of [AdminUser], or "" if the Secret of the nodes has no such
-// password, or the process does not run in a pod of the chart.
-func AdminPasswordFile() string {
-	path := os.Getenv(adminFileVariable)
-	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
-		return ""
+	return Dirs{
+		Secret: os.Getenv("SENTINELD_POD_SECRET_DIR"), Run: os.Getenv("SENTINELD_POD_RUN_DIR"),
+		Admin: os.Getenv("SENTINELD_POD_ADMIN_DIR"),
 	}
-	return path
 }

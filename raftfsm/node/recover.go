@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -181,9 +180,9 @@ func (r *Recovery) Run() (changed bool, err error) {
 		}
 		return false, r.clearLog() // an earlier run may have been interrupted
 	}
-	b := make([]byte, 16)
-	_, _ = rand.Read(b) // never fails: see crypto/rand
-	cluster := hex.EncodeToString(b)
+	var random [16]byte
+	_, _ = rand.Read(random[:]) // never fails: see crypto/rand
+	cluster := r.state.Cluster().RecoveredID(random)
 	self := raftfsm.Server{ID: r.RaftID(), Address: r.o.Raft.String(), Voter: true}
 	index := r.index + 1
 	next := raftfsm.Recover(r.state, index, cluster, []raftfsm.Server{self}, time.Now().UnixMilli())

@@ -35,17 +35,21 @@ func TestEverySentinelctlCanAuthenticateAsTheAdministrator(t *testing.T) {
 		for _, pod := range pods {
 			m.want(t, fields{
 				pod + "volumes sentineld-admin secret": fmt.Sprintf(
-					"{secretName: %s, optional: true, defaultMode: 0440, items: [{key: %s, path: password}]}",
-					secret, podsecret.AdminKey),
-				pod + "containers 0 volumeMounts sentineld-admin mountPath":      "/sentineld-admin",
-				pod + "containers 0 env SENTINELD_POD_ADMIN_PASSWORD_FILE value": "/sentineld-admin/password",
+					"{secretName: %s, optional: true, defaultMode: 0440, items: [{key: %s, path: %[2]s}, "+
+						"{key: %s, path: %[3]s}]}",
+					secret, podsecret.AdminKey, podsecret.ClusterSecretKey),
+				pod + "containers 0 volumeMounts sentineld-admin mountPath": "/sentineld-admin",
+				pod + "containers 0 env SENTINELD_POD_ADMIN_DIR value":      "/sentineld-admin",
 			})
 		}
 	}
+	render(t, chartDir, "existingSecret=own,auth.existingSecretClusterSecretKey=peers").want(t, fields{
+		redisPod + "volumes sentineld-admin secret items 1": "{key: peers, path: cluster-secret}",
+	})
 	render(t, chartDir, values+"auth.enabled=false").wantNowhere(t, "sentineld-admin")
 }
 
-func TestOnlyANewInstallationGetsAnAdministrator(t *testing.T) {
+func TestOnlyANewInstallationGetsTheAdministratorsKey(t *testing.T) {
 	// Without cluster access, Helm cannot tell an installation from an upgrade.
 	render(t, chartDir, "").want(t, fields{"Secret/r-sentineld data " + podsecret.AdminKey: "null"})
 	const old, separate = `"password": "YQ=="`, `"password": "YQ==", "sentineld-admin-password": "Yg=="`

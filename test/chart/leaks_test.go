@@ -6,23 +6,26 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 	"github.com/raftsentinel/raftsentinel/test/leaks"
 	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
-// TestNodeRevealsNoSecret runs the first node of a new installation as a local process. The test provides the Secret,
-// because the chart generates the administrator's password only if it has access to a cluster.
+// TestNodeRevealsNoSecret runs the first node of a new installation as a local process. Its Secret has no key for the
+// administrator, like the Secret that `helm template` generates.
 func TestNodeRevealsNoSecret(t *testing.T) {
 	m := render(t, chartDir, "existingSecret=own,users.app=+@all")
 	secret := map[string]string{
-		"password": "mark-chart-password", "sentineld-admin-password": "mark-chart-admin",
-		"password-app": "mark-chart-user", "cluster-secret": "mark-chart-cluster-secret-of-32-bytes",
+		"password": "mark-chart-password", "password-app": "mark-chart-user",
+		"cluster-secret": "mark-chart-cluster-secret-of-32-bytes",
 	}
 	const pod = "StatefulSet/r-nodes spec template spec "
 	container := m.get(pod + "containers sentineld")
 	s := leaks.Setup{
 		Files: map[string]string{}, Env: environmentOf(container, secret), RedisPassword: secret["password"],
-		Admin:       leaks.Login{User: "sentineld-admin", Password: secret["sentineld-admin-password"]},
+		Admin: leaks.Login{
+			User: "sentineld-admin", Password: podsecret.State{Data: secret}.DerivedAdminPasswords()[0],
+		},
 		Application: leaks.Login{Password: secret["password"]},
 		Secrets: map[string]string{
 			"the cluster secret": secret["cluster-secret"], "the password of a user": secret["password-app"],

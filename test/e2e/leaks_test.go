@@ -94,7 +94,7 @@ func packageSetup(t *testing.T) leaks.Setup {
 	return leaks.Setup{Files: map[string]string{installedConfig: conf}, Args: []string{installedConfig}}
 }
 
-// composeSetup returns the first node of a file in deploy/compose. Its variables have their default values.
+// composeSetup returns the first node of a file in deploy/compose. Optional variables have their default values.
 func composeSetup(t *testing.T, file string) leaks.Setup {
 	t.Helper()
 	var compose struct {

@@ -100,6 +100,21 @@ func (r *release) checkPassword(password string, valid bool) {
 	}
 }
 
+// checkDefaultUser fails the test unless the password is limited to the permissions of an application on every node,
+// or on none.
+func (r *release) checkDefaultUser(password string, limited bool) {
+	r.Helper()
+	for n := range 3 {
+		o := r.options(fmt.Sprintf("%[1]s-nodes-%[2]d.%[1]s-nodes%[3]s:26379", r.nodes, n, domain))
+		o.Username, o.Password = "", password
+		c := redis.NewClient(o)
+		if err := c.ACLList(r.Context()).Err(); limited && !redis.IsPermissionError(err) || !limited && err != nil {
+			r.Errorf("ACL LIST at %s: got %v; want the default user to be limited: %t", o.Addr, err, limited)
+		}
+		_ = c.Close()
+	}
+}
+
 func rotate(r *release) {
 	steps, sh := r.guide("kubernetes-passwords.md", "Rotate the password and the cluster secret", 4), r.shell()
 	old, stopOld := r.password, r.startStrictWriters()

@@ -135,6 +135,7 @@ func TestValkeyWithTLSAndSyncModeSurvivesFaults(t *testing.T) {
 	r.startWriters()
 	r.runFaults(installed)
 	r.waitNoFindings()
+	r.checkDefaultUser(r.secret("b", "redis-password"), true) // The Secret has no key for the administrator.
 	sentinel := r.client("b-sentinel" + domain + ":26379")
 	addr, err := sentinel.Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").StringSlice()
 	if err != nil || !strings.HasSuffix(strings.Join(addr, ":"), ".b-nodes"+domain+":26779") {

@@ -34,8 +34,17 @@ func TestUpgradeFromReleasedChart(t *testing.T) {
 	r.chart = "chart"
 	r.runFaults(
 		fault{name: "upgrade", maxPause: time.Second, do: func(r *release) { r.helm("redis.replicas=3") }},
-		fault{name: "master hangs", maxPause: downAfter + 2*time.Second, mayLose: 1, do: hangMaster},
+		fault{name: "node's volume lost", maxPause: time.Second, do: func(r *release) {
+			r.run("kubectl delete pvc data-f-nodes-1 --wait=false")
+			r.deletePods("f-nodes-1")
+		}},
 	)
+	r.checkDefaultUser(r.password, false)
+	setup := r.guide("kubernetes-passwords.md", "Rotate the password and the cluster secret", 4)[0]
+	separate := r.guide("kubernetes-passwords.md", "Separate the administrator from the applications", 1)[0]
+	r.shell()(strings.ReplaceAll(setup, "cache", "f") + "\n" + separate)
+	r.checkDefaultUser(r.password, true)
+	r.runFaults(fault{name: "master hangs", maxPause: downAfter + 2*time.Second, mayLose: 1, do: hangMaster})
 
 	// This application does not depend on DNS itself.
 	o := r.options(r.run("kubectl get service f-master -o jsonpath={.spec.clusterIP}") + ":6379")

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
@@ -71,10 +72,11 @@ func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 		}
 	}
 	s := &a.session.Settings
-	// Only a running pod can tell whether the chart's Secret has an administrator.
-	hasCredentials := s.User != "" || cmd.Root().PersistentFlags().Changed("password-file")
-	if file := podsecret.AdminPasswordFile(); file != "" && !hasCredentials {
-		s.User, s.PasswordFile = podsecret.AdminUser, file
+	// A pod of the chart prefers the administrator. Nodes before v0.17.0 have only the default user.
+	if s.User == "" && !cmd.Root().PersistentFlags().Changed("password-file") {
+		for _, password := range podsecret.DirsFromEnvironment().AdminPasswords() {
+			s.PreferredLogins = append(s.PreferredLogins, session.Login{User: podsecret.AdminUser, Password: password})
+		}
 	}
 	a.format = strings.ToLower(a.format)
 	switch {

@@ -9,26 +9,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 )
 
-func TestPodUsesTheAdministratorIfTheSecretHasOne(t *testing.T) {
+func TestPodPrefersTheAdministratorUnlessCredentialsAreGiven(t *testing.T) {
 	dir := t.TempDir()
-	app, admin := filepath.Join(dir, "app"), filepath.Join(dir, "admin")
-	for _, file := range []string{app, admin} {
-		if err := os.WriteFile(file, []byte("password"), 0o600); err != nil {
+	for _, file := range []string{"app", podsecret.AdminKey, podsecret.ClusterSecretKey} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte("password"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+	app := filepath.Join(dir, "app")
 	t.Setenv("SENTINELCTL_PASSWORD_FILE", app)
-	for _, c := range []struct{ mounted, flags, user, file string }{
-		{admin, "", podsecret.AdminUser, admin},
-		{admin + "-missing", "", "", app},
-		{admin, "--user ada", "ada", app},
-		{admin, "--password-file " + app, "", app},
-	} {
-		t.Setenv("SENTINELD_POD_ADMIN_PASSWORD_FILE", c.mounted)
+	for _, c := range []struct {
+		mounted, flags string
+		logins         int
+	}{{dir, "", 2}, {t.TempDir(), "", 0}, {dir, "--user ada", 0}, {dir, "--password-file " + app, 0}} {
+		t.Setenv("SENTINELD_POD_ADMIN_DIR", c.mounted)
 		a := memoryApp(t, sample())
 		execute(t.Context(), a, strings.Fields("masters "+c.flags)...)
-		if s := a.session.Settings; s.User != c.user || s.PasswordFile != c.file {
-			t.Errorf("%+v: got the user %q and the file %s", c, s.User, s.PasswordFile)
+		if s := a.session.Settings; len(s.PreferredLogins) != c.logins || s.PasswordFile != app {
+			t.Errorf("%+v: got the logins %v and the file %s", c, s.PreferredLogins, s.PasswordFile)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package pod
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -67,6 +66,7 @@ func (h *Hooks) applySecret(ctx context.Context, own *redis.Client) error {
 	if h.Dirs.Secret == "" {
 		return nil
 	}
+	_ = h.Dirs.SaveAdminPassword() // It is only a fallback, so a failure must not make the pod unready.
 	applied, err := podsecret.Load(h.Dirs.Run)
 	if err != nil {
 		return err
@@ -147,22 +147,32 @@ func (h *Hooks) WaitForSecret(ctx context.Context) error {
 	})
 }
 
-// waitForNodesPassword waits until the pod authenticates to the nodes with the administrator's password in secret. If
-// there is none, it waits for the password with the given key, unless that key is empty.
+// waitForNodesPassword waits until the pod has the credentials in secret, which is the Secret of the nodes. These are
+// the administrator's and, unless key is empty, the password with that key.
 func (h *Hooks) waitForNodesPassword(ctx context.Context, secret podsecret.Data, key string) error {
-	if secret[podsecret.AdminKey] != "" && podsecret.MountsAdminPassword() {
-		key = podsecret.AdminKey
-	}
-	if key == "" {
-		return nil
-	}
-	return poll.Until(ctx, func() error {
-		mounted, err := h.Console.ReadValue("@" + cmp.Or(podsecret.AdminPasswordFile(), h.PasswordFile))
-		if err == nil && mounted != secret[key] {
+	return poll.Until(ctx, func() (err error) {
+		var password string
+		if key != "" {
+			if password, err = h.Console.ReadValue("@" + h.PasswordFile); err != nil {
+				return err
+			}
+		}
+		if password != secret[key] || h.Dirs.Admin != "" && !isAdminUpToDate(h.Dirs.ReadAdmin(), secret) {
 			return poll.NotYet("this pod has not received the password of the nodes; check the pod's events")
 		}
-		return err
+		return nil
 	})
+}
+
+// isAdminUpToDate reports whether the mounted keys of the administrator have their values in secret. The cluster secret
+// may have any key name there.
+func isAdminUpToDate(mounted, secret podsecret.Data) bool {
+	clusterSecret := mounted[podsecret.ClusterSecretKey]
+	isPrimary := clusterSecret == ""
+	for key, value := range secret {
+		isPrimary = isPrimary || value == clusterSecret && !strings.HasPrefix(key, podsecret.SecondaryPrefix)
+	}
+	return isPrimary && mounted[podsecret.AdminKey] == secret[podsecret.AdminKey]
 }
 
 // AppliedPasswords returns the passwords that the pod's Redis accepts, or nil if they are unknown.

@@ -30,6 +30,8 @@ type Settings struct {
 	Local bool
 	// User is empty for the default user, and PasswordFile is empty if there is no password.
 	User, PasswordFile string
+	// PreferredLogins are tried in order before User. They apply only if there is a PasswordFile.
+	PreferredLogins []Login
 	// TLS enables TLS. Setting any of the three files also enables it.
 	TLS                       bool
 	CAFile, CertFile, KeyFile string
@@ -102,6 +104,10 @@ func (s *Session) loginOptions() ([]grpc.DialOption, error) {
 		return nil, exit.Usagef("--user %s also requires --password-file FILE", s.Settings.User)
 	}
 	password, err := s.Password()
+	if preferred := s.Settings.PreferredLogins; len(preferred) > 0 {
+		f := &fallbackLogin{logins: append(slices.Clip(preferred), Login{s.Settings.User, password})}
+		return f.dialOptions(), err
+	}
 	return []grpc.DialOption{client.WithLogin(s.Settings.User, password)}, err
 }
 

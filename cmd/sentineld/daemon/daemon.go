@@ -81,6 +81,9 @@ type Options struct {
 	// OverwrittenSecrets returns the keys of the Kubernetes Secret that were changed without a
 	// rotation. It is nil outside the Helm chart.
 	OverwrittenSecrets func() []string
+	// UsersDependOnState is set if the users that Reload returns depend on the cluster's state. The node
+	// then reloads them once it has that state, before it serves commands.
+	UsersDependOnState bool
 	// ProxiesAwaitMasters is set if a proxy in the configuration may be for a master that is added later, or never.
 	ProxiesAwaitMasters bool
 }

@@ -43,6 +43,11 @@ func (d *Daemon) syncClusterUsers(ctx context.Context) error {
 		// A removed node keeps the users of its last state. Any other error means that the state is
 		// missing or outdated.
 		if _, _, err := d.node.Local(); err == nil || errors.Is(err, node.ErrRemoved) {
+			if d.options.UsersDependOnState && !d.access.UsersLoaded() {
+				if err := d.reloadUsers(); err != nil {
+					d.log.Error("cannot reload the users; some permissions may be missing until a reload", "error", err)
+				}
+			}
 			d.api.SyncUsers()
 		}
 		var retry <-chan time.Time

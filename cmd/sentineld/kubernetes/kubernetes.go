@@ -44,6 +44,8 @@ type Pod struct {
 
 	// secret is the version of the Secret that a reload of the configuration applies.
 	secret atomic.Pointer[podsecret.State]
+	// isOldCluster is set once the node has had the state of a cluster that was founded before v0.17.0.
+	isOldCluster atomic.Bool
 }
 
 // New builds the node, like [daemon.New], with the credentials of the mounted Secret.

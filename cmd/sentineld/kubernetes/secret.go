@@ -33,8 +33,12 @@ func (p *Pod) useSecret(o *daemon.Options) error {
 		}
 		// Scaling changes these values in the file, but they matter only when a cluster is created.
 		c.BootstrapExpect, c.Seeds = initial.BootstrapExpect, initial.Seeds
+		if p.daemon.State().Cluster().PredatesClosedDefaults() {
+			p.isOldCluster.Store(true)
+		}
 		return c, warnings, p.setCredentials(c)
 	}
+	o.UsersDependOnState = true
 	o.OverwrittenSecrets = func() []string { return slices.Sorted(maps.Keys(p.secret.Load().Overwritten)) }
 	return errors.Join(p.setCredentials(initial), state.Save(p.dirs.Run))
 }
@@ -42,13 +46,19 @@ func (p *Pod) useSecret(o *daemon.Options) error {
 // setCredentials sets the users' passwords and the secondary cluster secret in c.
 func (p *Pod) setCredentials(c *config.Config) error {
 	state := p.secret.Load()
-	if state.Data[podsecret.AdminKey] != "" {
+	passwordRules := state.ACLRules()
+	// Without this directory, the release has no authentication, or its chart is older and uses only the default user.
+	if p.dirs.Admin != "" {
 		var err error
-		if c.Users, err = separateAdministrator(c.Users); err != nil {
+		limitDefault := !p.isOldCluster.Load() || state.Data[podsecret.AdminKey] != ""
+		if c.Users, err = addAdministrator(c.Users, limitDefault); err != nil {
 			return err
 		}
+		for _, password := range state.DerivedAdminPasswords() {
+			passwordRules[podsecret.AdminUser] = append(passwordRules[podsecret.AdminUser], ">"+password)
+		}
 	}
-	for name, rules := range state.ACLRules() {
+	for name, rules := range passwordRules {
 		user, defined := c.Users.Get(name)
 		if !defined {
 			continue
@@ -65,10 +75,13 @@ func (p *Pod) setCredentials(c *config.Config) error {
 	return nil
 }
 
-// separateAdministrator adds an administrator that has no password yet, and limits the default user to the
-// permissions of an application.
-func separateAdministrator(users acl.Users) (acl.Users, error) {
+// addAdministrator adds an administrator that has no password yet. If limitDefault is true, it also limits the
+// default user to the permissions of an application.
+func addAdministrator(users acl.Users, limitDefault bool) (acl.Users, error) {
 	admin, adminErr := acl.New(podsecret.AdminUser).With("on", "&*", "+@all")
+	if !limitDefault {
+		return users.With(admin), adminErr
+	}
 	application, err := users.Default().With(strings.Fields(acl.ApplicationRules)...)
 	return users.With(admin).With(application), errors.Join(adminErr, err)
 }

@@ -46,18 +46,21 @@ define the order in which they are rendered.
 {{- end }}
 
 {{/*
-The key of the nodes' administrator. It is optional, and the pods check for it while they run, because a template cannot
-read an existing Secret under `helm template`. With the key, the nodes limit the default user to lookups.
+The key of the nodes' administrator. It is optional, because the administrator also has a password that the pods derive
+from the cluster secret. The nodes decide whether to limit the default user, because a template cannot tell an
+installation from an upgrade under `helm template`.
 */}}
 {{- define "sentineld.adminKey" }}sentineld-admin-password{{ end }}
 
 {{/* The volume, the mount and the variable with which sentinelctl authenticates as that administrator. */}}
 {{- define "sentineld.adminVolume" -}}
-{{- $name := (include "sentineld.nodesPassword" . | fromYaml).secretName -}}
-{name: sentineld-admin, secret: {secretName: {{ quote $name }}, optional: true, defaultMode: 0440, items: [{key: {{ include "sentineld.adminKey" . }}, path: password}]}}
+{{- $name := (include "sentineld.nodesPassword" . | fromYaml).secretName }}
+{{- $admin := include "sentineld.adminKey" . }}
+{{- $cluster := empty (include "sentineld.sharedNodes" .) | ternary (include "sentineld.secretKey" (list . "cluster-secret")) "cluster-secret" -}}
+{name: sentineld-admin, secret: {secretName: {{ quote $name }}, optional: true, defaultMode: 0440, items: [{key: {{ $admin }}, path: {{ $admin }}}, {key: {{ quote $cluster }}, path: cluster-secret}]}}
 {{- end }}
 {{- define "sentineld.adminMount" }}{name: sentineld-admin, mountPath: /sentineld-admin}{{ end }}
-{{- define "sentineld.adminEnv" }}{name: SENTINELD_POD_ADMIN_PASSWORD_FILE, value: /sentineld-admin/password}{{ end }}
+{{- define "sentineld.adminEnv" }}{name: SENTINELD_POD_ADMIN_DIR, value: /sentineld-admin}{{ end }}
 
 {{/* The options of the master as a JSON object of strings, including those that the value synchronous implies. */}}
 {{- define "sentineld.masterOptions" -}}

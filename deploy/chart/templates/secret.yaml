@@ -4,8 +4,8 @@
 {{- $keys := list "cluster-secret" }}
 {{- if or (include "sentineld.auth" .) $old.password }}{{ $keys = append $keys "password" }}{{ end }}
 {{- /*
-Only a new installation gets an administrator, because the pods of an existing one use the default user. `helm template`
-renders an upgrade as an installation too. It has no cluster access, so its lookup returns nothing, not even an empty list.
+Only a new installation gets the administrator's key, because the key limits the default user of an older cluster too.
+`helm template` renders an upgrade as an installation. It has no cluster access, so its lookup returns nothing, not even an empty list.
 */}}
 {{- $admin := include "sentineld.adminKey" . }}
 {{- $isNew := and .Release.IsInstall (not $old) .Values.nodes.enabled (include "sentineld.auth" .) (lookup "v1" "Secret" .Release.Namespace "") }}

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -347,9 +346,9 @@ func (f *Formation) foundCluster(ctx context.Context, ask []nodeInfo) (clusterID
 	if len(promised) < f.o.Expect || !slices.ContainsFunc(promised, func(d nodeInfo) bool { return d.raftID == self }) {
 		return "", nil
 	}
-	id := make([]byte, 16)
-	_, _ = rand.Read(id) // never fails: see crypto/rand
-	clusterID = hex.EncodeToString(id)
+	var random [16]byte
+	_, _ = rand.Read(random[:]) // never fails: see crypto/rand
+	clusterID = raftfsm.NewClusterID(random)
 	if err := f.id.Found(clusterID); err != nil {
 		return "", err
 	}
