@@ -29,7 +29,7 @@ const peerUsersName = ".peer-users"
 // this node's own user.
 //
 // Releases up to v0.16.0 accepted every user, and their clusters must keep working. A node that such a release has
-// left accepts every user until it first has a leader, and from then on also the users that ran the members then.
+// left accepts every user until it has seen who runs each member, and from then on also those users.
 type peerUsers struct {
 	o   *Options
 	log *slog.Logger
@@ -91,18 +91,15 @@ func (u *peerUsers) check(conn net.Conn) error {
 
 func isOwnUserOrRoot(uid int) bool { return uid == 0 || uid == os.Geteuid() }
 
-// record writes the file if it is missing. If every user is still accepted, record first waits for a leader, so
-// that a majority of the members is running.
+// record writes the file if it is missing. If every user is still accepted, record first waits until it knows the
+// users of all members.
 func (u *peerUsers) record(ctx context.Context, r *raft.Raft) {
 	if u == nil || !u.unrecorded {
 		return
 	}
 	others := []int{}
 	if u.others.Load() == nil {
-		if !awaitAnyLeader(ctx, r) {
-			return
-		}
-		if others = u.usersOf(ctx, r.GetConfiguration().Configuration().Servers); ctx.Err() != nil {
+		if others = awaitUsersOfMembers(ctx, r); ctx.Err() != nil {
 			return
 		}
 		u.others.Store(&others)
@@ -119,16 +116,39 @@ func (u *peerUsers) record(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// usersOf returns the users that listen at the addresses of members, except root and this node's own user.
-func (u *peerUsers) usersOf(ctx context.Context, members []raft.Server) []int {
-	users := []int{}
-	for _, member := range members {
-		uid, err := listeningUser(ctx, string(member.Address))
-		if err == nil && !isOwnUserOrRoot(uid) && !slices.Contains(users, uid) {
-			users = append(users, uid)
+// awaitUsersOfMembers returns the users that run the members, except root and this node's own user. It waits for
+// members that are down, because they could never return otherwise. The result is incomplete if ctx is done.
+func awaitUsersOfMembers(ctx context.Context, r *raft.Raft) []int {
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
+	users, seen := []int{}, map[raft.ServerID]bool{}
+	for {
+		// Without a leader, this node's list of members may be outdated.
+		_, leader := r.LeaderWithID()
+		complete := leader != ""
+		for _, member := range r.GetConfiguration().Configuration().Servers {
+			if seen[member.ID] {
+				continue
+			}
+			uid, err := listeningUser(ctx, string(member.Address))
+			if err != nil {
+				complete = false
+				continue
+			}
+			seen[member.ID] = true
+			if !isOwnUserOrRoot(uid) && !slices.Contains(users, uid) {
+				users = append(users, uid)
+			}
+		}
+		if complete {
+			return users
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return users
 		}
 	}
-	return users
 }
 
 // listeningUser returns the user that receives the connections to HOST:PORT. It connects, because a host name may
@@ -140,20 +160,4 @@ func listeningUser(ctx context.Context, address string) (int, error) {
 	}
 	defer func() { _ = conn.Close() }()
 	return sockowner.Listener(conn.RemoteAddr())
-}
-
-// awaitAnyLeader waits until Raft knows a leader. It returns false if ctx is done first.
-func awaitAnyLeader(ctx context.Context, r *raft.Raft) bool {
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		if _, id := r.LeaderWithID(); id != "" {
-			return true
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return false
-		}
-	}
 }

@@ -96,12 +96,18 @@ func TestExistingMembersOfOtherUsersStay(t *testing.T) {
 	l.must(os.WriteFile(secret, []byte("a-secret-that-is-long-enough-for-a-cluster"), 0o600))
 	line := "cluster-secret-file " + secret
 	founder := l.start(rootUser, nil, line)
-	nodes := []*lab.Node{founder, l.start(firstUser, founder, line)}
-	l.awaitVoters(nodes[1], 2)
+	nodes := []*lab.Node{founder, l.start(rootUser, founder, line), l.start(firstUser, founder, line)}
+	l.awaitVoters(nodes[2], 3)
 
 	for range 2 { // The second start uses the record.
 		l.must(lab.Each(nodes, func(n *lab.Node) error { return n.Stop() }))
-		for _, n := range nodes {
+		for i, n := range nodes {
+			if i == 2 { // The node of the other user returns only after the majority has a leader.
+				lab.Poll.For(t, "the majority has a leader", func(ctx context.Context) error {
+					_, err := (&lab.Cluster{Nodes: nodes[:2]}).Leader(ctx)
+					return err
+				})
+			}
 			config, err := os.ReadFile(n.ConfigPath())
 			l.must(err)
 			l.must(n.WriteConfig([]byte(strings.ReplaceAll(string(config), line, ""))))
