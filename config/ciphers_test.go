@@ -49,6 +49,7 @@ func TestRestrictionsThatCannotBeAppliedStopOnlyANewNode(t *testing.T) {
 		"tls-ciphers HIGH:@SECLEVEL=3":            "@SECLEVEL=3 is not supported",
 		"rename-command SHUTDOWN":                 "wrong number of arguments",
 		`rename-command PING ""`:                  "Sentinel clients need PING",
+		`rename-command client ""`:                "Sentinel clients need CLIENT",
 		"rename-command sentinel hidden":          "Sentinel clients need SENTINEL",
 	} {
 		checkTolerated(t, input(line), want)
@@ -71,7 +72,7 @@ func TestApplicableCipherLinesCauseNoWarning(t *testing.T) {
 
 func TestMigrationKeepsRestrictions(t *testing.T) {
 	want := []string{
-		`rename-command SHUTDOWN ""`, "rename-command CLIENT hidden", "tls-ciphers ECDHE+AESGCM:!AES128",
+		`rename-command SHUTDOWN ""`, "rename-command ACL hidden", "tls-ciphers ECDHE+AESGCM:!AES128",
 		"tls-ciphersuites TLS_AES_256_GCM_SHA384",
 	}
 	access, _, err := ParseSentinelAccess(input(strings.Join(want, "\n") + "\nsentinel monitor m 10.0.0.1 6379 1"))
@@ -85,17 +86,10 @@ func TestMigrationKeepsRestrictions(t *testing.T) {
 	}
 }
 
-func TestRenamingACommandThatSomeClientsSendIsReported(t *testing.T) {
-	c, warnings := mustParse(t, input(`rename-command client ""`))
-	if len(c.RenamedCommands) != 1 || len(warnings) != 1 || !strings.Contains(warnings[0].Text, "CLIENT unavailable") {
-		t.Errorf("got %d renamed commands and %v; want one of each", len(c.RenamedCommands), warnings)
-	}
-}
-
 func TestShowWithholdsNewCommandNames(t *testing.T) {
-	c, _ := mustParse(t, input("rename-command CLIENT hidden\nrename-command hidden hidden2"))
+	c, _ := mustParse(t, input("rename-command ACL hidden\nrename-command hidden hidden2"))
 	shown := strings.Join(c.Show(), "\n")
-	if strings.Contains(shown, "hidden") || !strings.Contains(shown, "rename-command client") {
+	if strings.Contains(shown, "hidden") || !strings.Contains(shown, "rename-command acl") {
 		t.Errorf("got\n%s\nwant the renamed command without its new names", shown)
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -8,6 +9,13 @@ import (
 
 // renameDirective renames the node's own commands. "sentinel rename-command" is about those of Redis.
 const renameDirective = "rename-command"
+
+// clientCommands are the commands that Sentinel clients send. Releases up to v0.16.0 ignored rename-command, so
+// applying it to one of them would interrupt clients after an upgrade.
+var clientCommands = []string{
+	"AUTH", "CLIENT", "HELLO", "INFO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "QUIT", "ROLE", "SENTINEL", "SUBSCRIBE",
+	"UNSUBSCRIBE",
+}
 
 // RenamedCommand gives a command of the Sentinel protocol another name. Both names are in lower case.
 type RenamedCommand struct {
@@ -25,14 +33,10 @@ func (p *parser) addRenamedCommand(l line) {
 			`or COMMAND "" to disable the command%s`, renameDirective, len(l.words)-1, commentHint(l.words))
 		return
 	}
-	switch command := strings.ToUpper(l.words[1]); command {
-	case "AUTH", "HELLO", "PING", "PSUBSCRIBE", "SENTINEL", "SUBSCRIBE":
+	if command := strings.ToUpper(l.words[1]); slices.Contains(clientCommands, command) {
 		p.addTolerable(l.location, "%s cannot be applied: Sentinel clients need %s; remove the line, "+
 			"and restrict individual users with ACL rules", renameDirective, command)
 		return
-	case "CLIENT", "INFO", "ROLE":
-		p.warn(l.location, "%s makes %s unavailable, which some Sentinel clients send when they connect; "+
-			"if your clients fail, remove the line", renameDirective, command)
 	}
 	p.config.RenamedCommands = append(p.config.RenamedCommands, RenamedCommand{
 		From: raftfsm.NewSecret(strings.ToLower(l.words[1])), To: raftfsm.NewSecret(strings.ToLower(l.words[2])),
