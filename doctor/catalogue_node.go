@@ -173,7 +173,8 @@ var nodeEntries = map[string]Entry{
 			"Or it can change masters, and there is no separate administrator.",
 		Why: "every application that has this password can act as an administrator of the cluster",
 		Advice: "on every node, add a separate administrator, and then restrict the default user to lookups. " +
-			"The steps are in docs/guides/security.md, under \"Separate applications from the administrator\"",
+			"The steps are in docs/guides/security.md, under \"Separate applications from the administrator\", " +
+			"and for the Helm chart in docs/guides/kubernetes-passwords.md",
 	},
 	"proxy_closed": {
 		Severity:  Problem,
