@@ -87,7 +87,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	// In synchronous mode, barriers advance the offset even if clients only read. The counter of changes
 	// then decides alone, unless a save has reset it.
 	onlyBarriers := o.Synchronous() && i.Written == w.written && !saved
-	wrote := i.Written > w.written || !onlyBarriers && !couldBeOnlyPings(i.Offset-w.offset, elapsed)
+	wrote := i.Written > w.written || !onlyBarriers && !CouldBeOnlyPings(i.Offset-w.offset, elapsed)
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		m := writeMark{
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
@@ -131,9 +131,9 @@ func withMark(marks []writeMark, m writeMark) []writeMark {
 // It sends at most one per second, and by default one every ten seconds.
 func maxPingsWithin(d time.Duration) int64 { return int64(min(d, time.Minute)/time.Second) + 1 }
 
-// couldBeOnlyPings reports whether the given growth of the replication stream could consist of
+// CouldBeOnlyPings reports whether the given growth of the replication stream could consist of
 // PINGs only.
-func couldBeOnlyPings(bytes int64, within time.Duration) bool {
+func CouldBeOnlyPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= maxPingsWithin(within)
 }
 
@@ -171,6 +171,31 @@ func (w Writes) Understatement(h History, read time.Time) time.Duration {
 		}
 	}
 	return 0
+}
+
+// RateBefore returns by how many bytes per second the offset grew until it reached p at the time end. The average
+// covers at least the given period, if the record is that long. The result is 0 for an idle master, and if the record
+// is of another history.
+func (w Writes) RateBefore(p raftfsm.Position, end time.Time, period time.Duration) int64 {
+	if p.ReplID != w.replID || len(w.marks) == 0 {
+		return 0
+	}
+	since, offset := w.marks[0].readAt, w.marks[0].offset
+	consider := func(readAt time.Time, read int64) {
+		if read >= 0 && read <= p.Offset && end.Sub(readAt) >= period && readAt.After(since) {
+			since, offset = readAt, read
+		}
+	}
+	for _, m := range w.marks[1:] {
+		consider(m.readAt.Add(-m.interval), m.previousOffset)
+		consider(m.readAt, m.offset)
+	}
+	consider(w.readAt, w.offset)
+	bytes, elapsed := p.Offset-offset, max(end.Sub(since), time.Second)
+	if bytes <= 0 || CouldBeOnlyPings(bytes, elapsed) {
+		return 0
+	}
+	return int64(math.Ceil(float64(bytes) / elapsed.Seconds()))
 }
 
 // FirstWrite returns when the first write arrived that the record shows, or zero if the master has been idle.

@@ -18,6 +18,8 @@ type data struct {
 	// writes that were sent through a proxy.
 	skipped []string
 	needs   map[string]requirements
+	// bytes is the size of all writes, as in an AOF.
+	bytes int64
 	// libraries counts the function libraries.
 	libraries int64
 	// previous is the data before the last write, or nil.

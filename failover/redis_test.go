@@ -107,7 +107,7 @@ type redis struct {
 	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
 	denied                   []string
-	deniesScan               bool
+	deniesScan, deniesPSYNC  bool
 }
 
 type conf struct {
@@ -219,7 +219,7 @@ func (r *redis) command(bytes int64, keys func(write string) []batch) {
 	r.commands++
 	write := fmt.Sprint(r.name, r.commands)
 	r.record(write, keys(write))
-	r.offset, r.written = r.offset+bytes, r.written+bytes
+	r.offset, r.written, r.bytes = r.offset+bytes, r.written+bytes, r.bytes+bytes
 	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) { // INFO no longer shows what it has loaded
 		r.emptyAt, r.unplacedAt, r.began = time.Time{}, r.started, max(r.began, r.keys)
 	}
@@ -311,6 +311,9 @@ func (r *redis) refuses(all []*redis, now time.Time) bool {
 
 // writesInBacklog returns the writes that PSYNC would send from a position on.
 func (r *redis) writesInBacklog(p redisconn.StreamPosition) (writes []string, err error) {
+	if r.deniesPSYNC && p.Offset <= r.offset {
+		return nil, redisconn.ReplyError{Text: "NOPERM this user has no permissions to run the 'psync' command"}
+	}
 	if p.ReplID != r.id || p.Offset <= r.offset && (!r.backlog || p.Offset <= r.backlogStart) {
 		return nil, errors.New("the backlog does not have the position")
 	}
@@ -430,7 +433,7 @@ func (r *redis) unlink(now time.Time) {
 
 func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
-	r.needs, r.noPosition = m.needs, false
+	r.needs, r.noPosition, r.bytes = m.needs, false, m.bytes
 	r.keys, r.flushed, r.offset, r.lastIO = m.keys, m.flushed, m.offset, now
 	r.writes, r.batches, r.backlog, r.beyondBacklog = m.writes, m.batches, true, false
 	r.libraries, r.previous, r.unplacedAt, r.emptyAt, r.volatile = m.libraries, m.previous, m.unplacedAt, m.emptyAt, nil
@@ -457,7 +460,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		i.BacklogFrom, i.BacklogSize, i.BacklogLimit = r.backlogStart+1, max(0, r.offset-r.backlogStart), backlogLimit
 	}
 	if i.AOFComplete {
-		i.AOFSize = int64(1 + len(r.writes))
+		i.AOFSize = 1 + r.bytes
 	}
 	if r.noPosition {
 		i.Offset = 1

@@ -217,6 +217,15 @@ var events = []event{
 		w.redis(0).write(w.number(1), c.now.Add(w.duration(2)))
 	}},
 	{form("I receives N updates to existing keys"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
+	{form("I receives N updates every second for T"), func(c *cluster, w eventArgs) {
+		for range w.duration(2) / time.Second {
+			w.redis(0).update(w.number(1))
+			c.pass(time.Second)
+		}
+	}},
+	{form("I denies the nodes the ACL permission for PSYNC"), func(_ *cluster, w eventArgs) {
+		w.redis(0).deniesPSYNC = true
+	}},
 	{form("I receives N writes with mixed TTLs"), func(c *cluster, w eventArgs) {
 		w.redis(0).write(w.number(1), c.now.Add(2*time.Second))
 		w.redis(0).write(w.number(1)/10+1, c.now.Add(24*time.Hour))

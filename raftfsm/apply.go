@@ -302,6 +302,7 @@ func sameMaster(a, b *Master) bool {
 		a.Unverified == b.Unverified && a.Sync == b.Sync && a.RedisUsers == b.RedisUsers &&
 		a.LastRestore == b.LastRestore && a.RevertedPromotion == b.RevertedPromotion &&
 		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed &&
+		a.SavedWrites == b.SavedWrites &&
 		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.FailbackSuspensions, b.FailbackSuspensions) &&
 		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) &&
 		slices.Equal(a.Conflicts, b.Conflicts) && slices.Equal(a.OwnLimits, b.OwnLimits) &&

@@ -42,7 +42,7 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 		return refuse(InvalidArgument, "master %s: %v", name, err)
 	}
 	if m, ok := d.s.Master(name); ok {
-		status := checkRepeatedMonitor(m, addr, c)
+		status := d.checkRepeatedMonitor(m, addr, c)
 		if status.code == OK && c.GetAddReplicas() {
 			if status = checkImportedState(c); status.code == OK {
 				d.addUnconfirmedReplicas(d.edit(name), c.GetReplicas())
@@ -68,7 +68,7 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 		return status
 	}
 	m := &Master{
-		Name: name, Options: opts, Generation: d.index, Address: addr, Epoch: c.GetEpoch(),
+		Name: name, Options: opts.storedAt(d.s.level), Generation: d.index, Address: addr, Epoch: c.GetEpoch(),
 		Unverified: c.GetUnverified(),
 		Instances:  []Instance{{Addr: addr, SecondOffset: -1, Since: d.index}},
 	}
@@ -138,7 +138,7 @@ func checkImportedState(c *raftlogv1.Monitor) applyStatus {
 // checkRepeatedMonitor handles a Monitor command for a name that already exists, and never changes
 // the master. It accepts a seed, and a command whose address is in the group and whose options are
 // already in effect.
-func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatus {
+func (d *draft) checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatus {
 	if c.GetSeed() {
 		return accept()
 	}
@@ -151,7 +151,7 @@ func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatu
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
-	if !opts.Equal(m.Options) {
+	if !opts.storedAt(d.s.level).Equal(m.Options) {
 		return refuse(DuplicateName,
 			"master %s is already monitored with different options; use the set command to change them", m.Name)
 	}
@@ -222,6 +222,7 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
+	opts = opts.storedAt(d.s.level)
 	if d.s.level >= formerCredentialsLevel {
 		opts = opts.withFormerCredentials(m.Options, c.GetKeepFormerLogin())
 	} else if opts.AuthPass != m.Options.AuthPass && opts.FormerAuthPass == m.Options.FormerAuthPass {

@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -21,6 +22,10 @@ const (
 // state records the older ones; see legacy.go.
 const closedDefaultsLevel = 15
 
+// lostWritesLevel is the level from which keep-lost-writes is on by default, and the state records the evidence
+// that limits the writes that a resync discards.
+const lostWritesLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	switch c.GetOp().(type) {
@@ -31,6 +36,10 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 	case *raftlogv1.Command_Report, *raftlogv1.Command_ExpireReports:
 		// Lookups and proxies need the down votes to avoid instances that are down.
 		return BaseLevel
+	}
+	if c.GetQuarantine().GetEvidence().GetCause() == QuarantineUnsavedWrites ||
+		slices.ContainsFunc(c.GetSet().GetOptions(), resetsKeepLostWrites) {
+		return lostWritesLevel
 	}
 	return MinLevel
 }

@@ -35,6 +35,8 @@ type Branch struct {
 	Size, Libraries int64
 	// Dropped is the period of the parent's writes that the history is missing.
 	Dropped Dropped
+	// Tail describes the last writes of the replaced master. It is zero below [lostWritesLevel].
+	Tail Tail
 	// Failover is set if a failover began the history, as opposed to a restart or a manual
 	// promotion.
 	Failover bool
@@ -111,6 +113,9 @@ func (m *Master) appendBranch(b Branch, level uint32) {
 	if level < dataEvidenceLevel { // nodes of earlier releases cannot store them
 		b.Size, b.Libraries = 0, 0
 	}
+	if level < lostWritesLevel {
+		b.Tail = Tail{}
+	}
 	kept := m.Lineage[max(0, len(m.Lineage)+1-maxLineage):]
 	m.Lineage = slices.Concat(kept, Lineage{b})
 }
@@ -122,6 +127,7 @@ func (b Branch) Proto() *raftlogv1.Branch {
 		ParentReplId: b.Parent.ReplID, ParentOffset: b.Parent.Offset, Estimated: b.Estimated,
 		Keys: b.Keys.Total, ExpiringKeys: b.Keys.Expiring, ExpiredPercent: b.Keys.ExpiredPercent,
 		DroppedMs: b.Dropped.Proto(), Failover: b.Failover, Size: b.Size, Libraries: b.Libraries,
+		Tail: b.Tail.proto(),
 	}
 }
 
@@ -136,5 +142,6 @@ func branchOf(p *raftlogv1.Branch) Branch {
 		Parent: Position{ReplID: p.GetParentReplId(), Offset: p.GetParentOffset()}, Estimated: p.GetEstimated(),
 		Keys:    KeyCount{Total: p.GetKeys(), Expiring: p.GetExpiringKeys(), ExpiredPercent: p.GetExpiredPercent()},
 		Dropped: droppedOf(p.DroppedMs), Failover: p.GetFailover(), Size: p.GetSize(), Libraries: p.GetLibraries(),
+		Tail: tailOf(p.GetTail()),
 	}
 }

@@ -53,8 +53,9 @@ type Options struct {
 	// the time between the first write that the replica missed and the master's last response. 0
 	// means no limit.
 	MaxFailoverLoss time.Duration
-	// KeepLostWrites saves the old master's unreplicated writes after a failover.
-	KeepLostWrites bool
+	// KeepLostWrites saves the old master's unreplicated writes after a failover. It is [KeepLostWritesOn],
+	// [KeepLostWritesOff] or [KeepLostWritesDefault]; see [Options.KeepsLostWrites].
+	KeepLostWrites string
 	// RestartGuard replaces a master that restarts without its data.
 	RestartGuard bool
 	// Quarantine prevents the resync of an instance that has significant data that the master never

@@ -42,6 +42,7 @@ const (
 	QuarantineRepaired        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_REPAIRED
 	QuarantineMoreData        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_MORE_DATA
 	QuarantineReplacedData    = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_REPLACED_DATA
+	QuarantineUnsavedWrites   = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_UNSAVED_WRITES
 )
 
 // QuarantineEnd is the reason why a quarantine ends.
@@ -105,6 +106,8 @@ func (q *Quarantine) Reason() string {
 		return "it has function libraries that the master is missing, or far more data (" + counts + ")"
 	case QuarantineReplacedData:
 		return "it has the data that a restore replaced, and the master may have lost the restored data (" + counts + ")"
+	case QuarantineUnsavedWrites:
+		return "it has more than 10 s of writes that the master never had, and no file has them (" + counts + ")"
 	case raftlogv1.QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED:
 	}
 	return ""
@@ -180,6 +183,7 @@ func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) applyStatus {
 		in.Waiver = end.waiver
 		d.putInstance(d.edit(m.Name), in)
 	}
+	d.recordSavedWrites(m, c)
 	return accept()
 }
 

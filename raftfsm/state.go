@@ -144,6 +144,8 @@ type Master struct {
 	FailbackSuspensions []*Pause
 	// Lineage records where the master's data came from.
 	Lineage Lineage
+	// SavedWrites is the end of the last replication history whose extra writes were all saved to a file.
+	SavedWrites Position
 	// Guessed is set when a master is chosen by key count alone. It is cleared once every replica
 	// is quarantined or has been in sync; below [dataEvidenceLevel], by the first quarantine.
 	Guessed bool

@@ -154,7 +154,7 @@ func (c *Checker) checkOptionPermissions(
 	o raftfsm.Options,
 	values []*raftlogv1.OptionValue,
 ) error {
-	if c.Inspector == nil || !o.KeepLostWrites && !o.Fence && !o.Synchronous() && !o.ReplicateUsers ||
+	if c.Inspector == nil || o.KeepLostWrites != raftfsm.KeepLostWritesOn && !o.Fence && !o.Synchronous() && !o.ReplicateUsers ||
 		!SetsAnyOption(
 			values,
 			"fence",

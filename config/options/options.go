@@ -106,9 +106,13 @@ func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	case *raftfsm.Secret:
 		value = protoreflect.ValueOfString(v.Reveal())
 	case *string:
-		value = protoreflect.ValueOfString(*v)
-		if opt.field.Kind() == protoreflect.EnumKind {
+		switch {
+		case opt.Name == raftfsm.KeepLostWritesOption:
+			value = protoreflect.ValueOfBool(from.KeepsLostWrites())
+		case opt.field.Kind() == protoreflect.EnumKind:
 			value = protoreflect.ValueOfEnum(tlsModes[*v].Number())
+		default:
+			value = protoreflect.ValueOfString(*v)
 		}
 	default:
 		to.RenameCommand = maps.Clone(from.RenameCommand)

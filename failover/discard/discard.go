@@ -25,6 +25,8 @@ type Evidence struct {
 	Replaced bool
 	Dropped  raftfsm.Dropped
 
+	// LongTail is set if the instance has more extra writes than [LongestTail] explains at its earlier write rate.
+	LongTail bool
 	// MasterEmpty is set if the master has no keys now, and no client has deleted those of the instance.
 	MasterEmpty bool
 	// Guessed is set if the master was chosen by key count, and the instance has not synced since.
@@ -37,7 +39,7 @@ type Evidence struct {
 	// KeysFromAOF counts the keys that the instance has loaded from its AOF, if it is the master that a
 	// failover or an adoption replaced. SuccessorKeys is then the key count at its successor's promotion.
 	KeysFromAOF, SuccessorKeys int64
-	// SavedElsewhere is set if a quarantined instance, or a live server outside the group, has the data.
+	// SavedElsewhere is set if a file, a quarantined instance, or a live server outside the group has the data.
 	SavedElsewhere bool
 	// Waiver is the operator's decision about the instance. Writes that keep-lost-writes has saved count as
 	// discarded.
@@ -80,11 +82,11 @@ func Decide(e Evidence) Reason {
 		return OperatorDecided
 	case e.wasRepaired():
 		return None
-	case !e.Data.HasData() || e.Position == Behind:
+	case !e.Data.HasData() || e.Position == Behind && !e.LongTail: // The position may be from before a partition.
 		return NothingToLose
 	case e.SavedElsewhere:
 		return SavedElsewhere
-	case e.Guessed || e.MasterEmpty || e.PredatesRestore: // only proof counts
+	case e.Guessed || e.MasterEmpty || e.PredatesRestore || e.LongTail: // only proof counts
 		return None
 	case e.isAcceptedTail():
 		return AcceptedTail

@@ -21,6 +21,8 @@ func Quarantine(e Evidence) *raftfsm.Quarantine {
 		q.Cause = raftfsm.QuarantineMoreKeys
 	case e.hasDroppedWrites():
 		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, e.Dropped.Period
+	case e.LongTail && (e.Replaced || e.Position != Ahead):
+		q.Cause = raftfsm.QuarantineUnsavedWrites
 	case e.Guessed:
 		q.Cause = raftfsm.QuarantineGuessedMaster
 	case e.Position == Ahead || e.InSyncSet:

@@ -123,6 +123,16 @@ func (l branches) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 	return raftfsm.Position{ReplID: in.SyncedReplID, Offset: -1}
 }
 
+// lastServed returns the index of the branch in which the instance was last the master. It returns false if the
+// instance has been in sync with a later master.
+func (l branches) lastServed(in raftfsm.Instance) (int, bool) {
+	last := l.lastRecorded(in)
+	if last.Offset != raftfsm.EndOfHistory {
+		return -1, false
+	}
+	return l.index(last.ReplID, len(l)), true
+}
+
 // MasterBranch returns the branch that the lineage is missing according to a new reading of the
 // committed master. It returns false if there is none.
 func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {
@@ -148,6 +158,7 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	if mayHaveLaterWrites && promoted.AOF && branches(v.Master.Lineage).hasUnknownParent(b) {
 		b.Parent = raftfsm.Position{ReplID: replaced, Offset: -1}
 	}
+	b.Tail = tailOf(v, f.From, b.Parent)
 	return b, ok
 }
 
@@ -180,5 +191,6 @@ func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
 	if discard.IsShortTail(b.Dropped) && (MayHaveUnobservedWrites(v) || master.Writes.MayBeOlder(first)) {
 		return raftfsm.Branch{}, false
 	}
+	b.Tail = tailOf(v, v.Master.Address, b.Parent)
 	return b, true
 }

@@ -185,6 +185,14 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
+// hasServedSinceRestart reports whether the process with the INFO i has been the committed master, and another
+// instance has continued its history. The reading from before its restart then no longer shows where its data is,
+// although Redis has changed its replication ID after repl-backlog-ttl.
+func hasServedSinceRestart(l branches, in raftfsm.Instance, i *detector.Info) bool {
+	n, served := l.lastServed(in)
+	return served && l[n].RunID == i.RunID && l.departure(l[n].ReplID) >= 0
+}
+
 // locate returns the location of an instance with the start s. It uses the best available evidence: the instance's
 // replication IDs, then this node's last reading before a restart, then the state.
 func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, s *detector.Start) location {
@@ -201,7 +209,7 @@ func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, 
 	case l.includesID(i.ReplID2) && (!i.AOF || s.Source == detector.SourceOffsets || !s.Witnessed()):
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 		return location{base: base, precision: exact, own: strayWritesIf(i.Offset > base.Offset), baseKeys: ownStart}
-	case l.includesID(s.Before.ReplID) && unsynced:
+	case l.includesID(s.Before.ReplID) && unsynced && !hasServedSinceRestart(l, in, i):
 		at := lastReadLocation(v, in, i, s)
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older

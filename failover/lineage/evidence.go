@@ -51,6 +51,14 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	return e
 }
 
+// EvidenceForResync is [EvidenceOf] with the extra writes of the instance: their amount, and whether a file has them.
+// They decide about a resync, but not about the choice of a master.
+func EvidenceForResync(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
+	e := EvidenceOf(v, in, i)
+	e.LongTail, e.SavedElsewhere = hasLongTail(v, in, i), IsSavedInFile(v, in, i)
+	return e
+}
+
 // promotedFromCurrentAOF reports whether the successor of c began with an AOF, and was last in sync with the master
 // that it replaced. That is the usual result of a power failure, after which both files have about the same writes.
 func promotedFromCurrentAOF(v observed.View, c Comparison) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -50,7 +51,7 @@ type keepTask struct {
 	done        chan struct{}
 	text        string
 	files       raftfsm.KeptFiles
-	// complete is set if all of the writes are in files.
+	// complete is set if the files have every write that the committed master does not have, which may be none.
 	complete bool
 }
 
@@ -59,17 +60,21 @@ type keepTask struct {
 // returns when the task is done, or after keepTimeout. The caller must then call allowWrites.
 func (x *execution) keepWrites(
 	ctx context.Context,
-	m *raftfsm.Master,
+	v observed.View,
 	a raftfsm.Addr,
 	c Conn,
-	old, master *detector.Info,
+	old *detector.Info,
 ) *keepTask {
+	m := v.Master
+	master, _ := v.Observe(m.Address)
 	saving, endSaving := x.clock.WithTimeout(ctx, diskTimeout)
 	ctx, cancel := x.clock.WithTimeout(saving, keepTimeout)
 	defer cancel()
 	k := &keepTask{done: make(chan struct{}), pausedUntil: x.clock.Now().Add(x.keepPause())}
 	f := m.LastSwitchFrom(a)
-	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master)
+	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master.Info)
+	in, _ := m.Instance(a)
+	restIsSafe := known && lineage.MasterHasWritesBefore(v, in, old, offset)
 	var stopErr error
 	if known {
 		if old.Offset >= offset {
@@ -82,17 +87,20 @@ func (x *execution) keepWrites(
 		defer close(k.done)
 		var l lostWrites
 		switch {
+		case stopErr != nil: // The demotion must stop the writes, so it cannot wait for a file.
+			if old.Offset >= offset {
+				l.err = fmt.Errorf("its writes could not be stopped: %w", stopErr)
+			}
 		case known:
 			l = x.saveWrites(saving, m, a,
 				redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
+		case m.Options.KeepLostWrites != raftfsm.KeepLostWritesOn:
+			// This is usual after a crash, so only an operator who has asked for the file is told.
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
 		}
-		if l.err == nil && l.Commands+l.Deletions > 0 && stopErr != nil {
-			l.err = fmt.Errorf("its writes could not be stopped: %w", stopErr)
-		}
-		k.complete = l.err == nil && l.Commands+l.Deletions > 0
+		k.complete = l.err == nil && stopErr == nil && restIsSafe
 		k.files = l.files()
 		if k.text = l.describe(x.cluster.State().NodeName(x.cluster.Self())); k.text != "" {
 			x.log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
@@ -135,7 +143,7 @@ func (k *keepTask) savedFiles() raftfsm.KeptFiles {
 }
 
 // savedAll reports whether the task has finished and has saved every write that the committed
-// master never had. It is false if the task found no such writes, or if k is nil.
+// master never had. It is false if k is nil.
 func (k *keepTask) savedAll() bool {
 	if k == nil {
 		return false
@@ -186,6 +194,10 @@ func (x *execution) stopWrites(
 	}
 	if _, known := m.OriginalLimits(a); !known {
 		own, err := x.getLimits(ctx, a, c)
+		if err == nil {
+			// Without the permission to set them, committed settings could never be restored.
+			err = x.setLimits(ctx, a, c, own)
+		}
 		if err == nil {
 			found := &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: own.ToWrite, MaxLag: own.MaxLag}
 			err = x.commitLimits(ctx, m, m.Fence, []*raftlogv1.WriteLimits{found}, nil)

@@ -114,7 +114,7 @@ func (x *execution) perform(ctx context.Context, step steps.Step) error {
 	case steps.EndDetachment:
 		return x.commitDetached(ctx, m, step.Instance, false)
 	case steps.EndQuarantine:
-		return x.endQuarantine(ctx, m, step.Instance, step.Reason)
+		return x.endQuarantine(ctx, m, step.Instance, step.Reason, raftfsm.Position{})
 	case steps.PauseWrites:
 		x.pauseWrites(ctx, m, step)
 	case steps.UnpauseWrites:

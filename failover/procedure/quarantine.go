@@ -22,16 +22,19 @@ func (x *execution) quarantine(ctx context.Context, m *raftfsm.Master, a raftfsm
 }
 
 // endQuarantine commits that an instance may be resynced, and sends nothing to Redis. With the
-// reason EndWritesSaved, it also exempts an instance that is not quarantined yet.
+// reason EndWritesSaved, it also exempts an instance that is not quarantined yet, and saved may be the
+// end of the history that the file has.
 func (x *execution) endQuarantine(
 	ctx context.Context,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	reason raftfsm.QuarantineEnd,
+	saved raftfsm.Position,
 ) error {
 	_, err := x.Propose(ctx,
 		&raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: &raftlogv1.EndQuarantine{
 			Master: m.Name, Generation: m.Generation, Instance: a.Proto(), Reason: reason,
+			SavedReplId: saved.ReplID, SavedOffset: saved.Offset,
 		}}})
 	if err == nil {
 		x.log.Info("instance may be resynced without quarantine", "master", m.Name, "instance", a.String(),

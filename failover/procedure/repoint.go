@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -18,9 +19,10 @@ import (
 
 // repointResult is the result of repointing one instance.
 type repointResult struct {
-	repointed  bool // it accepted REPLICAOF
-	isolated   bool // that command named the unused address instead of the master
-	allSaved   bool // it needs no quarantine, because all of its lost writes are saved
+	repointed bool // it accepted REPLICAOF
+	isolated  bool // that command named the unused address instead of the master
+	// saved is the end of its history if it needs no quarantine, because all of its lost writes are saved.
+	saved      raftfsm.Position
 	began      time.Time
 	ended      time.Time
 	infoBefore *detector.Info // its INFO before the command
@@ -67,8 +69,8 @@ func (x *execution) repoint(ctx context.Context, m *raftfsm.Master, actions []st
 		}
 		// The exemption covers any data until the resync. It must therefore wait until the instance accepts no
 		// more writes, and the history names the files.
-		if o.allSaved && len(x.group.uncommitted) == 0 {
-			failed = cmp.Or(x.endQuarantine(ctx, m, a, raftfsm.EndWritesSaved), failed)
+		if o.saved.ReplID != "" && len(x.group.uncommitted) == 0 {
+			failed = cmp.Or(x.endQuarantine(ctx, m, a, raftfsm.EndWritesSaved, o.saved), failed)
 		}
 	}
 	return failed
@@ -153,8 +155,8 @@ func (x *execution) repointOnConn(
 		return repointResult{err: err}
 	}
 	var task *keepTask
-	if demote && m.Options.KeepLostWrites && x.o.Keep != nil {
-		task = x.keepWrites(ctx, m, act.Addr, c, info, master)
+	if demote && v.State.SavesLostWrites(m, info.ReplID) && x.o.Keep != nil {
+		task = x.keepWrites(ctx, lineage.WithMasterInfo(v, master), act.Addr, c, info)
 		defer x.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
 		// saving took time, so check again
@@ -181,8 +183,6 @@ func (x *execution) repointOnConn(
 	followedAt := x.clock.Now()
 	x.o.OnPoint(after)
 	o.kept = task.wait(x.clock)
-	// A file that was finished only after the demotion ends the quarantine again.
-	o.allSaved = order.Quarantine != nil && task.savedAll() && task.blockedWritesAt(followedAt)
 	o.keptFiles = task.savedFiles()
 	if err != nil {
 		return repointResult{limited: o.limited, err: err}
@@ -191,6 +191,12 @@ func (x *execution) repointOnConn(
 	if demote {
 		o.infoBefore = withOffsetAtLeast(o.infoBefore, had)
 		o.reverted = !o.isolated && lineage.PromotedOutsideCluster(v, act.Addr, info, master)
+	}
+	// A file that was finished only after the demotion ends the quarantine again. So it does for a replica that has
+	// the same writes, and was quarantined first.
+	needed := order.Quarantine != nil || slices.ContainsFunc(m.Instances, isQuarantined)
+	if needed && task.savedAll() && task.blockedWritesAt(followedAt) {
+		o.saved = raftfsm.Position{ReplID: info.ReplID, Offset: o.infoBefore.Offset}
 	}
 	if unsaved := rewriteFailure(rewriteErr); unsaved != "" {
 		o.detail += "; " + unsaved
@@ -204,6 +210,8 @@ func (x *execution) repointOnConn(
 	x.group.recordInfo(act.Addr, info)
 	return o
 }
+
+func isQuarantined(in raftfsm.Instance) bool { return in.Quarantine != nil }
 
 // isNewAndResponsive reports whether the open failover has promoted the master, and no probe of it is failing. Its
 // replicas are then repointed without another round trip, because clients may be waiting for them.

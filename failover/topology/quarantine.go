@@ -110,12 +110,21 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 		o, fresh := v.Info(other.Addr)
 		return other.Addr != a && fresh && canQuarantine(v, other.Addr) && !lineage.MayHaveDied(v, other.Addr) &&
 			dataToKeep(v, other, o, master) != nil && replacesCopy(v, other, o, in, i) &&
-			(other.Addr.Compare(a) < 0 || !replacesCopy(v, in, i, other, o))
+			(breaksTie(other.Addr, o, a, i) || !replacesCopy(v, in, i, other, o))
 	}
 	if q == nil || slices.ContainsFunc(v.Replicas(), goesFirst) {
 		return nil
 	}
 	return q
+}
+
+// breaksTie reports whether the instance at a, with the INFO i, is handled before an instance with the same data. A
+// master goes first, because only its writes can be saved to a file.
+func breaksTie(a raftfsm.Addr, i *detector.Info, other raftfsm.Addr, o *detector.Info) bool {
+	if i.Role != o.Role {
+		return i.Role == raftfsm.RoleMaster
+	}
+	return a.Compare(other) < 0
 }
 
 // dataToKeep returns the evidence if an instance must not resync from the master. It returns nil if the
@@ -124,13 +133,13 @@ func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) 
 	if !v.Master.Options.Quarantine || !facesResync(v, in, i, master) {
 		return nil
 	}
-	e := lineage.EvidenceOf(lineage.WithMasterInfo(v, master), in, i)
+	e := lineage.EvidenceForResync(lineage.WithMasterInfo(v, master), in, i)
 	e.Waiver, e.MasterEmpty = in.Waiver, e.MasterEmpty && !operatorChoseEmptyMaster(v, master)
 	if isNewReplica(v, in, i) {
 		e.Waiver = raftfsm.WaiverDiscarded
 	}
 	_, outside := lineage.OutsideMaster(v, in.Addr, i)
-	e.SavedElsewhere = outside && i.MasterLinkUp ||
+	e.SavedElsewhere = e.SavedElsewhere || outside && i.MasterLinkUp ||
 		slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
 			o, fresh := v.Info(kept.Addr)
 			return kept.Quarantine != nil && fresh && !o.Loading && replacesCopy(v, kept, o, in, i)
@@ -198,8 +207,8 @@ func replacesCopy(
 }
 
 // quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only
-// proof ends it: the instance is empty or has resynced, or offsets show that the master has all of
-// its writes.
+// proof ends it: the instance is empty or has resynced, or offsets show that the master or a file has
+// all of its writes.
 func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info) (raftfsm.QuarantineEnd, bool) {
 	master, fresh := v.Info(v.Master.Address)
 	switch {
@@ -211,8 +220,10 @@ func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info)
 		// It has resynced, even if it was isolated just afterwards. The record rules out an INFO of the master's
 		// previous process.
 		return raftfsm.EndDataGone, true
+	case lineage.IsSavedInFile(v, in, i):
+		return raftfsm.EndWritesSaved, true
 	}
 	// This end grants no waiver, so the instance would be quarantined again unless the decision agrees.
 	return raftfsm.EndMasterHasData, continuesAfter(master, i) &&
-		discard.Decide(lineage.EvidenceOf(v, in, i)) != discard.None
+		discard.Decide(lineage.EvidenceForResync(v, in, i)) != discard.None
 }

@@ -74,7 +74,7 @@ func (i Inspector) checkOptionPermissions(
 			_ = conn.Close()
 		}
 	}
-	if o.KeepLostWrites {
+	if o.KeepLostWrites == raftfsm.KeepLostWritesOn {
 		ask(func(conn *redisconn.Conn) {
 			if refusal, refused := errors.AsType[redisconn.ReplyError](conn.MayReadWrites(ctx)); refused {
 				out = append(out, preflight.MissingPermission{

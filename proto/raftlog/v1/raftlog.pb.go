@@ -450,6 +450,8 @@ const (
 	QuarantineCause_QUARANTINE_CAUSE_MORE_DATA QuarantineCause = 7
 	// Level 14. It has the data that a restore replaced, and the master may have lost the restored data.
 	QuarantineCause_QUARANTINE_CAUSE_REPLACED_DATA QuarantineCause = 8
+	// Level 15. It has more than a short tail of writes that the master never had, and they could not be saved to a file.
+	QuarantineCause_QUARANTINE_CAUSE_UNSAVED_WRITES QuarantineCause = 9
 )
 
 // Enum value maps for QuarantineCause.
@@ -464,6 +466,7 @@ var (
 		6: "QUARANTINE_CAUSE_REPAIRED",
 		7: "QUARANTINE_CAUSE_MORE_DATA",
 		8: "QUARANTINE_CAUSE_REPLACED_DATA",
+		9: "QUARANTINE_CAUSE_UNSAVED_WRITES",
 	}
 	QuarantineCause_value = map[string]int32{
 		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
@@ -475,6 +478,7 @@ var (
 		"QUARANTINE_CAUSE_REPAIRED":         6,
 		"QUARANTINE_CAUSE_MORE_DATA":        7,
 		"QUARANTINE_CAUSE_REPLACED_DATA":    8,
+		"QUARANTINE_CAUSE_UNSAVED_WRITES":   9,
 	}
 )
 
@@ -5217,8 +5221,10 @@ type Branch struct {
 	Failover bool `protobuf:"varint,11,opt,name=failover,proto3" json:"failover,omitempty"`
 	// Level 13, and ignored below it: the memory use in bytes, or 0 if it is unknown, and the number of function libraries
 	// that the history began with.
-	Size          int64 `protobuf:"varint,12,opt,name=size,proto3" json:"size,omitempty"`
-	Libraries     int64 `protobuf:"varint,13,opt,name=libraries,proto3" json:"libraries,omitempty"`
+	Size      int64 `protobuf:"varint,12,opt,name=size,proto3" json:"size,omitempty"`
+	Libraries int64 `protobuf:"varint,13,opt,name=libraries,proto3" json:"libraries,omitempty"`
+	// Level 15, and ignored below it.
+	Tail          *Tail `protobuf:"bytes,14,opt,name=tail,proto3" json:"tail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5344,6 +5350,86 @@ func (x *Branch) GetLibraries() int64 {
 	return 0
 }
 
+func (x *Branch) GetTail() *Tail {
+	if x != nil {
+		return x.Tail
+	}
+	return nil
+}
+
+// Tail describes the last writes of the master that a branch has replaced.
+type Tail struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The length of a short tail of its replication stream, at its write rate before the failure.
+	Bytes int64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The size of its AOF at the parent offset of the branch, or 0 if that is unknown.
+	AofSize int64 `protobuf:"varint,2,opt,name=aof_size,json=aofSize,proto3" json:"aof_size,omitempty"`
+	// The last reading of its changes since the RDB file was saved.
+	Changes int64 `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`
+	// It needed replicas to accept writes, because of min-replicas-to-write or the fence.
+	Limited       bool `protobuf:"varint,4,opt,name=limited,proto3" json:"limited,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tail) Reset() {
+	*x = Tail{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tail) ProtoMessage() {}
+
+func (x *Tail) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tail.ProtoReflect.Descriptor instead.
+func (*Tail) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Tail) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Tail) GetAofSize() int64 {
+	if x != nil {
+		return x.AofSize
+	}
+	return 0
+}
+
+func (x *Tail) GetChanges() int64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+func (x *Tail) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
+}
+
 // QuarantineRecord is the evidence for a quarantine. Level 12.
 type QuarantineRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5363,7 +5449,7 @@ type QuarantineRecord struct {
 
 func (x *QuarantineRecord) Reset() {
 	*x = QuarantineRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5375,7 +5461,7 @@ func (x *QuarantineRecord) String() string {
 func (*QuarantineRecord) ProtoMessage() {}
 
 func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5388,7 +5474,7 @@ func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
 func (*QuarantineRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *QuarantineRecord) GetCause() QuarantineCause {
@@ -5446,7 +5532,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5544,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5557,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Quarantine) GetMaster() string {
@@ -5507,16 +5593,20 @@ type EndQuarantine struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Master string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
 	// The generation that the proposer saw. The command is refused if another instance has become the master since.
-	Generation    uint64        `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Instance      *Address      `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
-	Reason        QuarantineEnd `protobuf:"varint,4,opt,name=reason,proto3,enum=raftlog.v1.QuarantineEnd" json:"reason,omitempty"`
+	Generation uint64        `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Instance   *Address      `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
+	Reason     QuarantineEnd `protobuf:"varint,4,opt,name=reason,proto3,enum=raftlog.v1.QuarantineEnd" json:"reason,omitempty"`
+	// Level 15, and ignored below it. With the reason WRITES_SAVED: the replication history that the file has, and the last
+	// offset of that history.
+	SavedReplId   string `protobuf:"bytes,5,opt,name=saved_repl_id,json=savedReplId,proto3" json:"saved_repl_id,omitempty"`
+	SavedOffset   int64  `protobuf:"varint,6,opt,name=saved_offset,json=savedOffset,proto3" json:"saved_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EndQuarantine) Reset() {
 	*x = EndQuarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5528,7 +5618,7 @@ func (x *EndQuarantine) String() string {
 func (*EndQuarantine) ProtoMessage() {}
 
 func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5541,7 +5631,7 @@ func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
 func (*EndQuarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *EndQuarantine) GetMaster() string {
@@ -5572,6 +5662,20 @@ func (x *EndQuarantine) GetReason() QuarantineEnd {
 	return QuarantineEnd_QUARANTINE_END_UNSPECIFIED
 }
 
+func (x *EndQuarantine) GetSavedReplId() string {
+	if x != nil {
+		return x.SavedReplId
+	}
+	return ""
+}
+
+func (x *EndQuarantine) GetSavedOffset() int64 {
+	if x != nil {
+		return x.SavedOffset
+	}
+	return 0
+}
+
 // Detach records that a replica is disconnected from its failed master, so that it does not resync if that master
 // restarts without its data. Level 13.
 type Detach struct {
@@ -5587,7 +5691,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5703,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5716,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Detach) GetMaster() string {
@@ -5667,7 +5771,7 @@ type SetRedisUsers struct {
 
 func (x *SetRedisUsers) Reset() {
 	*x = SetRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5679,7 +5783,7 @@ func (x *SetRedisUsers) String() string {
 func (*SetRedisUsers) ProtoMessage() {}
 
 func (x *SetRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5692,7 +5796,7 @@ func (x *SetRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRedisUsers.ProtoReflect.Descriptor instead.
 func (*SetRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetRedisUsers) GetMaster() string {
@@ -5769,7 +5873,7 @@ type CommandRules struct {
 
 func (x *CommandRules) Reset() {
 	*x = CommandRules{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5781,7 +5885,7 @@ func (x *CommandRules) String() string {
 func (*CommandRules) ProtoMessage() {}
 
 func (x *CommandRules) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5794,7 +5898,7 @@ func (x *CommandRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandRules.ProtoReflect.Descriptor instead.
 func (*CommandRules) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CommandRules) GetRedisVersion() string {
@@ -5843,7 +5947,7 @@ type RedisUser struct {
 
 func (x *RedisUser) Reset() {
 	*x = RedisUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5855,7 +5959,7 @@ func (x *RedisUser) String() string {
 func (*RedisUser) ProtoMessage() {}
 
 func (x *RedisUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5868,7 +5972,7 @@ func (x *RedisUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUser.ProtoReflect.Descriptor instead.
 func (*RedisUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RedisUser) GetName() []byte {
@@ -5899,7 +6003,7 @@ type UserDeviation struct {
 
 func (x *UserDeviation) Reset() {
 	*x = UserDeviation{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5911,7 +6015,7 @@ func (x *UserDeviation) String() string {
 func (*UserDeviation) ProtoMessage() {}
 
 func (x *UserDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5924,7 +6028,7 @@ func (x *UserDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserDeviation.ProtoReflect.Descriptor instead.
 func (*UserDeviation) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *UserDeviation) GetName() []byte {
@@ -5962,7 +6066,7 @@ type RevertedRedisUsers struct {
 
 func (x *RevertedRedisUsers) Reset() {
 	*x = RevertedRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6078,7 @@ func (x *RevertedRedisUsers) String() string {
 func (*RevertedRedisUsers) ProtoMessage() {}
 
 func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6091,7 @@ func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedRedisUsers.ProtoReflect.Descriptor instead.
 func (*RevertedRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RevertedRedisUsers) GetMaster() string {
@@ -6033,7 +6137,7 @@ type ReinstatedUser struct {
 
 func (x *ReinstatedUser) Reset() {
 	*x = ReinstatedUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6045,7 +6149,7 @@ func (x *ReinstatedUser) String() string {
 func (*ReinstatedUser) ProtoMessage() {}
 
 func (x *ReinstatedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6058,7 +6162,7 @@ func (x *ReinstatedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReinstatedUser.ProtoReflect.Descriptor instead.
 func (*ReinstatedUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReinstatedUser) GetName() []byte {
@@ -6105,7 +6209,7 @@ type RedisUsersRecord struct {
 
 func (x *RedisUsersRecord) Reset() {
 	*x = RedisUsersRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6117,7 +6221,7 @@ func (x *RedisUsersRecord) String() string {
 func (*RedisUsersRecord) ProtoMessage() {}
 
 func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6130,7 +6234,7 @@ func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUsersRecord.ProtoReflect.Descriptor instead.
 func (*RedisUsersRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RedisUsersRecord) GetVersion() uint64 {
@@ -6195,7 +6299,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6207,7 +6311,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6220,7 +6324,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Guess) GetMaster() string {
@@ -6271,7 +6375,7 @@ type SyncSet struct {
 
 func (x *SyncSet) Reset() {
 	*x = SyncSet{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6283,7 +6387,7 @@ func (x *SyncSet) String() string {
 func (*SyncSet) ProtoMessage() {}
 
 func (x *SyncSet) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6296,7 +6400,7 @@ func (x *SyncSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
 func (*SyncSet) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SyncSet) GetMaster() string {
@@ -6364,7 +6468,7 @@ type SyncReplica struct {
 
 func (x *SyncReplica) Reset() {
 	*x = SyncReplica{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6376,7 +6480,7 @@ func (x *SyncReplica) String() string {
 func (*SyncReplica) ProtoMessage() {}
 
 func (x *SyncReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6389,7 +6493,7 @@ func (x *SyncReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
 func (*SyncReplica) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SyncReplica) GetAddress() *Address {
@@ -6439,7 +6543,7 @@ type SetCompatibility struct {
 
 func (x *SetCompatibility) Reset() {
 	*x = SetCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6451,7 +6555,7 @@ func (x *SetCompatibility) String() string {
 func (*SetCompatibility) ProtoMessage() {}
 
 func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6464,7 +6568,7 @@ func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCompatibility.ProtoReflect.Descriptor instead.
 func (*SetCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SetCompatibility) GetMaster() string {
@@ -6499,7 +6603,7 @@ type InstanceCompatibility struct {
 
 func (x *InstanceCompatibility) Reset() {
 	*x = InstanceCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6511,7 +6615,7 @@ func (x *InstanceCompatibility) String() string {
 func (*InstanceCompatibility) ProtoMessage() {}
 
 func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6524,7 +6628,7 @@ func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceCompatibility.ProtoReflect.Descriptor instead.
 func (*InstanceCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *InstanceCompatibility) GetAddress() *Address {
@@ -6561,7 +6665,7 @@ type Compatibility struct {
 
 func (x *Compatibility) Reset() {
 	*x = Compatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6573,7 +6677,7 @@ func (x *Compatibility) String() string {
 func (*Compatibility) ProtoMessage() {}
 
 func (x *Compatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6586,7 +6690,7 @@ func (x *Compatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compatibility.ProtoReflect.Descriptor instead.
 func (*Compatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Compatibility) GetRunId() string {
@@ -6656,7 +6760,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6668,7 +6772,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6681,7 +6785,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -6740,7 +6844,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6752,7 +6856,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6765,7 +6869,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -6925,7 +7029,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6937,7 +7041,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6950,7 +7054,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -7000,7 +7104,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7116,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7129,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RaftServer) GetId() string {
@@ -7066,7 +7170,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7078,7 +7182,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7091,7 +7195,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -7193,7 +7297,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7205,7 +7309,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7218,7 +7322,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -7250,7 +7354,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7262,7 +7366,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7275,7 +7379,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -7317,7 +7421,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7329,7 +7433,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7342,7 +7446,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -7395,7 +7499,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7407,7 +7511,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7420,7 +7524,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -7592,7 +7696,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7604,7 +7708,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7617,7 +7721,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -7702,7 +7806,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7714,7 +7818,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7727,7 +7831,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -7903,7 +8007,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7915,7 +8019,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7928,7 +8032,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -8217,7 +8321,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8229,7 +8333,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8242,7 +8346,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -8314,7 +8418,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8326,7 +8430,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8339,7 +8443,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -8417,13 +8521,16 @@ type MasterRecord struct {
 	Legacy bool `protobuf:"varint,33,opt,name=legacy,proto3" json:"legacy,omitempty"`
 	// Level 15. The renamed commands whose names are older than that level, in order.
 	LegacyRenames []string `protobuf:"bytes,34,rep,name=legacy_renames,json=legacyRenames,proto3" json:"legacy_renames,omitempty"`
+	// Level 15. The last replication history whose extra writes were all saved to a file, and its last offset.
+	SavedReplId   string `protobuf:"bytes,35,opt,name=saved_repl_id,json=savedReplId,proto3" json:"saved_repl_id,omitempty"`
+	SavedOffset   int64  `protobuf:"varint,36,opt,name=saved_offset,json=savedOffset,proto3" json:"saved_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8435,7 +8542,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8448,7 +8555,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -8689,6 +8796,20 @@ func (x *MasterRecord) GetLegacyRenames() []string {
 	return nil
 }
 
+func (x *MasterRecord) GetSavedReplId() string {
+	if x != nil {
+		return x.SavedReplId
+	}
+	return ""
+}
+
+func (x *MasterRecord) GetSavedOffset() int64 {
+	if x != nil {
+		return x.SavedOffset
+	}
+	return 0
+}
+
 // RevertedPromotionRecord is the last demotion of a replica that had been promoted outside the cluster.
 type RevertedPromotionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8701,7 +8822,7 @@ type RevertedPromotionRecord struct {
 
 func (x *RevertedPromotionRecord) Reset() {
 	*x = RevertedPromotionRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8713,7 +8834,7 @@ func (x *RevertedPromotionRecord) String() string {
 func (*RevertedPromotionRecord) ProtoMessage() {}
 
 func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8726,7 +8847,7 @@ func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedPromotionRecord.ProtoReflect.Descriptor instead.
 func (*RevertedPromotionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RevertedPromotionRecord) GetInstance() *Address {
@@ -9138,7 +9259,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\areplica\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\areplica\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x19\n" +
 	"\buntil_ms\x18\x05 \x01(\x03R\auntilMs\x12\x19\n" +
-	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xb1\x03\n" +
+	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xd7\x03\n" +
 	"\x06Branch\x12\x17\n" +
 	"\arepl_id\x18\x01 \x01(\tR\x06replId\x12+\n" +
 	"\x06master\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06master\x12\x15\n" +
@@ -9154,8 +9275,14 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	" \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x1a\n" +
 	"\bfailover\x18\v \x01(\bR\bfailover\x12\x12\n" +
 	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
-	"\tlibraries\x18\r \x01(\x03R\tlibrariesB\r\n" +
-	"\v_dropped_ms\"\xde\x01\n" +
+	"\tlibraries\x18\r \x01(\x03R\tlibraries\x12$\n" +
+	"\x04tail\x18\x0e \x01(\v2\x10.raftlog.v1.TailR\x04tailB\r\n" +
+	"\v_dropped_ms\"k\n" +
+	"\x04Tail\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x19\n" +
+	"\baof_size\x18\x02 \x01(\x03R\aaofSize\x12\x18\n" +
+	"\achanges\x18\x03 \x01(\x03R\achanges\x12\x18\n" +
+	"\alimited\x18\x04 \x01(\bR\alimited\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
@@ -9172,14 +9299,16 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12/\n" +
 	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x128\n" +
-	"\bevidence\x18\x04 \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\bevidence\"\xab\x01\n" +
+	"\bevidence\x18\x04 \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\bevidence\"\xf2\x01\n" +
 	"\rEndQuarantine\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12/\n" +
 	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x121\n" +
-	"\x06reason\x18\x04 \x01(\x0e2\x19.raftlog.v1.QuarantineEndR\x06reason\"\x83\x01\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x19.raftlog.v1.QuarantineEndR\x06reason\x12\"\n" +
+	"\rsaved_repl_id\x18\x05 \x01(\tR\vsavedReplId\x12!\n" +
+	"\fsaved_offset\x18\x06 \x01(\x03R\vsavedOffset\"\x83\x01\n" +
 	"\x06Detach\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -9459,7 +9588,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xf8\v\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xbf\f\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -9502,7 +9631,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x18restore_replaced_repl_id\x18\x1f \x01(\tR\x15restoreReplacedReplId\x12R\n" +
 	"\x12reverted_promotion\x18  \x01(\v2#.raftlog.v1.RevertedPromotionRecordR\x11revertedPromotion\x12\x16\n" +
 	"\x06legacy\x18! \x01(\bR\x06legacy\x12%\n" +
-	"\x0elegacy_renames\x18\" \x03(\tR\rlegacyRenames\"\x84\x01\n" +
+	"\x0elegacy_renames\x18\" \x03(\tR\rlegacyRenames\x12\"\n" +
+	"\rsaved_repl_id\x18# \x01(\tR\vsavedReplId\x12!\n" +
+	"\fsaved_offset\x18$ \x01(\x03R\vsavedOffset\"\x84\x01\n" +
 	"\x17RevertedPromotionRecord\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12#\n" +
@@ -9548,7 +9679,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x1bCORRECTION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17CORRECTION_KIND_DEMOTED\x10\x01\x12\x1d\n" +
 	"\x19CORRECTION_KIND_REPOINTED\x10\x02\x12$\n" +
-	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xca\x02\n" +
+	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xef\x02\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
@@ -9558,7 +9689,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05\x12\x1d\n" +
 	"\x19QUARANTINE_CAUSE_REPAIRED\x10\x06\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\a\x12\"\n" +
-	"\x1eQUARANTINE_CAUSE_REPLACED_DATA\x10\b*\xd1\x01\n" +
+	"\x1eQUARANTINE_CAUSE_REPLACED_DATA\x10\b\x12#\n" +
+	"\x1fQUARANTINE_CAUSE_UNSAVED_WRITES\x10\t*\xd1\x01\n" +
 	"\rQuarantineEnd\x12\x1e\n" +
 	"\x1aQUARANTINE_END_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18QUARANTINE_END_DISCARDED\x10\x01\x12\x1f\n" +
@@ -9593,7 +9725,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),                      // 0: raftlog.v1.Cause
 	(ZoneSource)(0),                 // 1: raftlog.v1.ZoneSource
@@ -9657,39 +9789,40 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*WriteLimits)(nil),             // 59: raftlog.v1.WriteLimits
 	(*Await)(nil),                   // 60: raftlog.v1.Await
 	(*Branch)(nil),                  // 61: raftlog.v1.Branch
-	(*QuarantineRecord)(nil),        // 62: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),              // 63: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),           // 64: raftlog.v1.EndQuarantine
-	(*Detach)(nil),                  // 65: raftlog.v1.Detach
-	(*SetRedisUsers)(nil),           // 66: raftlog.v1.SetRedisUsers
-	(*CommandRules)(nil),            // 67: raftlog.v1.CommandRules
-	(*RedisUser)(nil),               // 68: raftlog.v1.RedisUser
-	(*UserDeviation)(nil),           // 69: raftlog.v1.UserDeviation
-	(*RevertedRedisUsers)(nil),      // 70: raftlog.v1.RevertedRedisUsers
-	(*ReinstatedUser)(nil),          // 71: raftlog.v1.ReinstatedUser
-	(*RedisUsersRecord)(nil),        // 72: raftlog.v1.RedisUsersRecord
-	(*Guess)(nil),                   // 73: raftlog.v1.Guess
-	(*SyncSet)(nil),                 // 74: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),             // 75: raftlog.v1.SyncReplica
-	(*SetCompatibility)(nil),        // 76: raftlog.v1.SetCompatibility
-	(*InstanceCompatibility)(nil),   // 77: raftlog.v1.InstanceCompatibility
-	(*Compatibility)(nil),           // 78: raftlog.v1.Compatibility
-	(*Delivered)(nil),               // 79: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),          // 80: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),                  // 81: raftlog.v1.Backup
-	(*RaftServer)(nil),              // 82: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),          // 83: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),         // 84: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),              // 85: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),         // 86: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),             // 87: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),              // 88: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),          // 89: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),          // 90: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),             // 91: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),          // 92: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),            // 93: raftlog.v1.MasterRecord
-	(*RevertedPromotionRecord)(nil), // 94: raftlog.v1.RevertedPromotionRecord
+	(*Tail)(nil),                    // 62: raftlog.v1.Tail
+	(*QuarantineRecord)(nil),        // 63: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),              // 64: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),           // 65: raftlog.v1.EndQuarantine
+	(*Detach)(nil),                  // 66: raftlog.v1.Detach
+	(*SetRedisUsers)(nil),           // 67: raftlog.v1.SetRedisUsers
+	(*CommandRules)(nil),            // 68: raftlog.v1.CommandRules
+	(*RedisUser)(nil),               // 69: raftlog.v1.RedisUser
+	(*UserDeviation)(nil),           // 70: raftlog.v1.UserDeviation
+	(*RevertedRedisUsers)(nil),      // 71: raftlog.v1.RevertedRedisUsers
+	(*ReinstatedUser)(nil),          // 72: raftlog.v1.ReinstatedUser
+	(*RedisUsersRecord)(nil),        // 73: raftlog.v1.RedisUsersRecord
+	(*Guess)(nil),                   // 74: raftlog.v1.Guess
+	(*SyncSet)(nil),                 // 75: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),             // 76: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),        // 77: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil),   // 78: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),           // 79: raftlog.v1.Compatibility
+	(*Delivered)(nil),               // 80: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),          // 81: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                  // 82: raftlog.v1.Backup
+	(*RaftServer)(nil),              // 83: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),          // 84: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),         // 85: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),              // 86: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),         // 87: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),             // 88: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),              // 89: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),          // 90: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),          // 91: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),             // 92: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),          // 93: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),            // 94: raftlog.v1.MasterRecord
+	(*RevertedPromotionRecord)(nil), // 95: raftlog.v1.RevertedPromotionRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	13,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -9726,18 +9859,18 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	58,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
 	60,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
 	52,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	79,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	63,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	64,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	73,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	74,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	80,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	64,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	65,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	74,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	75,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
 	34,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
 	35,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
 	36,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
-	65,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
-	76,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
-	66,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
-	70,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
+	66,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
+	77,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
+	67,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
+	71,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
 	15,  // 46: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
 	15,  // 47: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
 	15,  // 48: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
@@ -9793,100 +9926,101 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	15,  // 98: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
 	15,  // 99: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
 	15,  // 100: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	7,   // 101: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	15,  // 102: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	62,  // 103: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	15,  // 104: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 105: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	15,  // 106: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	68,  // 107: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
-	69,  // 108: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
-	67,  // 109: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
-	71,  // 110: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	15,  // 111: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
-	71,  // 112: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	15,  // 113: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
-	68,  // 114: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
-	69,  // 115: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
-	67,  // 116: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
-	71,  // 117: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	15,  // 118: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	75,  // 119: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	15,  // 120: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	15,  // 121: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	77,  // 122: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
-	15,  // 123: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
-	78,  // 124: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
-	9,   // 125: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
-	82,  // 126: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	87,  // 127: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	16,  // 128: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	79,  // 129: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	81,  // 130: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	38,  // 131: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	39,  // 132: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	34,  // 133: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	91,  // 134: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	39,  // 135: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
-	85,  // 136: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	93,  // 137: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	86,  // 138: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	87,  // 139: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	84,  // 140: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	19,  // 141: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	91,  // 142: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 143: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	15,  // 144: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	15,  // 145: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	15,  // 146: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	15,  // 147: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 148: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 149: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	15,  // 150: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 151: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	43,  // 152: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	91,  // 153: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 154: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	62,  // 155: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 156: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 157: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	78,  // 158: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	3,   // 159: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 160: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	15,  // 161: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	88,  // 162: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	47,  // 163: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	48,  // 164: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 165: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	53,  // 166: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	57,  // 167: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 168: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	15,  // 169: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 170: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	15,  // 171: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	16,  // 172: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	15,  // 173: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	89,  // 174: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	88,  // 175: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	90,  // 176: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	90,  // 177: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	91,  // 178: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	91,  // 179: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	92,  // 180: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	58,  // 181: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	59,  // 182: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	60,  // 183: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	61,  // 184: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	74,  // 185: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	91,  // 186: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	72,  // 187: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	94,  // 188: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
-	15,  // 189: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
-	190, // [190:190] is the sub-list for method output_type
-	190, // [190:190] is the sub-list for method input_type
-	190, // [190:190] is the sub-list for extension type_name
-	190, // [190:190] is the sub-list for extension extendee
-	0,   // [0:190] is the sub-list for field type_name
+	62,  // 101: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
+	7,   // 102: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	15,  // 103: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	63,  // 104: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	15,  // 105: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 106: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	15,  // 107: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	69,  // 108: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
+	70,  // 109: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
+	68,  // 110: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
+	72,  // 111: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	15,  // 112: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
+	72,  // 113: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	15,  // 114: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
+	69,  // 115: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
+	70,  // 116: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
+	68,  // 117: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
+	72,  // 118: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	15,  // 119: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	76,  // 120: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	15,  // 121: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	15,  // 122: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	78,  // 123: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	15,  // 124: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	79,  // 125: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 126: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	83,  // 127: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	88,  // 128: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	16,  // 129: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	80,  // 130: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	82,  // 131: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	38,  // 132: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	39,  // 133: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	34,  // 134: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	92,  // 135: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	39,  // 136: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
+	86,  // 137: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	94,  // 138: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	87,  // 139: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	88,  // 140: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	85,  // 141: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	19,  // 142: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	92,  // 143: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 144: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	15,  // 145: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	15,  // 146: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	15,  // 147: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	15,  // 148: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 149: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 150: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	15,  // 151: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 152: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	43,  // 153: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	92,  // 154: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 155: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	63,  // 156: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 157: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 158: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	79,  // 159: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	3,   // 160: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	15,  // 161: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	15,  // 162: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	89,  // 163: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	47,  // 164: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	48,  // 165: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 166: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	53,  // 167: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	57,  // 168: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 169: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	15,  // 170: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	15,  // 171: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	15,  // 172: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	16,  // 173: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	15,  // 174: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	90,  // 175: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	89,  // 176: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	91,  // 177: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	91,  // 178: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	92,  // 179: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	92,  // 180: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	93,  // 181: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	58,  // 182: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	59,  // 183: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	60,  // 184: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	61,  // 185: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	75,  // 186: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	92,  // 187: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	73,  // 188: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	95,  // 189: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
+	15,  // 190: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
+	191, // [191:191] is the sub-list for method output_type
+	191, // [191:191] is the sub-list for method input_type
+	191, // [191:191] is the sub-list for extension type_name
+	191, // [191:191] is the sub-list for extension extendee
+	0,   // [0:191] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -9946,21 +10080,21 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[37].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[44].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[49].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[71].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[72].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[78].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[79].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   83,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -215,6 +215,8 @@ const (
 	QuarantineCause_QUARANTINE_CAUSE_MORE_DATA QuarantineCause = 7
 	// The instance has the data that a restore replaced, and the master may have lost the restored data.
 	QuarantineCause_QUARANTINE_CAUSE_REPLACED_DATA QuarantineCause = 8
+	// The instance has more than about 10 s of writes that the master never had, and they could not be saved to a file.
+	QuarantineCause_QUARANTINE_CAUSE_UNSAVED_WRITES QuarantineCause = 9
 )
 
 // Enum value maps for QuarantineCause.
@@ -229,6 +231,7 @@ var (
 		6: "QUARANTINE_CAUSE_REPAIRED",
 		7: "QUARANTINE_CAUSE_MORE_DATA",
 		8: "QUARANTINE_CAUSE_REPLACED_DATA",
+		9: "QUARANTINE_CAUSE_UNSAVED_WRITES",
 	}
 	QuarantineCause_value = map[string]int32{
 		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
@@ -240,6 +243,7 @@ var (
 		"QUARANTINE_CAUSE_REPAIRED":         6,
 		"QUARANTINE_CAUSE_MORE_DATA":        7,
 		"QUARANTINE_CAUSE_REPLACED_DATA":    8,
+		"QUARANTINE_CAUSE_UNSAVED_WRITES":   9,
 	}
 )
 
@@ -311,7 +315,7 @@ type MasterOptions struct {
 	// fence: a master that is partitioned from its replicas rejects writes; default false.
 	Fence *bool `protobuf:"varint,16,opt,name=fence,proto3,oneof" json:"fence,omitempty"`
 	// keep-lost-writes: after a failover, writes that only the old master has are saved to a file before it is resynced;
-	// default false.
+	// default true, except with quarantine false or in synchronous mode.
 	KeepLostWrites *bool `protobuf:"varint,17,opt,name=keep_lost_writes,json=keepLostWrites,proto3,oneof" json:"keep_lost_writes,omitempty"`
 	// max-failover-loss-milliseconds: the maximum data loss of an automatic failover. It is measured from the first write
 	// that the replica is missing to the master's last response. A replica that is missing more can only be promoted
@@ -2020,7 +2024,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x17ZONE_SOURCE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fZONE_SOURCE_MAP\x10\x01\x12\x18\n" +
 	"\x14ZONE_SOURCE_INSTANCE\x10\x02\x12\x14\n" +
-	"\x10ZONE_SOURCE_NODE\x10\x03*\xca\x02\n" +
+	"\x10ZONE_SOURCE_NODE\x10\x03*\xef\x02\n" +
 	"\x0fQuarantineCause\x12 \n" +
 	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
@@ -2030,7 +2034,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05\x12\x1d\n" +
 	"\x19QUARANTINE_CAUSE_REPAIRED\x10\x06\x12\x1e\n" +
 	"\x1aQUARANTINE_CAUSE_MORE_DATA\x10\a\x12\"\n" +
-	"\x1eQUARANTINE_CAUSE_REPLACED_DATA\x10\bBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\x1eQUARANTINE_CAUSE_REPLACED_DATA\x10\b\x12#\n" +
+	"\x1fQUARANTINE_CAUSE_UNSAVED_WRITES\x10\tBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_master_proto_rawDescOnce sync.Once

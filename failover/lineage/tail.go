@@ -1,0 +1,155 @@
+package lineage
+
+import (
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// A partitioned master keeps accepting writes, and nothing reports for how long. The amount of its extra writes is
+// therefore compared with its earlier write rate. No rule in this file depends on the current time or on the role of
+// the instance, so the decision to repoint it does not change while it waits for its resync.
+
+// tailOf describes the last writes of the master at a, whose successor begins at the position parent.
+func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Tail {
+	o, _ := v.Observe(a)
+	if o.Info == nil {
+		return raftfsm.Tail{}
+	}
+	t := raftfsm.Tail{Changes: o.Info.Written, Limited: o.Info.LimitsWrites}
+	last, failedAt := o.Info.Dataset(), o.LastReply
+	if s := o.Start; s.Before.ReplID == parent.ReplID && last.ReplID != parent.ReplID {
+		last, failedAt = s.Before, s.Exited // It has restarted before the failover.
+	}
+	if last.ReplID != parent.ReplID || parent.Offset < 0 {
+		return t
+	}
+	reached := parent
+	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, parent.ReplID, failedAt))
+	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
+	t.Bytes = max(tailBytes(o.Writes, reached, failedAt), reached.Offset-parent.Offset)
+	if last.AOFSize > 0 {
+		// A rewrite may have made the file smaller than the writes that the successor is missing.
+		t.AOFSize = max(last.AOFSize+parent.Offset-last.Offset, 1)
+	}
+	return t
+}
+
+// replicatedBefore returns the highest offset in the history replID of a replica that has received nothing since its
+// master's last reply at failedAt, or 0.
+func replicatedBefore(v observed.View, replID string, failedAt time.Time) (offset int64) {
+	for _, in := range v.Replicas() {
+		o, _ := v.Observe(in.Addr)
+		if o.Info == nil || o.Info.ReplID != replID {
+			continue
+		}
+		// Redis rounds both periods down to seconds, and the master may have failed just before the next probe.
+		silence := max(o.Info.MasterLastIO, o.Info.MasterLinkDown)
+		if o.InfoAt.Add(-silence).Sub(failedAt) <= v.ProbePeriod()+time.Second {
+			offset = max(offset, o.Info.Offset)
+		}
+	}
+	return offset
+}
+
+// tailBytes returns how much a master writes in [discard.LongestTail], at its rate before it reached p at the time end.
+func tailBytes(w detector.Writes, p raftfsm.Position, end time.Time) int64 {
+	return w.RateBefore(p, end, discard.LongestTail) * int64(discard.LongestTail/time.Second)
+}
+
+// hasLongTail reports whether an instance has more extra writes than [discard.LongestTail] explains.
+func hasLongTail(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	l := masterBranches(v)
+	awaitsChoice := v.Master.Hold != nil && i.Role == raftfsm.RoleMaster
+	if !v.State.LimitsLostWrites(v.Master) || awaitsChoice || i.Loading || l.at(len(l)-1).ReplID == i.ReplID {
+		return false
+	}
+	own, wasMaster := l.lastServed(in)
+	if v.Master.WasForcedToLeave(i.ReplID) || v.Master.WasForcedToLeave(l.at(own).ReplID) {
+		return false
+	}
+	// A master without replicas has soon rejected writes. Its successor needs replicas too, so a quarantine would
+	// protect few writes, and could stop all new ones.
+	if wasMaster && own+1 < len(l) && l[own+1].Tail.Limited && i.GoodReplicas == 0 {
+		return false
+	}
+	if n := l.departure(i.ReplID); n >= 0 && !i.HasNoPosition() {
+		return exceedsTailOf(l[n], i.Offset)
+	}
+	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
+		return hasLongOwnHistory(v, l, in, i)
+	}
+	n := l.departure(l.at(own).ReplID)
+	return wasMaster && n >= 0 && formerMasterHasGrown(l[own], l[n], i)
+}
+
+// hasLongOwnHistory is [hasLongTail] for an instance that has left a history of the group, in a promotion or in a
+// restart from an RDB file, and for the replicas of such an instance.
+func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) bool {
+	left, reached := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}, i.Offset
+	if i.Untouched { // A master that loads expired keys adds their deletions to its stream.
+		reached = left.Offset
+	}
+	if n := l.departure(left.ReplID); n >= 0 && l[n].Parent.Offset != raftfsm.EndOfHistory {
+		b := l[n]
+		b.Parent.Offset = min(b.Parent.Offset, left.Offset)
+		return exceedsTailOf(b, reached)
+	}
+	master, _ := v.Observe(v.Master.Address)
+	o, _ := v.Observe(in.Addr)
+	began := o.WithInfo(i, o.InfoAt).Start.At
+	return exceedsTail(reached-left.Offset, tailBytes(master.Writes, left, began))
+}
+
+// deletionSize is a generous estimate of the bytes that the expiry of a key adds to an AOF.
+const deletionSize = 128
+
+// formerMasterHasGrown is [hasLongTail] for the master of the branch own, which the branch successor has replaced, if
+// its replication ID is no longer known. It has restarted, or it has freed its backlog after repl-backlog-ttl.
+func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool {
+	t, sameProcess := successor.Tail, own.RunID == i.RunID
+	switch {
+	case sameProcess && exceedsTailOf(successor, i.Offset):
+		return true
+	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
+		return exceedsTail(i.AOFSize-t.AOFSize, t.Bytes)
+	case t.AOFSize > 0 && i.AOFSize > 0:
+		return exceedsTail(i.AOFSize-t.AOFSize-i.Expired*deletionSize, t.Bytes)
+	}
+	// Without a backlog, writes do not advance the offset.
+	return sameProcess && i.Written > t.Changes
+}
+
+// exceedsTailOf reports whether the given offset in the parent history of b is more than a short tail ahead of b.
+func exceedsTailOf(b raftfsm.Branch, offset int64) bool {
+	return !b.Estimated && b.Parent.Offset >= 0 && exceedsTail(offset-b.Parent.Offset, b.Tail.Bytes)
+}
+
+// exceedsTail reports whether so many bytes of a replication stream have more writes than the allowed bytes.
+func exceedsTail(bytes, allowed int64) bool {
+	return bytes > allowed && !detector.CouldBeOnlyPings(bytes, time.Minute)
+}
+
+// IsSavedInFile reports whether a file has the writes of an instance that the master does not have.
+func IsSavedInFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	saved := v.Master.SavedWrites
+	if saved.ReplID != i.ReplID || i.Offset > saved.Offset || i.Writable || i.HasNoPosition() {
+		return false
+	}
+	master, _ := v.Observe(v.Master.Address)
+	from, known := i.History().DivergenceOffset(master.Info.History())
+	return known && MasterHasWritesBefore(v, in, i, from)
+}
+
+// MasterHasWritesBefore reports whether the master's data descends from all writes of an instance before the given
+// offset. Only then is a file of the later writes a complete copy.
+func MasterHasWritesBefore(v observed.View, in raftfsm.Instance, i *detector.Info, offset int64) bool {
+	earlier := *i
+	earlier.Offset, earlier.SecondOffset = offset-1, min(i.SecondOffset, offset)
+	c := Compare(v, in, &earlier)
+	return c.precision == exact && c.position(&earlier) == discard.Behind && !v.Master.PredatesGuess(in) &&
+		!HasReplacedData(v, in, i) && !undidRestore(v, c)
+}

@@ -1,0 +1,96 @@
+package raftfsm
+
+import (
+	"slices"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+)
+
+// KeepLostWritesOption is the name of the option that saves the writes which a failover drops.
+const KeepLostWritesOption = "keep-lost-writes"
+
+// The values of [Options.KeepLostWrites].
+const (
+	KeepLostWritesDefault = ""
+	KeepLostWritesOn      = "on"
+	KeepLostWritesOff     = "off"
+)
+
+// KeepsLostWrites reports whether keep-lost-writes is on. By default it is, except for a cache and in synchronous
+// mode, in which no client was told that the dropped writes had succeeded.
+func (o Options) KeepsLostWrites() bool {
+	if o.KeepLostWrites == KeepLostWritesDefault {
+		return o.Quarantine && !o.Synchronous()
+	}
+	return o.KeepLostWrites == KeepLostWritesOn
+}
+
+// SavesLostWrites reports whether the extra writes of a second master in the history replID are saved to a file
+// before it is demoted. After a forced failover, they are saved only if the operator has set keep-lost-writes.
+func (s *State) SavesLostWrites(m *Master, replID string) bool {
+	return m.Options.KeepLostWrites == KeepLostWritesOn || s.LimitsLostWrites(m) && !m.WasForcedToLeave(replID)
+}
+
+// WasForcedToLeave reports whether an operator has forced a failover from a master in the history replID, and so
+// accepted the loss of its extra writes.
+func (m *Master) WasForcedToLeave(replID string) bool {
+	isForced := func(f *Failover) bool {
+		return f != nil && f.Switched && f.Kind == KindForced && f.OldReplID == replID && replID != ""
+	}
+	return isForced(m.Failover) || slices.ContainsFunc(m.History, isForced)
+}
+
+// LimitsLostWrites reports whether an instance of m is quarantined if it has more than a short tail of extra writes,
+// and no file has them.
+func (s *State) LimitsLostWrites(m *Master) bool {
+	return s.level >= lostWritesLevel && m.Options.KeepsLostWrites() && m.Options.Quarantine && !m.Options.Synchronous()
+}
+
+// storedAt returns o as a state with the given feature level stores it. Before keep-lost-writes was on by default,
+// "off" was the same as no value.
+func (o Options) storedAt(level uint32) Options {
+	if level < lostWritesLevel && o.KeepLostWrites == KeepLostWritesOff {
+		o.KeepLostWrites = KeepLostWritesDefault
+	}
+	return o
+}
+
+func resetsKeepLostWrites(v *raftlogv1.OptionValue) bool {
+	return v.GetName() == KeepLostWritesOption && OptionText(v) == KeepLostWritesDefault
+}
+
+// Tail describes the last writes of a replaced master. When that master returns, a comparison shows for how long it
+// has accepted writes that its successor never had. The zero value describes an idle master without an AOF.
+type Tail struct {
+	// Bytes is the length of a short tail of the replication stream, at the write rate before the failure.
+	Bytes int64
+	// AOFSize is the size of the AOF at the position where the successor began, or 0 if it is unknown.
+	AOFSize int64
+	// Changes is the last reading of the number of changes since the RDB file was saved.
+	Changes int64
+	// Limited is set if the master needed replicas to accept writes, because of min-replicas-to-write or the fence.
+	Limited bool
+}
+
+func (t Tail) proto() *raftlogv1.Tail {
+	if t == (Tail{}) {
+		return nil
+	}
+	return &raftlogv1.Tail{
+		Bytes: t.Bytes, AofSize: t.AOFSize, Changes: t.Changes, Limited: t.Limited,
+	}
+}
+
+func tailOf(p *raftlogv1.Tail) Tail {
+	return Tail{
+		Bytes: p.GetBytes(), AOFSize: p.GetAofSize(), Changes: p.GetChanges(),
+		Limited: p.GetLimited(),
+	}
+}
+
+// recordSavedWrites records that a file has the extra writes of the history in c.
+func (d *draft) recordSavedWrites(m *Master, c *raftlogv1.EndQuarantine) {
+	if d.s.level >= lostWritesLevel && c.GetSavedReplId() != "" {
+		d.edit(m.Name).SavedWrites = Position{ReplID: c.GetSavedReplId(), Offset: c.GetSavedOffset()}
+	}
+}
