@@ -180,17 +180,19 @@ func (w Writes) RateBefore(p raftfsm.Position, end time.Time, period time.Durati
 	if p.ReplID != w.replID || len(w.marks) == 0 {
 		return 0
 	}
-	since, offset := w.marks[0].readAt, w.marks[0].offset
-	consider := func(readAt time.Time, read int64) {
-		if read >= 0 && read <= p.Offset && end.Sub(readAt) >= period && readAt.After(since) {
-			since, offset = readAt, read
-		}
+	begin, n := end.Add(-period), 0
+	for n+1 < len(w.marks) && !w.marks[n+1].readAt.After(begin) && w.marks[n+1].offset <= p.Offset {
+		n++
 	}
-	for _, m := range w.marks[1:] {
-		consider(m.readAt.Add(-m.interval), m.previousOffset)
-		consider(m.readAt, m.offset)
+	// The master was idle from that mark until the last reading before the next one.
+	idleUntil, offset := w.readAt, w.marks[n].offset
+	if n+1 < len(w.marks) {
+		idleUntil = w.marks[n+1].readAt.Add(-w.marks[n+1].interval)
 	}
-	consider(w.readAt, w.offset)
+	since := w.marks[n].readAt
+	if since.Before(begin) {
+		since = slices.MinFunc([]time.Time{idleUntil, begin}, time.Time.Compare)
+	}
 	bytes, elapsed := p.Offset-offset, max(end.Sub(since), time.Second)
 	if bytes <= 0 || CouldBeOnlyPings(bytes, elapsed) {
 		return 0

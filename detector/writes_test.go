@@ -189,3 +189,30 @@ func TestBarriersAreNotWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestRateBefore(t *testing.T) {
+	began := time.Now()
+	record := func(offsets ...int64) (w Writes) {
+		for n, offset := range offsets {
+			i := &Info{Role: raftfsm.RoleMaster, ReplID: "a", Offset: offset}
+			w = w.Add(began.Add(time.Duration(n)*10*time.Second), i, &raftfsm.Options{})
+		}
+		return w
+	}
+	for name, c := range map[string]struct {
+		w       Writes
+		reached raftfsm.Position
+		want    int64
+	}{
+		"steady":                  {record(0, 1000, 2000, 3000), raftfsm.Position{ReplID: "a", Offset: 3500}, 100},
+		"only PINGs":              {record(0, 14, 28, 42), raftfsm.Position{ReplID: "a", Offset: 42}, 0},
+		"an earlier burst":        {record(0, 90000, 90014, 90028), raftfsm.Position{ReplID: "a", Offset: 90028}, 0},
+		"since the last reading":  {record(0, 14, 28, 42), raftfsm.Position{ReplID: "a", Offset: 1000}, 100},
+		"another history":         {record(0, 1000, 2000, 3000), raftfsm.Position{ReplID: "b", Offset: 3500}, 0},
+		"the master was not read": {Writes{}, raftfsm.Position{ReplID: "a", Offset: 3500}, 0},
+	} {
+		if got := c.w.RateBefore(c.reached, began.Add(35*time.Second), 10*time.Second); got != c.want {
+			t.Errorf("%s: got %d bytes per second, want %d", name, got, c.want)
+		}
+	}
+}

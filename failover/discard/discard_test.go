@@ -31,6 +31,7 @@ func TestDiscardableDataHasReasonAndIsNotQuarantined(t *testing.T) {
 		"tail of 10 s":          {func(e *Evidence) { failover(e, 10*time.Second) }, AcceptedTail},
 		"stray writes":          {func(e *Evidence) { e.Position, e.Data.Keys = Stray, 1099 }, AcceptedTail},
 		"copy in quarantine":    {func(e *Evidence) { e.Position, e.SavedElsewhere = Ahead, true }, SavedElsewhere},
+		"long tail in a file":   {func(e *Evidence) { e.LongTail, e.SavedElsewhere = true, true }, SavedElsewhere},
 		"same amount":           {func(*Evidence) {}, NoSignOfDifference},
 		"seven times the size":  {func(e *Evidence) { e.Data.Size *= 7 }, NoSignOfDifference},
 		"unknown period":        {func(e *Evidence) { e.Replaced = true }, NoSignOfDifference},
@@ -54,10 +55,14 @@ func TestCausesOfAQuarantine(t *testing.T) {
 		change func(e *Evidence)
 		want   raftfsm.QuarantineCause
 	}{
-		"ahead of a restart":   {func(e *Evidence) { e.Position = Ahead }, raftfsm.QuarantineMasterRestarted},
-		"member":               {func(e *Evidence) { e.InSyncSet = true }, raftfsm.QuarantineMasterRestarted},
-		"tail of 11 s":         {func(e *Evidence) { failover(e, 11*time.Second) }, raftfsm.QuarantineDroppedWrites},
-		"tail with many keys":  {func(e *Evidence) { failover(e, 0); e.Data.Keys = 1100 }, raftfsm.QuarantineMoreKeys},
+		"ahead of a restart":  {func(e *Evidence) { e.Position = Ahead }, raftfsm.QuarantineMasterRestarted},
+		"member":              {func(e *Evidence) { e.InSyncSet = true }, raftfsm.QuarantineMasterRestarted},
+		"tail of 11 s":        {func(e *Evidence) { failover(e, 11*time.Second) }, raftfsm.QuarantineDroppedWrites},
+		"tail with many keys": {func(e *Evidence) { failover(e, 0); e.Data.Keys = 1100 }, raftfsm.QuarantineMoreKeys},
+		"long partition":      {func(e *Evidence) { failover(e, 0); e.LongTail = true }, raftfsm.QuarantineUnsavedWrites},
+		"grown since the last reading": {
+			func(e *Evidence) { e.Position, e.LongTail = Behind, true }, raftfsm.QuarantineUnsavedWrites,
+		},
 		"guess":                {func(e *Evidence) { e.Guessed, e.Data.Keys = true, 1 }, raftfsm.QuarantineGuessedMaster},
 		"lost restore":         {func(e *Evidence) { e.PredatesRestore = true }, raftfsm.QuarantineReplacedData},
 		"ten times the size":   {func(e *Evidence) { e.Data.Size *= 10 }, raftfsm.QuarantineMoreData},

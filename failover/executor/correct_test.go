@@ -154,7 +154,7 @@ func TestRecordedLossIsUpdatedWhenOldMasterReturns(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
-				all := w.redis(2)
+				all := w.redis(2, "keep-lost-writes", "off")
 				w.lead("a", nil)
 				w.pass(6 * time.Second)
 				c.away(all[0])

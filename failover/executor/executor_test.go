@@ -90,7 +90,7 @@ func TestNewLeaderDemotesReturningOldMaster(t *testing.T) {
 // when it is seen again.
 func TestLostWritesOfPartitionedMasterAreCountedExactly(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(2)
+		all := w.redis(2, "keep-lost-writes", "off")
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
 		for _, r := range all[1:] {

@@ -183,7 +183,12 @@ func (w *harness) newLeadership(id string, hook func(procedure.Point)) (*leaders
 			}
 			return streaming{c, w.lost}, nil
 		},
-		Keep: func(name string, write func(io.Writer) error) (string, error) { return w.lost.keep(name, write) },
+		Keep: func(name string, write func(io.Writer) error) (string, error) {
+			if w.lost == nil {
+				return "", write(io.Discard) // There is nothing to save.
+			}
+			return w.lost.keep(name, write)
+		},
 	})
 	if err != nil {
 		w.t.Fatal(err)

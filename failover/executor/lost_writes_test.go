@@ -36,6 +36,9 @@ func (s streaming) ReadWrites(
 	p redisconn.StreamPosition,
 	out, deletions io.Writer,
 ) (redisconn.Writes, error) {
+	if s.stream == nil {
+		return redisconn.Writes{}, errors.New("the simulated server has no backlog")
+	}
 	return s.stream.read(ctx, p, out, deletions)
 }
 
@@ -69,8 +72,7 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 		{
 			"no permission to stop writes", "6.0.16",
 			[]string{"config"},
-			whole, nil,
-			"2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0,
+			whole, nil, "none: its writes could not be stopped", false, 0,
 		},
 		{"not all", "7.0.15", nil, func(ctx context.Context, p redisconn.StreamPosition, out, deletions io.Writer) (redisconn.Writes, error) {
 			kept, _ := whole(ctx, p, out, deletions)
@@ -97,7 +99,7 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 		for _, fence := range []string{"off", "on"} {
 			t.Run(c.name+", fence "+fence, func(t *testing.T) {
 				play(t, func(t *testing.T, w *harness) {
-					all := w.redis(2, "keep-lost-writes", "on", "fence", fence)
+					all := w.redis(2, "keep-lost-writes", "on", "fence", fence, "quarantine", "no")
 					old := all[0]
 					old.SetVersion(c.version)
 					files := map[string]string{}
@@ -110,7 +112,7 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 								p.Offset != promoted.Second || p.Earlier < 0 || p.Earlier >= p.Offset {
 								t.Errorf("the read starts at the wrong position %+v; the master is %+v", p, promoted)
 							}
-							if !is.Master || is.TakesWrites != (c.deny != nil) {
+							if !is.Master || is.TakesWrites {
 								t.Errorf("the stream is read while the old master is in the wrong state: %+v", is)
 							}
 							return c.read(ctx, p, out, deletions)
@@ -133,7 +135,11 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 					w.lead("a", nil)
 					w.partition(all)
 					w.until("demoted", 30*time.Second, func() bool { return !old.State().Master })
-					if took := time.Since(began); took < c.wait || took > c.wait+100*time.Millisecond {
+					if began.IsZero() != (c.deny != nil) {
+						t.Errorf("the read began at %v; want one only if the writes are stopped", began)
+					}
+					if took := time.Since(began); c.deny == nil &&
+						(took < c.wait || took > c.wait+100*time.Millisecond) {
 						t.Errorf("demoted %v after the read of lost writes began, want %v", took, c.wait)
 					}
 					w.until("converged", 30*time.Second, w.converged)
@@ -294,9 +300,9 @@ func TestDutiesWaitsForPendingDiskWrites(t *testing.T) {
 	})
 }
 
-func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
+func TestLostWritesAreNotReadIfTheOptionIsOff(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(1)
+		all := w.redis(1, "keep-lost-writes", "off")
 		w.lost = &lostStream{
 			read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 				t.Error("lost writes were read, although keep-lost-writes is off")

@@ -10,8 +10,8 @@ import (
 )
 
 // A partitioned master keeps accepting writes, and nothing reports for how long. The amount of its extra writes is
-// therefore compared with its earlier write rate. No rule in this file depends on the current time or on the role of
-// the instance, so the decision to repoint it does not change while it waits for its resync.
+// therefore compared with its earlier write rate. No rule in this file depends on the current time, so the
+// decision to repoint an instance does not change while it waits for its resync.
 
 // tailOf describes the last writes of the master at a, whose successor begins at the position parent.
 func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Tail {
@@ -21,14 +21,18 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	}
 	t := raftfsm.Tail{Changes: o.Info.Written, Limited: o.Info.LimitsWrites}
 	last, failedAt := o.Info.Dataset(), o.LastReply
-	if s := o.Start; s.Before.ReplID == parent.ReplID && last.ReplID != parent.ReplID {
-		last, failedAt = s.Before, s.Exited // It has restarted before the failover.
-	}
-	if last.ReplID != parent.ReplID || parent.Offset < 0 {
+	switch s := o.Start; {
+	case parent.Offset < 0:
+		return t
+	case last.ReplID == parent.ReplID:
+	case s.Before.ReplID == parent.ReplID: // It has restarted before the failover.
+		last, failedAt = s.Before, s.Exited
+	case !o.Info.History().PromotedFrom(parent.ReplID):
+		// Otherwise it has failed so soon after its own promotion that its successor never replicated from it.
 		return t
 	}
-	reached := parent
-	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, parent.ReplID, failedAt))
+	reached := last.Position
+	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, last.ReplID, failedAt))
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
 	t.Bytes = max(tailBytes(o.Writes, reached, failedAt), reached.Offset-parent.Offset)
 	if last.AOFSize > 0 {
@@ -60,8 +64,22 @@ func tailBytes(w detector.Writes, p raftfsm.Position, end time.Time) int64 {
 	return w.RateBefore(p, end, discard.LongestTail) * int64(discard.LongestTail/time.Second)
 }
 
+// markerSize is the most that the leader adds to the stream of a master when it tries to save its writes.
+const markerSize = 128
+
 // hasLongTail reports whether an instance has more extra writes than [discard.LongestTail] explains.
 func hasLongTail(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	o, _ := v.Observe(in.Addr)
+	if i.Role == raftfsm.RoleReplica && o.NextMasterInfo(i) != nil {
+		// The demotion must not change the decision that allowed it.
+		unmarked := *i
+		unmarked.Offset -= markerSize
+		return exceedsShortTail(v, in, i) && exceedsShortTail(v, in, &unmarked)
+	}
+	return exceedsShortTail(v, in, i)
+}
+
+func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	l := masterBranches(v)
 	awaitsChoice := v.Master.Hold != nil && i.Role == raftfsm.RoleMaster
 	if !v.State.LimitsLostWrites(v.Master) || awaitsChoice || i.Loading || l.at(len(l)-1).ReplID == i.ReplID {
@@ -77,16 +95,34 @@ func hasLongTail(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 		return false
 	}
 	if n := l.departure(i.ReplID); n >= 0 && !i.HasNoPosition() {
-		return exceedsTailOf(l[n], i.Offset)
+		return exceedsTailOf(l.withLongestTail(n), i.Offset)
 	}
 	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
 		return hasLongOwnHistory(v, l, in, i)
 	}
 	n := l.departure(l.at(own).ReplID)
-	return wasMaster && n >= 0 && formerMasterHasGrown(l[own], l[n], i)
+	if !wasMaster || n < 0 {
+		return false
+	}
+	// Only the failover that replaced this instance has read its AOF.
+	successor := l.withLongestTail(n)
+	successor.Tail.AOFSize, successor.Tail.Changes = l[own+1].Tail.AOFSize, l[own+1].Tail.Changes
+	return formerMasterHasGrown(l[own], successor, i)
 }
 
-// hasLongOwnHistory is [hasLongTail] for an instance that has left a history of the group, in a promotion or in a
+// withLongestTail returns the branch at index n, with the longest tail that any failover from its parent has recorded.
+// There are several such failovers if a new master failed before its replicas had connected.
+func (l branches) withLongestTail(n int) raftfsm.Branch {
+	b := l[n]
+	for _, other := range l {
+		if other.Parent.ReplID == b.Parent.ReplID {
+			b.Tail.Bytes = max(b.Tail.Bytes, other.Tail.Bytes)
+		}
+	}
+	return b
+}
+
+// hasLongOwnHistory is [exceedsShortTail] for an instance that has left a history of the group, in a promotion or in a
 // restart from an RDB file, and for the replicas of such an instance.
 func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) bool {
 	left, reached := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}, i.Offset
@@ -94,7 +130,7 @@ func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *dete
 		reached = left.Offset
 	}
 	if n := l.departure(left.ReplID); n >= 0 && l[n].Parent.Offset != raftfsm.EndOfHistory {
-		b := l[n]
+		b := l.withLongestTail(n)
 		b.Parent.Offset = min(b.Parent.Offset, left.Offset)
 		return exceedsTailOf(b, reached)
 	}
@@ -107,7 +143,7 @@ func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *dete
 // deletionSize is a generous estimate of the bytes that the expiry of a key adds to an AOF.
 const deletionSize = 128
 
-// formerMasterHasGrown is [hasLongTail] for the master of the branch own, which the branch successor has replaced, if
+// formerMasterHasGrown is [exceedsShortTail] for the master of the branch own, which the branch successor has replaced, if
 // its replication ID is no longer known. It has restarted, or it has freed its backlog after repl-backlog-ttl.
 func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool {
 	t, sameProcess := successor.Tail, own.RunID == i.RunID

@@ -94,13 +94,16 @@ func (x *execution) keepWrites(
 		case known:
 			l = x.saveWrites(saving, m, a,
 				redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
-		case m.Options.KeepLostWrites != raftfsm.KeepLostWritesOn:
-			// This is usual after a crash, so only an operator who has asked for the file is told.
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
 		}
 		k.complete = l.err == nil && stopErr == nil && restIsSafe
+		hadWrites := known && !detector.CouldBeOnlyPings(max(old.Offset-offset+1, 0), time.Minute)
+		if !hadWrites && l.Commands+l.Deletions == 0 && m.Options.KeepLostWrites != raftfsm.KeepLostWritesOn {
+			// This is usual after a crash, so it is reported only to an operator who has asked for the file.
+			l.err = nil
+		}
 		k.files = l.files()
 		if k.text = l.describe(x.cluster.State().NodeName(x.cluster.Self())); k.text != "" {
 			x.log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
