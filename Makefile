@@ -224,8 +224,9 @@ simulate: ## whole clusters under random faults and commands, in virtual time; S
 .PHONY: explore
 explore: redis nft ## random stories on groups of real servers; needs root and micromamba. See test/explore/DESIGN.md for STORIES, SEED, RS=1 and more
 	@scripts/get-servers.sh --all >/dev/null && $(GO) build -o bin/ ./test/explore
-	@bin/explore -seed $(SEED) -stories $(or $(STORIES),60) -for $(or $(EXPLORE),0) -groups $(or $(AT_ONCE),$(if $(RS),30,60)) \
-		$(if $(RACE_FREE),-race-free) $(if $(UNGUARDED),-unguarded) $(if $(RS),-redis-sentinel)
+	@bin/explore -seed $(SEED) -stories $(or $(STORIES),$(if $(STORY),1,60)) -for $(or $(EXPLORE),0) -groups $(or $(AT_ONCE),$(if $(RS),30,60)) \
+		$(if $(RACE_FREE),-race-free) $(if $(UNGUARDED),-unguarded) $(if $(RS),-redis-sentinel) $(if $(STORY),-story $(STORY)) \
+		$(if $(PROGRAMS),-sentineld $(PROGRAMS)/sentineld -sentinelctl $(PROGRAMS)/sentinelctl)
 
 .PHONY: chaos
 CHAOS ?= 0s

@@ -38,12 +38,19 @@ var (
 	reset                 = []action{(*instance).partition, kill}
 )
 
+var (
+	diskRollback = &fault{
+		what: "crashes, and its disk is rolled back", inject: []action{kill, (*instance).rollBackDisk}, repair: starts,
+	}
+	powerFailure = &fault{what: "loses power with all hosts", inject: reset, repair: boots, hitsAll: true}
+)
+
 var faults = []*fault{
 	{what: "shuts down", inject: []action{shutDown}, repair: starts},
 	{what: "crashes", inject: []action{kill}, repair: starts},
 	{what: "is reset with its host, and sends no FIN", inject: reset, repair: boots},
 	{what: "crashes and loses its disk", inject: []action{kill, (*instance).wipeDisk}, repair: starts},
-	{what: "crashes, and its disk is rolled back", inject: []action{kill, (*instance).rollBackDisk}, repair: starts},
+	diskRollback,
 	{what: "shuts down for an upgrade", inject: []action{shutDown, (*instance).upgrade}, repair: starts},
 	{what: "hangs", inject: []action{(*instance).freeze}, repair: resumes},
 	{what: "is partitioned", inject: []action{(*instance).partition}, repair: reconnects},
@@ -52,7 +59,7 @@ var faults = []*fault{
 		leavesServing: true,
 	},
 	{what: "shuts down in a reboot of all hosts", inject: []action{shutDown}, repair: starts, hitsAll: true},
-	{what: "loses power with all hosts", inject: reset, repair: boots, hitsAll: true},
+	powerFailure,
 	{what: "turns its AOF on or off at run time", inject: []action{(*instance).toggleAOF}, leavesServing: true},
 	{what: "rewrites its AOF, or saves", inject: []action{(*instance).compact}, leavesServing: true},
 	{what: "is in a group with a switchover", inject: []action{(*instance).requestSwitchover}, leavesServing: true},

@@ -26,7 +26,9 @@ const enclosedDirEnv = "EXPLORE_ENCLOSED"
 
 type options struct {
 	// seeds are played first. Further stories continue from the last one.
-	seeds   []uint64
+	seeds []uint64
+	// fixed is played instead of the seeds, unless it is nil.
+	fixed   *story
 	stories int
 	length  time.Duration
 	groups  int
@@ -48,6 +50,7 @@ type variant struct {
 func main() {
 	var o options
 	flag.Func("seed", "seeds of the first stories, separated by commas; 0 picks a random seed", o.parseSeeds)
+	flag.Func("story", "name of a fixed story to play instead of the seeds", o.parseStory)
 	flag.IntVar(&o.stories, "stories", 60, "number of stories")
 	flag.DurationVar(&o.length, "for", 0, "start stories for this long, instead of a number of them")
 	flag.IntVar(&o.groups, "groups", 60, "number of stories that are played at the same time")
@@ -93,10 +96,19 @@ func (o *options) parseSeeds(list string) error {
 	return nil
 }
 
-// seedOf returns the seed of the story with the given number, which starts at 0.
-func (o *options) seedOf(number int) uint64 {
+func (o *options) parseStory(name string) error {
+	s, err := fixedStory(name)
+	o.fixed = &s
+	return err
+}
+
+// storyOf returns the story with the given number, which starts at 0.
+func (o *options) storyOf(number int) story {
+	if o.fixed != nil {
+		return *o.fixed
+	}
 	last := min(number, len(o.seeds)-1)
-	return o.seeds[last] + uint64(number-last)
+	return newStory(o.seeds[last]+uint64(number-last), o.variant)
 }
 
 // runEnclosed runs this program again in new namespaces, so that all processes and firewall rules disappear when

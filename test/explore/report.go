@@ -54,12 +54,29 @@ func (r *report) add(x result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if x.verdict != correct || r.verbose {
-		fmt.Fprintf(r.out, "\nseed %d (%s): %s: %s\n  %s\n  replay: make explore SEED=%[1]d STORIES=1%[6]s\n",
-			x.story.seed, x.story.class(), x.verdict, x.reason,
+		fmt.Fprintf(r.out, "\n%s (%s): %s: %s\n  %s\n  replay: make explore %[1]s STORIES=1%[6]s\n",
+			x.story.selector(), x.story.class(), x.verdict, x.reason,
 			strings.Join(slices.Concat(x.story.describeSetup(), x.log), "\n  "), r.variant.makeArguments())
 	}
 	x.log = nil
 	r.results = append(r.results, x)
+}
+
+// selector returns the argument of make that selects the story.
+func (s *story) selector() string {
+	if s.name != "" {
+		return "STORY=" + s.name
+	}
+	return fmt.Sprint("SEED=", s.seed)
+}
+
+// printKnownFaults lists the fixed stories that still fail, so that a run without them does not suggest otherwise.
+func printKnownFaults(out io.Writer) {
+	for _, s := range fixedStories {
+		if s.knownFault != "" {
+			fmt.Fprintf(out, "\nKNOWN FAULT, not played: %s\n  replay: make explore %s\n", s.knownFault, s.selector())
+		}
+	}
 }
 
 func (v variant) makeArguments() (args string) {

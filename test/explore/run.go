@@ -41,7 +41,8 @@ func run(ctx context.Context, out io.Writer, dir string, o options) (err error) 
 	if w.monitor, err = startMonitor(ctx, w.lab, o); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "Playing stories from seed %d, up to %d at a time.\n", o.seeds[0], o.groups)
+	first := o.storyOf(0)
+	fmt.Fprintf(out, "Playing stories from %s, up to %d at a time.\n", first.selector(), o.groups)
 	results := &report{out: out, variant: o.variant, verbose: o.stories == 1}
 	began, slots := time.Now(), make(chan struct{}, o.groups)
 	var playing sync.WaitGroup
@@ -52,10 +53,13 @@ func run(ctx context.Context, out io.Writer, dir string, o options) (err error) 
 		}
 		playing.Go(func() {
 			defer func() { <-slots }()
-			results.add(w.play(ctx, number, newStory(o.seedOf(number), o.variant)))
+			results.add(w.play(ctx, number, o.storyOf(number)))
 		})
 		wait.Sleep(ctx, startInterval)
 	}
 	playing.Wait()
+	if o.fixed == nil {
+		printKnownFaults(out)
+	}
 	return results.finish()
 }
