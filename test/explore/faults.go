@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -21,6 +22,8 @@ type fault struct {
 	hitsAll bool
 	// leavesServing is true if a master keeps serving the nodes, so that its last writes are no accepted tail.
 	leavesServing bool
+	// clean is true if the processes shut down in an orderly way.
+	clean bool
 }
 
 type repair struct {
@@ -43,22 +46,29 @@ var (
 		what: "crashes, and its disk is rolled back", inject: []action{kill, (*instance).rollBackDisk}, repair: starts,
 	}
 	powerFailure = &fault{what: "loses power with all hosts", inject: reset, repair: boots, hitsAll: true}
+
+	networkPartition = &fault{what: "is partitioned", inject: []action{(*instance).partition}, repair: reconnects}
+	// onlyNodes is the fault of an event in which only nodes stop.
+	onlyNodes = &fault{repair: &repair{}}
 )
 
 var faults = []*fault{
-	{what: "shuts down", inject: []action{shutDown}, repair: starts},
+	{what: "shuts down", inject: []action{shutDown}, repair: starts, clean: true},
 	{what: "crashes", inject: []action{kill}, repair: starts},
 	{what: "is reset with its host, and sends no FIN", inject: reset, repair: boots},
 	{what: "crashes and loses its disk", inject: []action{kill, (*instance).wipeDisk}, repair: starts},
 	diskRollback,
-	{what: "shuts down for an upgrade", inject: []action{shutDown, (*instance).upgrade}, repair: starts},
+	{what: "shuts down for an upgrade", inject: []action{shutDown, (*instance).upgrade}, repair: starts, clean: true},
 	{what: "hangs", inject: []action{(*instance).freeze}, repair: resumes},
-	{what: "is partitioned", inject: []action{(*instance).partition}, repair: reconnects},
+	networkPartition,
 	{
 		what: "loses its replication links", inject: []action{(*instance).breakReplication}, repair: reconnects,
 		leavesServing: true,
 	},
-	{what: "shuts down in a reboot of all hosts", inject: []action{shutDown}, repair: starts, hitsAll: true},
+	{
+		what: "shuts down in a reboot of all hosts", inject: []action{shutDown}, repair: starts, hitsAll: true,
+		clean: true,
+	},
 	powerFailure,
 	{what: "turns its AOF on or off at run time", inject: []action{(*instance).toggleAOF}, leavesServing: true},
 	{what: "rewrites its AOF, or saves", inject: []action{(*instance).compact}, leavesServing: true},
@@ -74,7 +84,7 @@ func (g *group) playEvents(ctx context.Context) error {
 	var pending []func() error
 	for i, e := range g.story.events {
 		targets := g.targetsOf(e)
-		if err := g.inject(ctx, e.fault, targets); err != nil {
+		if err := g.inject(ctx, e, targets); err != nil {
 			return err
 		}
 		if e.repair != nil {
@@ -96,6 +106,7 @@ func (g *group) playEvents(ctx context.Context) error {
 
 func (g *group) targetsOf(e event) (targets []*instance) {
 	switch {
+	case e.fault == onlyNodes:
 	case e.hitsAll:
 		for _, i := range e.order {
 			targets = append(targets, g.instances[i])
@@ -110,28 +121,53 @@ func (g *group) targetsOf(e event) (targets []*instance) {
 }
 
 // inject applies a fault between two readings of all instances, so that its losses are not blamed on a resync.
-func (g *group) inject(ctx context.Context, f *fault, targets []*instance) error {
+func (g *group) inject(ctx context.Context, e event, targets []*instance) error {
 	g.inspect(ctx)
-	for _, in := range targets {
-		g.logf("%s %s", in.name, f.what)
-		if !f.leavesServing {
-			g.ledger.acceptTail(in.name, time.Now())
-		}
+	var tasks []func() error
+	if e.nodes != nil {
+		tasks = append(tasks, g.prepareOutage(ctx, e.nodes))
 	}
-	err := lab.Each(targets, func(in *instance) error { return in.apply(ctx, f.inject) })
+	for _, in := range targets {
+		g.logf("%s %s", in.name, e.what)
+		if in == g.master && !e.leavesServing {
+			g.ledger.acceptTail(in.name, time.Now())
+			g.switchingOver = false
+		}
+		tasks = append(tasks, func() error { return in.apply(ctx, e.inject) })
+	}
+	err := g.step(func() error { return lab.Each(tasks, func(task func() error) error { return task() }) })
 	g.inspect(ctx)
 	return err
 }
 
+// repair ends the fault of an event on one target after another. The nodes start before or after all targets.
 func (g *group) repair(ctx context.Context, e event, targets []*instance) (err error) {
-	for i, in := range targets {
+	var repairs []func() error
+	for _, in := range targets {
+		repairs = append(repairs, func() error { return g.repairInstance(ctx, e, in) })
+	}
+	if e.nodes != nil {
+		position := 0
+		if e.nodes.returnLast {
+			position = len(repairs)
+		}
+		repairs = slices.Insert(repairs, position, func() error { return g.startNodes(ctx) })
+	}
+	for i, do := range repairs {
 		if i > 0 {
 			g.pass(ctx, e.pause/2)
 		}
-		g.logf("%s %s", in.name, e.repair.what)
-		err = errors.Join(err, in.apply(ctx, e.repair.do))
+		err = errors.Join(err, do())
 	}
 	return err
+}
+
+func (g *group) repairInstance(ctx context.Context, e event, in *instance) error {
+	g.logf("%s %s", in.name, e.repair.what)
+	if !e.leavesServing {
+		in.recoveredAt = time.Now()
+	}
+	return g.step(func() error { return in.apply(ctx, e.repair.do) })
 }
 
 func (in *instance) apply(ctx context.Context, actions []action) error {
@@ -167,16 +203,20 @@ func (in *instance) peerHosts() (hosts []string) {
 
 // partition separates the instance from the nodes and the other instances. The application still reaches it.
 func (in *instance) partition(ctx context.Context) error {
-	in.partitioned = true
+	in.partitioned, in.linksBroken = true, true
+	if g := in.group; in == g.master && g.story.splitsClients && g.proxy == nil {
+		in.hasOwnClient = true
+	}
 	return setLinks(ctx, false, in.host, append(in.peerHosts(), nodesHost))
 }
 
 func (in *instance) breakReplication(ctx context.Context) error {
+	in.linksBroken = true
 	return setLinks(ctx, false, in.host, in.peerHosts())
 }
 
 func (in *instance) reconnect(ctx context.Context) error {
-	in.partitioned = false
+	in.partitioned, in.linksBroken, in.hasOwnClient, in.partitionWrites = false, false, false, 0
 	hosts := []string{nodesHost}
 	for _, peer := range in.peers() {
 		if !peer.partitioned {
@@ -212,7 +252,14 @@ func (in *instance) compact(ctx context.Context) error {
 }
 
 func (in *instance) requestSwitchover(ctx context.Context) error {
-	in.group.logf("%v", in.group.monitor.clients[0].Do(ctx, "SENTINEL", "FAILOVER", in.group.name))
+	g := in.group
+	result := g.monitor.clients[0].Do(ctx, "SENTINEL", "FAILOVER", g.name)
+	g.logf("%v", result)
+	// Shortly after a fault of the master, a failover may replace it instead.
+	isHealthy := g.master.responds() && !g.master.partitioned && time.Since(g.master.recoveredAt) > acceptedTail
+	if isHealthy && !isRefusal(result.Err()) {
+		g.switchingOver = true
+	}
 	return nil
 }
 

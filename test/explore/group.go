@@ -29,18 +29,27 @@ type group struct {
 	number    int
 	name      string
 	story     story
+	monitor   *monitor
 	instances []*instance
 	// master is the instance to which the application was last sent.
 	master *instance
 	// proxy is the application's connection in synchronous mode, and otherwise nil.
 	proxy  *redis.Client
 	ledger ledger
+	// switchingOver is set from the request for a switchover until the master is replaced or fails.
+	switchingOver bool
+	// reversedOn is an instance that the cluster has pointed at the master and then at the unused address, or "".
+	reversedOn string
+	// exceptions has the rules that have excused something in this story.
+	exceptions map[exception]bool
 
 	// backedUp has the writes in the backup, and restored is set while a restore must stay in effect. undoneBy is the
 	// master that has served the replaced data nevertheless, or "".
 	backedUp contents
 	restored bool
 	undoneBy string
+	// restoreError is set if the restore has failed without a documented reason.
+	restoreError error
 
 	began, inspectedAt, ackedAt time.Time
 	log                         []logLine
@@ -57,27 +66,43 @@ func (g *group) logAt(at time.Time, text string) { g.log = append(g.log, logLine
 
 func (g *group) logf(format string, args ...any) { g.logAt(time.Now(), fmt.Sprintf(format, args...)) }
 
-// play plays a story on a new group. It keeps the servers' files unless the verdict is correct.
+// play plays a story on a new group. It keeps the servers' files if the story has a verdict.
 func (w *world) play(ctx context.Context, number int, s story) result {
-	g := &group{world: w, number: number, name: fmt.Sprintf("%d-%d", s.seed, number), story: s, began: time.Now()}
-	r := result{story: s}
+	g := &group{
+		world: w, number: number, name: fmt.Sprintf("%d-%d", s.seed, number), story: s, monitor: w.shared,
+		ledger: ledger{synchronous: s.hasOption("sync-replication")}, exceptions: map[exception]bool{},
+		began: time.Now(),
+	}
+	r := result{story: s, verdicts: verdicts{}, exceptions: g.exceptions}
+	if s.restartsNodes() {
+		var err error
+		if g.monitor, err = w.startCluster(ctx, g.name, g.subnet()); err != nil {
+			r.verdicts[unplayable] = err.Error()
+			return r
+		}
+	}
 	err := g.setUp(ctx)
 	if err == nil {
 		err = g.playEvents(ctx)
 	}
 	if err == nil {
-		r.verdict, r.reason, err = g.judge(ctx)
+		err = g.judgeEnding(ctx, r.verdicts)
 	}
-	if err = cmp.Or(err, g.err, ctx.Err()); err != nil {
-		r.verdict, r.reason = unplayable, err.Error()
+	saved, filesErr := g.monitor.readLostWrites(g)
+	g.judgeCourse(saved, r.verdicts)
+	if err = cmp.Or(err, filesErr, g.err, ctx.Err()); err != nil {
+		r.verdicts[unplayable] = err.Error()
 	}
 	g.monitor.logDecisions(ctx, g)
 	r.log = g.formatLog()
-	if err := g.tearDown(ctx, r.verdict != correct); err != nil && r.verdict == correct {
-		r.verdict, r.reason = unplayable, err.Error()
+	if err := g.tearDown(ctx, len(r.verdicts) > 0); err != nil && r.verdicts[unplayable] == "" {
+		r.verdicts[unplayable] = err.Error()
 	}
 	return r
 }
+
+// subnet returns the first three parts of the addresses of the group.
+func (g *group) subnet() string { return fmt.Sprintf("127.%d.%d.", 1+g.number/250%250, g.number%250) }
 
 func (g *group) setUp(ctx context.Context) (err error) {
 	for _, setup := range g.story.instances {
@@ -145,7 +170,12 @@ func (g *group) fill(ctx context.Context) error {
 }
 
 func (g *group) tearDown(ctx context.Context, keepFiles bool) error {
-	err := g.monitor.remove(ctx, g)
+	var err error
+	if g.story.restartsNodes() {
+		err = g.monitor.close(keepFiles)
+	} else {
+		err = g.monitor.remove(ctx, g)
+	}
 	if g.proxy != nil {
 		err = errors.Join(err, g.proxy.Close())
 	}
@@ -166,6 +196,13 @@ func (g *group) pass(ctx context.Context, d time.Duration) {
 		if g.lookUpMaster(ctx); g.master.responds() {
 			_ = g.write(ctx) // Writes fail during faults.
 		}
+		for _, in := range g.master.peers() {
+			if in.hasOwnClient && in.responds() {
+				if w, err := g.story.write(ctx, in.client, &g.ledger); err == nil {
+					in.acknowledge(w)
+				}
+			}
+		}
 	}
 }
 
@@ -173,15 +210,17 @@ func (g *group) lookUpMaster(ctx context.Context) {
 	addr, _ := lab.LookUp(ctx, g.monitor.clients[0], g.name) // After an error, the application keeps its address.
 	for _, in := range g.master.peers() {
 		if addr == in.host+":"+redisPort {
-			g.ledger.acceptTail(g.master.name, time.Now())
-			g.master = in
+			if !g.switchingOver {
+				g.ledger.acceptTail(g.master.name, time.Now())
+			}
+			g.master, g.switchingOver = in, false
 			g.logf("  the application is sent to %s", in.name)
 		}
 	}
 }
 
 func (g *group) write(ctx context.Context) error {
-	w, err := g.story.workload.write(ctx, cmp.Or(g.proxy, g.master.client), &g.ledger)
+	w, err := g.story.write(ctx, cmp.Or(g.proxy, g.master.client), &g.ledger)
 	if err != nil {
 		return err
 	}
@@ -189,11 +228,24 @@ func (g *group) write(ctx context.Context) error {
 		g.lookUpMaster(ctx)
 	}
 	g.ackedAt = w.ackedAt
-	w.ackedBy, w.holders, w.inTail = g.master.name, []string{g.master.name}, g.master.partitioned
-	if g.master.contents != nil {
-		g.master.contents[w.id] = true
+	g.master.acknowledge(w)
+	for _, in := range g.instances {
+		if !in.followsMaster() || !in.responds() || in.linksBroken || g.master.linksBroken {
+			in.unprovenAt = w.ackedAt
+		}
 	}
 	return nil
+}
+
+// acknowledge records that the instance has accepted a write.
+func (in *instance) acknowledge(w *write) {
+	if in.partitioned {
+		in.partitionWrites++
+	}
+	in.group.ledger.acknowledge(w, in.name, in.partitionWrites)
+	if in.contents != nil {
+		in.contents[w.id] = true
+	}
 }
 
 // formatLog returns the log in the order of time, with the names of the instances in place of their addresses.

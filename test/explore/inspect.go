@@ -41,19 +41,20 @@ func (g *group) inspect(ctx context.Context) {
 			in.contents, in.fromFiles, in.role, g.err = found, true, nil, cmp.Or(g.err, err)
 			allExpired := in.hasReplacedData && len(found) == 0 && in.hasFiles()
 			in.hasReplacedData = g.ledger.hasReplaced(found) || allExpired || in.rolledBackPastRestore && len(found) > 0
-			in.rolledBackPastRestore = false
+			in.rolledBackPastRestore, in.unprovenAt = false, time.Now()
 			g.logf("  %s is down, with %d values in its files", in.name, len(found))
 		} else if in.responds() {
 			in.readMemory(ctx)
 		}
-		readings = append(readings, reading{in.name, in.contents, afterFault})
+		readings = append(readings, reading{in.name, in.contents, afterFault, in == g.master})
 	}
 	g.lookUpMaster(ctx) // An old master may have resynced since the last lookup.
 	g.checkRestore()
+	g.checkRepoints()
 	g.inspectedAt = time.Now()
 	if lost := g.ledger.compare(readings, g.inspectedAt); lost != (losses{}) {
-		g.logf("  last copies vanished: %d in the fault, %d as an accepted tail, %d destroyed by a resync",
-			lost.inFault, lost.inTail, lost.destroyed)
+		g.logf("  last copies vanished: %d in the fault; in a resync, %d excused and %d that need a lost-writes file",
+			lost.inFault, lost.excused, lost.unexcused)
 	}
 	for _, in := range g.master.peers() {
 		if g.ledger.hasChangeMissingFrom(in.contents, g.master.contents, g.inspectedAt) ||

@@ -28,6 +28,17 @@ type instance struct {
 	// client uses a Unix socket, which no partition affects.
 	client              *redis.Client
 	frozen, partitioned bool
+	// linksBroken is set while the instance cannot reach the other instances.
+	linksBroken bool
+	// hasOwnClient is set while a client stays with the instance, because it was the master when its partition began.
+	hasOwnClient bool
+	// partitionWrites counts the writes that it has acknowledged in its current partition.
+	partitionWrites int
+	// recoveredAt is when the last fault ended that kept it from serving the nodes.
+	recoveredAt time.Time
+	// unprovenAt is when the nodes last had no proof that it was a replica with all writes.
+	unprovenAt time.Time
+	repoints   repoints
 
 	// contents are the writes in its memory at the last reading or, if fromFiles is set, in its files.
 	contents  contents
@@ -50,11 +61,14 @@ func (g *group) addInstance(setup instanceSetup) (in *instance, err error) {
 	index := len(g.instances)
 	in = &instance{
 		group: g, name: string(rune('A' + index)), release: setup.release,
-		host: fmt.Sprintf("127.%d.%d.%d", 1+g.number/250%250, g.number%250, 1+index),
+		host: fmt.Sprint(g.subnet(), 1+index),
+	}
+	args := []string{filepath.Join(g.lab.Dir(), g.name+in.name, "redis.conf")}
+	if g.story.safeRestarts && g.story.restartArgument {
+		args = append(args, "--replicaof", "127.0.0.1", "1")
 	}
 	if in.Process, err = g.lab.Program(launcher.ProgramOptions{
-		Name: g.name + in.name, Path: g.program(in.release),
-		Args: []string{filepath.Join(g.lab.Dir(), g.name+in.name, "redis.conf")},
+		Name: g.name + in.name, Path: g.program(in.release), Args: args,
 	}); err != nil {
 		return nil, err
 	}
@@ -68,14 +82,20 @@ func (g *group) addInstance(setup instanceSetup) (in *instance, err error) {
 // configuration returns the lines of redis.conf. Each release keeps its default settings for resyncs.
 func (in *instance) configuration(setup instanceSetup) (lines []string) {
 	s, first := in.group.story, in.group.instances[0]
-	if s.safeRestarts {
+	if s.safeRestarts && !s.restartArgument {
 		lines = append(lines, "include "+in.path("safe-restart.conf"))
 	}
 	lines = append(lines, "bind "+in.host, "port "+redisPort, "unixsocket "+in.path("socket"), "protected-mode no",
 		"dir "+in.path("data"), `save ""`, fmt.Sprint("replica-priority ", setup.priority),
 		fmt.Sprint("repl-backlog-ttl ", s.backlogTTL.Seconds()))
-	if in.release != redis60 { // Redis 6.0 connects from its first bind address.
-		lines = append(lines, "bind-source-addr "+in.host)
+	if in.release != redis60 {
+		lines = append(lines, in.linesForRedis7()...)
+	}
+	if s.smallBacklog {
+		lines = append(lines, "repl-backlog-size 16kb")
+	}
+	if s.user != nil {
+		lines = append(lines, s.user.configuration())
 	}
 	if setup.persistence == rdb {
 		lines = append(lines, "save 45 1")
@@ -85,6 +105,16 @@ func (in *instance) configuration(setup instanceSetup) (lines []string) {
 	}
 	if s.replicaOfInFile && in != first {
 		lines = append(lines, "replicaof "+first.host+" "+redisPort)
+	}
+	return lines
+}
+
+// linesForRedis7 returns the lines of redis.conf that Redis 6.0 neither accepts nor needs. It connects from its first
+// bind address.
+func (in *instance) linesForRedis7() []string {
+	lines := []string{"bind-source-addr " + in.host}
+	if in.group.story.user != nil {
+		lines = append(lines, allChannels)
 	}
 	return lines
 }
@@ -173,7 +203,7 @@ func (in *instance) shutDown(ctx context.Context) error {
 func (in *instance) upgrade(context.Context) error {
 	in.release = in.group.story.upgrade()
 	in.SetProgram(in.group.program(in.release))
-	return in.appendToConfig("bind-source-addr " + in.host)
+	return in.appendToConfig(strings.Join(in.linesForRedis7(), "\n"))
 }
 
 func (in *instance) appendToConfig(line string) error {

@@ -27,10 +27,16 @@ type write struct {
 	replaced, restored bool
 	// inTail is true if asynchronous replication may lose the write.
 	inTail bool
+	// inPartition is true if a partitioned instance has acknowledged the write, until the group has received it.
+	inPartition bool
+	// outlivedProcess is true if the process that acknowledged the write has exited while it had the write.
+	outlivedProcess bool
 	// holders are the instances that had the write at the last reading.
 	holders []string
 	// overwrittenOn is the instance on which a resync has replaced the last copy, or "".
 	overwrittenOn string
+	// excuse is the exception that allowed that resync, or "".
+	excuse exception
 }
 
 // matters reports whether the application still expects to find the write.
@@ -39,12 +45,23 @@ func (w *write) matters(now time.Time) bool {
 }
 
 // ledger is the oracle. It knows every write, and judges only by the contents of the servers.
-type ledger struct{ writes []*write }
+type ledger struct {
+	writes []*write
+	// synchronous is true if no acknowledged write may be lost as a tail.
+	synchronous bool
+}
 
 func (l *ledger) newWrite() *write {
 	w := &write{id: len(l.writes)}
 	l.writes = append(l.writes, w)
 	return w
+}
+
+// acknowledge records which instance has accepted a write. If that instance is partitioned, nthInPartition counts its
+// writes since the partition began, and is otherwise 0. A count ignores the time in which the instance was stopped.
+func (l *ledger) acknowledge(w *write, by string, nthInPartition int) {
+	w.ackedBy, w.holders, w.inPartition = by, []string{by}, nthInPartition > 0
+	w.inTail = w.inPartition && !l.synchronous && time.Duration(nthInPartition)*writeInterval <= acceptedTail
 }
 
 func (l *ledger) retire(id int) { l.writes[id].retired = true }
@@ -66,10 +83,14 @@ func (l *ledger) isMissingRestored(c contents) bool {
 	return l.hasReplaced(c) || !slices.ContainsFunc(l.writes, func(w *write) bool { return w.restored && c[w.id] })
 }
 
-// acceptTail records that a master has failed or was replaced, which may lose its last writes.
+// acceptTail records that a master has failed or was replaced, which may lose its last writes. The tail of a
+// partition is its beginning, and does not grow.
 func (l *ledger) acceptTail(master string, now time.Time) {
+	if l.synchronous {
+		return
+	}
 	for _, w := range l.writes {
-		w.inTail = w.inTail || w.ackedBy == master && now.Sub(w.ackedAt) <= acceptedTail
+		w.inTail = w.inTail || w.ackedBy == master && !w.inPartition && now.Sub(w.ackedAt) <= acceptedTail
 	}
 }
 
@@ -79,45 +100,62 @@ type reading struct {
 	contents
 	// afterFault is true if the process has exited, or its files were replaced, since the last reading.
 	afterFault bool
+	isMaster   bool
 }
 
 // losses counts the writes whose last copy has vanished between two readings, by the cause.
-type losses struct{ inFault, inTail, destroyed int }
+type losses struct{ inFault, excused, unexcused int }
 
 // compare records a new reading of all instances. A write that has vanished from a running process was overwritten
 // by a resync.
 func (l *ledger) compare(readings []reading, now time.Time) (lost losses) {
 	for _, w := range l.writes {
 		var holders []string
-		resynced := ""
+		resynced, onSuccessor := "", false
 		for _, r := range readings {
+			had := slices.Contains(w.holders, r.name)
 			if r.contents[w.id] {
 				holders = append(holders, r.name)
-			} else if !r.afterFault && slices.Contains(w.holders, r.name) {
+				onSuccessor = onSuccessor || r.isMaster && r.name != w.ackedBy
+			} else if had && !r.afterFault {
 				resynced = r.name
 			}
+			w.outlivedProcess = w.outlivedProcess || had && r.afterFault && r.name == w.ackedBy
 		}
 		switch {
 		case len(holders) > 0:
 			w.overwrittenOn = "" // The instances are not read at the same instant, so a copy can be missed.
 			w.inTail = w.inTail && (len(holders) < len(readings) || now.Sub(w.ackedAt) <= acceptedTail)
-		case len(w.holders) == 0 || !w.matters(now) || w.lostInFault: // A write is counted as lost only once.
+			w.inPartition = w.inPartition && len(holders) < len(readings) && !onSuccessor
+		case len(w.holders) == 0 || !w.matters(now):
 		case resynced == "":
 			w.lostInFault = true
 			lost.inFault++
-		case w.inTail:
-			lost.inTail++
 		default:
-			w.overwrittenOn = resynced
-			lost.destroyed++
+			if w.overwrittenOn, w.excuse = resynced, w.excuseForResync(); w.excuse != "" {
+				lost.excused++
+			} else {
+				lost.unexcused++
+			}
 		}
 		w.holders = holders
 	}
 	return lost
 }
 
-// destroyed returns the writes outside the accepted tail whose last copy a resync has overwritten.
-func (l *ledger) destroyed() []*write {
+// excuseForResync returns the exception that allows a resync to overwrite the last copy of the write, or "".
+func (w *write) excuseForResync() exception {
+	switch {
+	case w.lostInFault:
+		return lostEarlier
+	case w.inTail:
+		return shortTail
+	}
+	return ""
+}
+
+// overwritten returns the writes whose last copy on an instance a resync has overwritten.
+func (l *ledger) overwritten() []*write {
 	return slices.DeleteFunc(slices.Clone(l.writes), func(w *write) bool { return w.overwrittenOn == "" })
 }
 

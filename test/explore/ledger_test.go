@@ -16,8 +16,9 @@ func TestLedgerNamesTheCauseOfALoss(t *testing.T) {
 	}{
 		"a copy survives":      {write{}, time.Minute, reading{name: "B", contents: contents{0: true}}, losses{}},
 		"both copies crash":    {write{}, time.Minute, reading{name: "B", afterFault: true}, losses{inFault: 1}},
-		"the survivor resyncs": {write{}, time.Minute, resynced, losses{destroyed: 1}},
-		"a recent write":       {write{}, time.Second, resynced, losses{inTail: 1}},
+		"the survivor resyncs": {write{}, time.Minute, resynced, losses{unexcused: 1}},
+		"a recent write":       {write{}, time.Second, resynced, losses{excused: 1}},
+		"an earlier loss":      {write{lostInFault: true}, time.Minute, resynced, losses{excused: 1}},
 		"a deleted value":      {write{retired: true}, time.Minute, resynced, losses{}},
 		"an expired value":     {write{expires: now}, time.Minute, resynced, losses{}},
 	} {
@@ -28,8 +29,8 @@ func TestLedgerNamesTheCauseOfALoss(t *testing.T) {
 			if got := l.compare([]reading{crashed, tc.replica}, now); got != tc.want {
 				t.Errorf("got %+v, want %+v", got, tc.want)
 			}
-			if got := len(l.destroyed()); got != tc.want.destroyed {
-				t.Errorf("%d writes count as destroyed, want %d", got, tc.want.destroyed)
+			if got := len(l.overwritten()); got != tc.want.excused+tc.want.unexcused {
+				t.Errorf("%d writes count as overwritten, want %+v", got, tc.want)
 			}
 		})
 	}

@@ -8,54 +8,38 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// monitor is the cluster, or the Redis Sentinels, that monitor all groups.
+// monitor is a cluster, or a set of Redis Sentinels.
 type monitor struct {
 	// clients has the Sentinel ports that need every change: that of one node, or those of all Sentinels.
 	clients []*redis.Client
-	// node is nil with Redis Sentinel.
-	node *lab.Node
-	// endpoints has the gRPC addresses of the nodes, for sentinelctl.
-	endpoints string
+	// cluster and node are nil with Redis Sentinel. node is the node that the application and the test ask.
+	cluster *lab.Cluster
+	node    *lab.Node
+	// proxyHost is the address of the node whose proxies the application uses.
+	proxyHost string
 }
 
-func startMonitor(ctx context.Context, l *lab.Lab, o options) (*monitor, error) {
-	if o.redisSentinel {
-		sentinels, err := l.NewRedisSentinel()
-		if err != nil {
-			return nil, err
-		}
-		m := &monitor{}
-		for _, addr := range sentinels.Addrs() {
-			m.clients = append(m.clients, l.Login(addr, "", ""))
-		}
-		return m, sentinels.Start(ctx)
+// startMonitor starts the cluster, or the Redis Sentinels, that the stories share.
+func (w *world) startMonitor(ctx context.Context, v variant) (*monitor, error) {
+	if !v.redisSentinel {
+		return w.startCluster(ctx, "", "127.0.0.")
 	}
-	cluster, err := l.NewCluster(3, launcher.ClusterOptions{
-		Binary: o.node, Hosts: []string{nodesHost, "127.0.0.2", "127.0.0.3"},
-		Config: []string{"failover-brake 0"}, // The brake would make one story depend on the faults of the others.
-	})
+	sentinels, err := w.lab.NewRedisSentinel()
 	if err != nil {
 		return nil, err
 	}
-	if err := cluster.Start(ctx); err != nil {
-		return nil, err
+	m := &monitor{}
+	for _, addr := range sentinels.Addrs() {
+		m.clients = append(m.clients, w.lab.Login(addr, "", ""))
 	}
-	node := cluster.Nodes[0]
-	return &monitor{
-			clients:   []*redis.Client{node.Client},
-			node:      node,
-			endpoints: strings.Join(cluster.GRPCAddrs(), ","),
-		},
-		lab.Poll.Until(
-			ctx,
-			cluster.Formed,
-		)
+	return m, sentinels.Start(ctx)
 }
+
+func (m *monitor) use(node *lab.Node) { m.node, m.clients = node, []*redis.Client{node.Client} }
 
 // change sends a SENTINEL command that changes the configuration.
 func (m *monitor) change(ctx context.Context, args ...any) error {
@@ -108,7 +92,7 @@ func (m *monitor) addProxy(ctx context.Context, g *group) (*redis.Client, error)
 		_, err := m.node.Admin.AddProxy(ctx, request)
 		return err
 	})
-	return connect("tcp", fmt.Sprint(nodesHost, ":", port)), err
+	return connect("tcp", fmt.Sprint(m.proxyHost, ":", port)), err
 }
 
 // record returns the cluster's record of a group, or nil with Redis Sentinel.

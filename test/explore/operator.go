@@ -58,7 +58,10 @@ func (g *group) prepareDecision(ctx context.Context) (err error) {
 func (g *group) makeDecision(ctx context.Context) error {
 	switch g.story.decision {
 	case restoreData:
-		g.restore(ctx)
+		if err := g.step(func() error { return g.restore(ctx) }); err != nil {
+			g.logf("the restore fails: %v", err)
+			g.judgeFailedRestore(err)
+		}
 		g.pass(ctx, g.story.events[len(g.story.events)-1].pause/2)
 	case deleteUser:
 		g.logf("%v", g.master.client.Do(ctx, "ACL", "DELUSER", deletedUser))
@@ -77,25 +80,34 @@ func (in *instance) hasDeletedUser(ctx context.Context) bool {
 	return slices.Contains(in.client.ACLUsers(ctx).Val(), deletedUser)
 }
 
-// restore restores the backup without waiting for a replica. If that is refused, as with an empty queue, the story
-// continues.
-func (g *group) restore(ctx context.Context) {
+// restore restores the backup without waiting for a replica.
+func (g *group) restore(ctx context.Context) error {
 	out, err := g.sentinelctl(ctx, "data", "restore", g.name, g.backupPath(), "--yes", "--skip-backup", "--no-wait")
 	if err != nil {
-		g.logf("the restore fails: %v", err)
-		return
+		return err
 	}
 	g.logf("%s", strings.TrimSpace(string(out)))
 	g.lookUpMaster(ctx)
 	g.ledger.restore(g.backedUp)
 	g.inspect(ctx)
 	g.restored = true
+	return nil
+}
+
+// judgeFailedRestore records the failure of a restore, unless the setup is a documented reason to refuse it.
+func (g *group) judgeFailedRestore(err error) {
+	isNewer := func(in instanceSetup) bool { return in.release != g.story.release }
+	if len(g.backedUp) == 0 || slices.ContainsFunc(g.story.instances, isNewer) {
+		g.exceptions[restoreRefused] = true
+	} else {
+		g.restoreError = err
+	}
 }
 
 func (g *group) backupPath() string { return g.instances[0].path("backup.rdb") }
 
 func (g *group) sentinelctl(ctx context.Context, args ...string) ([]byte, error) {
-	args = append([]string{"--endpoints", g.monitor.endpoints}, args...)
+	args = append([]string{"--endpoints", strings.Join(g.monitor.cluster.GRPCAddrs(), ",")}, args...)
 	out, err := exec.CommandContext(ctx, g.ctl, args...).Output()
 	if failure, exited := errors.AsType[*exec.ExitError](err); exited {
 		return nil, errors.New(string(failure.Stderr))
@@ -115,19 +127,8 @@ func (g *group) checkRestore() {
 // way that the cluster cannot prevent: the instance restarts as the master, or an AOF hides the age of the data.
 func (g *group) excuseOldFiles(in *instance, files contents) {
 	hasAOF := g.story.instances[slices.Index(g.instances, in)].persistence == aof
-	if g.ledger.hasReplaced(files) && (in == g.master && !g.story.safeRestarts || hasAOF && in.filesOutdated) {
-		g.restored = false
+	unpreventable := in == g.master && !g.story.safeRestarts || hasAOF && in.filesOutdated
+	if g.restored && unpreventable && g.ledger.hasReplaced(files) {
+		g.restored, g.exceptions[restoreMetOldFiles] = false, true
 	}
-}
-
-// undoneDecision describes how the operator's decision was undone, or returns "". A hold suspends the replication
-// of users.
-func (g *group) undoneDecision(ctx context.Context, held bool) string {
-	switch {
-	case g.undoneBy != "":
-		return g.undoneBy + " became the master with the data that the restore replaced"
-	case g.story.decision == deleteUser && !held && g.acceptsWrites() && g.master.hasDeletedUser(ctx):
-		return "the deleted user is back on the master"
-	}
-	return ""
 }

@@ -17,18 +17,19 @@ const startInterval = 400 * time.Millisecond
 
 // world is what all stories of a run share.
 type world struct {
-	lab     *lab.Lab
-	monitor *monitor
+	lab *lab.Lab
+	// shared monitors the groups of all stories in which no node restarts.
+	shared *monitor
 	// servers is the directory with one subdirectory per release.
 	servers string
-	// ctl is the path of sentinelctl.
-	ctl string
+	// sentineld and ctl are the paths of the programs.
+	sentineld, ctl string
 }
 
 // run plays the stories, and prints those that end badly and a table of all verdicts. The processes need no
 // cleanup, because they exit with the PID namespace.
 func run(ctx context.Context, out io.Writer, dir string, o options) (err error) {
-	w := &world{ctl: o.ctl}
+	w := &world{sentineld: o.node, ctl: o.ctl}
 	if w.servers, err = filepath.Abs(o.servers); err != nil {
 		return err
 	}
@@ -38,7 +39,7 @@ func run(ctx context.Context, out io.Writer, dir string, o options) (err error) 
 	if w.lab, err = lab.New(dir); err != nil {
 		return err
 	}
-	if w.monitor, err = startMonitor(ctx, w.lab, o); err != nil {
+	if w.shared, err = w.startMonitor(ctx, o.variant); err != nil {
 		return err
 	}
 	first := o.storyOf(0)

@@ -45,6 +45,14 @@ type story struct {
 	// dataFirst is true if the master has data before the first sync.
 	dataFirst    bool
 	safeRestarts bool
+	// restartArgument is true if safe restarts use the argument --replicaof, and false if they use an include.
+	restartArgument bool
+	// splitsClients is true if a client stays with a partitioned master after a failover.
+	splitsClients bool
+	// smallBacklog is true if the replication backlog has only a few seconds of writes.
+	smallBacklog bool
+	// user is nil if the nodes connect as the default user.
+	user *redisUser
 	// replicaOfInFile is false if the replicas are attached only at run time.
 	replicaOfInFile bool
 	configRewrite   bool
@@ -72,6 +80,8 @@ type event struct {
 	overlaps bool
 	// order is the order in which the instances start, if the fault has stopped all of them.
 	order []int
+	// nodes is nil unless nodes stop too.
+	nodes *nodeOutage
 }
 
 func pick[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
@@ -104,6 +114,9 @@ func newStory(seed uint64, v variant) story {
 	s.drawEvents(r)
 	if v == (variant{}) {
 		s.decision = s.drawDecision()
+	}
+	if !v.raceFree {
+		s.drawComplications(v)
 	}
 	s.apply(v)
 	// Any other setup needs the rewrite.
@@ -176,6 +189,9 @@ func (s *story) options() []any {
 	if !s.configRewrite {
 		all = append(all, "config-rewrite", "no")
 	}
+	if s.user != nil {
+		all = append(all, "auth-user", userName, "auth-pass", userPassword)
+	}
 	for _, word := range s.safetyOption {
 		all = append(all, word)
 	}
@@ -186,9 +202,14 @@ func (s *story) options() []any {
 func (s *story) describeSetup() []string {
 	lines := []string{
 		fmt.Sprintf("data: %s; before the first sync: %t", s.workload, s.dataFirst),
-		fmt.Sprintf("safe restarts: %t; replicaof in the file: %t; repl-backlog-ttl: %v", s.safeRestarts,
-			s.replicaOfInFile, s.backlogTTL),
+		fmt.Sprintf("safe restarts: %t; with an argument: %t; replicaof in the file: %t", s.safeRestarts,
+			s.safeRestarts && s.restartArgument, s.replicaOfInFile),
+		fmt.Sprintf("repl-backlog-ttl: %v; small backlog: %t; a partition splits the clients: %t", s.backlogTTL,
+			s.smallBacklog, s.splitsClients),
 		fmt.Sprint("options: ", s.options()),
+	}
+	if s.user != nil {
+		lines = append(lines, "the nodes connect as "+s.user.what)
 	}
 	for i, in := range s.instances {
 		lines = append(

@@ -9,17 +9,39 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
+// verdict is one way in which a story can end badly. DESIGN.md defines each.
 type verdict string
 
 const (
-	correct   verdict = "correct"
-	destroyed verdict = "destroyed"
-	needless  verdict = "needless"
-	stuck     verdict = "stuck"
-	undone    verdict = "undone"
+	unsaved    verdict = "unsaved"
+	destroyed  verdict = "destroyed"
+	reversed   verdict = "reversed"
+	stuck      verdict = "stuck"
+	needless   verdict = "needless"
+	undone     verdict = "undone"
+	unrestored verdict = "unrestored"
 	// unplayable means that the test itself has failed.
 	unplayable verdict = "unplayable"
 )
+
+var allVerdicts = []verdict{unsaved, destroyed, reversed, stuck, needless, undone, unrestored, unplayable}
+
+// verdicts has the reason for each verdict of a story. It is empty if the story is correct.
+type verdicts map[verdict]string
+
+// exception is a rule that excuses what would otherwise be a verdict.
+type exception string
+
+const (
+	savedInFile        exception = "overwritten, but in a file"
+	shortTail          exception = "overwritten as a tail"
+	lostEarlier        exception = "overwritten after an earlier loss"
+	operatorWait       exception = "waits for an operator"
+	restoreRefused     exception = "restore refused as documented"
+	restoreMetOldFiles exception = "old files after a restore"
+)
+
+var allExceptions = []exception{savedInFile, shortTail, lostEarlier, operatorWait, restoreRefused, restoreMetOldFiles}
 
 const (
 	// intactPeriod is how long all instances must replicate before a story ends.
@@ -29,30 +51,81 @@ const (
 	lateResync = 60 * time.Second
 )
 
-// judge waits until the group has come to rest after the last repair, and returns the verdict and its reason.
-func (g *group) judge(ctx context.Context) (verdict, string, error) {
-	if err := g.awaitRest(ctx); err != nil {
-		return unplayable, "", err
+// judgeCourse adds the verdicts on what has happened during the story. saved has the writes in lost-writes files.
+func (g *group) judgeCourse(saved contents, found verdicts) {
+	lost := map[verdict][]*write{}
+	for _, w := range g.ledger.overwritten() {
+		switch {
+		case saved[w.id]:
+			g.exceptions[savedInFile] = true
+		case w.excuse != "":
+			g.exceptions[w.excuse] = true
+		case w.inPartition && !w.outlivedProcess:
+			lost[unsaved] = append(lost[unsaved], w)
+		default:
+			lost[destroyed] = append(lost[destroyed], w)
+		}
 	}
-	if all := g.ledger.destroyed(); len(all) > 0 {
+	for v, all := range lost {
 		first, last := all[0], all[len(all)-1]
-		return destroyed, fmt.Sprintf("a resync of %s overwrote the last copy of %d writes from %s to %s",
-			first.overwrittenOn, len(all), first.ackedAt.Format(time.TimeOnly), last.ackedAt.Format(time.TimeOnly)), nil
+		found[v] = fmt.Sprintf("a resync of %s overwrote the last copy of %d writes from %s to %s",
+			first.overwrittenOn, len(all), first.ackedAt.Format(time.TimeOnly), last.ackedAt.Format(time.TimeOnly))
+	}
+	if g.reversedOn != "" {
+		found[reversed] = "the cluster pointed " + g.reversedOn + " at the master, and then at the unused address"
+	}
+	if g.undoneBy != "" {
+		found[undone] = g.undoneBy + " became the master with the data that the restore replaced"
+	}
+	if g.restoreError != nil {
+		found[unrestored] = g.restoreError.Error()
+	}
+}
+
+// ending is the state in which a story has come to rest.
+type ending struct {
+	// record is used only to find holds and quarantines. Without a reading to confirm them, they excuse nothing.
+	record         *sentinelv1.Master
+	hasLeader      bool
+	hasDeletedUser bool
+}
+
+// judgeEnding waits until the group has come to rest after the last repair, and adds the verdicts on that state.
+// All instances run by then, so a failover that only waits for a stopped master is never judged.
+func (g *group) judgeEnding(ctx context.Context, found verdicts) error {
+	if err := g.awaitRest(ctx); err != nil {
+		return err
 	}
 	record, err := g.monitor.record(ctx, g)
 	if err != nil {
-		return unplayable, "", err
+		return err
 	}
-	if reason := g.undoneDecision(ctx, record.GetHold() != nil); reason != "" {
-		return undone, reason, nil
+	hasDeletedUser := g.story.decision == deleteUser && g.master.hasDeletedUser(ctx)
+	g.judge(ending{record, g.hasLeader(ctx), hasDeletedUser}, found)
+	return nil
+}
+
+func (g *group) judge(e ending, found verdicts) {
+	held := g.isHeldForAReason(e.record)
+	switch {
+	case !e.hasLeader:
+		found[stuck] = "the nodes have not recovered"
+	case g.acceptsWrites():
+	case held || g.awaitsOperator():
+		g.exceptions[operatorWait] = true
+	default:
+		found[stuck] = "no master accepts writes"
 	}
-	if !g.acceptsWrites() && !g.awaitsOperator(record) {
-		return stuck, "no master accepts writes", nil
+	switch {
+	case !e.hasDeletedUser || !g.acceptsWrites():
+	case held: // A hold suspends the replication of users.
+		g.exceptions[operatorWait] = true
+	default:
+		found[undone] = "the deleted user is back on the master"
 	}
-	if reason := g.needlessProtection(record); reason != "" {
-		return needless, reason, nil
+	if reason := g.needlessProtection(e.record); reason != "" {
+		found[needless] = reason
 	}
-	return correct, "", nil
 }
 
 func (g *group) acceptsWrites() bool { return time.Since(g.ackedAt) < intactPeriod }
@@ -74,11 +147,11 @@ func (g *group) awaitRest(ctx context.Context) error {
 			if !in.fromFiles {
 				continue
 			}
-			if err := in.start(ctx); err != nil {
+			if err := g.step(func() error { return in.start(ctx) }); err != nil {
 				return err
 			}
 		}
-		if !g.isIntact() {
+		if !g.isIntact() || !g.hasLeader(ctx) {
 			intactSince = time.Now()
 		}
 		limit := lateResync
@@ -94,37 +167,49 @@ func (g *group) awaitRest(ctx context.Context) error {
 
 // awaitsOperator reports whether docs/concepts/operator-waits.md allows the group to reject writes while all
 // instances run.
-func (g *group) awaitsOperator(record *sentinelv1.Master) bool {
-	var hasSuccessor, promotableHasData, hasUnpromotable bool
+func (g *group) awaitsOperator() bool {
+	var hasFollower, hasProvenReplica, promotableHasData, hasUnpromotable bool
 	for i, in := range g.instances {
 		promotable := g.story.instances[i].priority > 0 && !in.hasReplacedData
-		hasSuccessor = hasSuccessor || promotable && in.followsMaster()
+		hasFollower = hasFollower || promotable && in.followsMaster()
+		// No option rules out a replica that was in sync up to the last write, and has run ever since.
+		hasProvenReplica = hasProvenReplica || promotable && g.ackedAt.Sub(in.unprovenAt) > acceptedTail
 		promotableHasData = promotableHasData || promotable && len(in.contents) > 0
 		hasUnpromotable = hasUnpromotable || !promotable
 	}
-	hasNoMaster := g.master.role == nil || g.master.role.masterHost != ""
+	hasMaster := g.master.role != nil && g.master.role.masterHost == ""
 	switch {
-	case record.GetHold() != nil:
-		return true
-	case g.story.hasOption("sync-replication"):
-		return !hasSuccessor
-	case g.story.hasOption("fence"), g.story.hasOption("max-failover-loss-milliseconds"):
-		return hasNoMaster
+	case hasMaster:
+		return g.story.hasOption("sync-replication") && !hasFollower
+	case g.story.hasOption("sync-replication"), g.story.hasOption("fence"),
+		g.story.hasOption("max-failover-loss-milliseconds"):
+		return !hasProvenReplica
 	}
-	return hasNoMaster && hasUnpromotable && !promotableHasData
+	return hasUnpromotable && !promotableHasData
+}
+
+// differedSince reports whether the instance has had a change that the master was missing, at or after the given time.
+func (in *instance) differedSince(t time.Time) bool {
+	return in.differedAt.After(t.Add(-inspectionInterval))
+}
+
+// isHeldForAReason reports whether the group is held, and the test's own readings show that the hold has protected
+// something.
+func (g *group) isHeldForAReason(record *sentinelv1.Master) bool {
+	hold := record.GetHold()
+	return hold != nil &&
+		slices.ContainsFunc(g.instances, func(in *instance) bool { return in.differedSince(hold.GetSince().AsTime()) })
 }
 
 // needlessProtection describes a hold or a quarantine that has never protected anything, or returns "".
 func (g *group) needlessProtection(record *sentinelv1.Master) string {
-	protects := func(in *instance, since time.Time) bool { return in.differedAt.After(since.Add(-inspectionInterval)) }
-	if hold := record.GetHold(); hold != nil &&
-		!slices.ContainsFunc(g.instances, func(in *instance) bool { return protects(in, hold.GetSince().AsTime()) }) {
+	if record.GetHold() != nil && !g.isHeldForAReason(record) {
 		return "the group is held, but the master has every write"
 	}
 	for _, in := range g.instances {
 		for _, known := range record.GetInstances() {
 			q := known.GetQuarantine()
-			if q != nil && known.GetAddress().GetHost() == in.host && !protects(in, q.GetSince().AsTime()) {
+			if q != nil && known.GetAddress().GetHost() == in.host && !in.differedSince(q.GetSince().AsTime()) {
 				return in.name + " is quarantined, but the master has all of its writes"
 			}
 		}

@@ -29,6 +29,17 @@ const (
 	backlogPeriod, backlogLength = 300, 100
 )
 
+// largeValue is the size of a value in a story with a small backlog. The backlog then has 4 to 8 s of writes.
+const largeValue = 1000
+
+// value returns the value that the write with the given ID stores.
+func (s *story) value(id int) string {
+	if s.smallBacklog {
+		return fmt.Sprintf("%0*d", largeValue, id)
+	}
+	return strconv.Itoa(id)
+}
+
 // isRefusal reports whether a command has certainly not run.
 func isRefusal(err error) bool {
 	_, replied := errors.AsType[redis.Error](err)
@@ -37,24 +48,25 @@ func isRefusal(err error) bool {
 
 // write sends the workload's next write to a server, records it in the ledger, and returns it if it was
 // acknowledged.
-func (kind workload) write(ctx context.Context, c *redis.Client, l *ledger) (*write, error) {
+func (s *story) write(ctx context.Context, c *redis.Client, l *ledger) (*write, error) {
 	w := l.newWrite()
+	value := s.value(w.id)
 	var err error
-	switch kind {
+	switch s.workload {
 	case growingKeys:
-		err = c.Set(ctx, fmt.Sprint("key:", w.id), w.id, 0).Err()
+		err = c.Set(ctx, fmt.Sprint("key:", w.id), value, 0).Err()
 	case fixedKeys:
-		err = update(ctx, c, l, w.id)
+		err = s.update(ctx, c, l, w.id)
 	case queue:
-		if err = c.RPush(ctx, "queue", w.id).Err(); err == nil && (w.id+backlogLength)%backlogPeriod >= backlogLength {
-			consume(ctx, c, l)
+		if err = c.RPush(ctx, "queue", value).Err(); err == nil && (w.id+backlogLength)%backlogPeriod >= backlogLength {
+			s.consume(ctx, c, l)
 		}
 	case expiringKeys:
 		w.expires = time.Now().Add(timeToLive)
-		err = c.Do(ctx, "SET", fmt.Sprint("key:", w.id), w.id, "PX", timeToLive.Milliseconds()).Err()
+		err = c.Do(ctx, "SET", fmt.Sprint("key:", w.id), value, "PX", timeToLive.Milliseconds()).Err()
 	case expiringFields:
 		w.expires = time.Now().Add(timeToLive)
-		err = c.Do(ctx, "HSETEX", "hash", "PX", timeToLive.Milliseconds(), "FIELDS", 1, w.id, w.id).Err()
+		err = c.Do(ctx, "HSETEX", "hash", "PX", timeToLive.Milliseconds(), "FIELDS", 1, w.id, value).Err()
 	}
 	if err != nil {
 		return nil, err
@@ -64,8 +76,9 @@ func (kind workload) write(ctx context.Context, c *redis.Client, l *ledger) (*wr
 }
 
 // update overwrites a fixed key, and retires only the value that this server had.
-func update(ctx context.Context, c *redis.Client, l *ledger, id int) error {
-	replaced, err := c.Do(ctx, "GETSET", fmt.Sprint("key:", id%initialWrites), id).Int() // Redis 6.0 has no SET GET.
+func (s *story) update(ctx context.Context, c *redis.Client, l *ledger, id int) error {
+	key := fmt.Sprint("key:", id%initialWrites)
+	replaced, err := c.Do(ctx, "GETSET", key, s.value(id)).Int() // Redis 6.0 has no SET GET.
 	switch {
 	case errors.Is(err, redis.Nil):
 		return nil
@@ -80,10 +93,10 @@ func update(ctx context.Context, c *redis.Client, l *ledger, id int) error {
 }
 
 // consume empties the queue. It removes each job by its ID, so that the job is known even if the reply is lost.
-func consume(ctx context.Context, c *redis.Client, l *ledger) {
+func (s *story) consume(ctx context.Context, c *redis.Client, l *ledger) {
 	jobs, _ := queue.read(ctx, c) // After an error, the jobs wait for the next attempt.
 	for id := range jobs {
-		err := c.LRem(ctx, "queue", 1, id).Err()
+		err := c.LRem(ctx, "queue", 1, s.value(id)).Err()
 		if !isRefusal(err) {
 			l.retire(id)
 		}
