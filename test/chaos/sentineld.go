@@ -86,7 +86,8 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 		KeepLostWrites: new(g.guards.has(keepLost)), SyncReplication: new(g.guards.syncMode()),
 	}
 	if g.home != noSite {
-		options.CrashAfterMs, options.RestartGuard = nil, nil // These guards are enabled by default.
+		// These guards are enabled by default.
+		options.CrashAfterMs, options.RestartGuard, options.KeepLostWrites = nil, nil, nil
 	}
 	_, err := d.api[d.nodes[0]].Admin.MonitorMaster(ctx,
 		&sentinelv1.MonitorMasterRequest{Name: g.Name, Address: lab.Address(g.master.addr), Options: options})
