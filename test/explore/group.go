@@ -40,6 +40,8 @@ type group struct {
 	switchingOver bool
 	// reversedOn is an instance that the cluster has pointed at the master and then at the unused address, or "".
 	reversedOn string
+	// nodesError is set if the restarted nodes had no leader at the last check.
+	nodesError error
 	// exceptions has the rules that have excused something in this story.
 	exceptions map[exception]bool
 

@@ -53,7 +53,7 @@ func (g *group) inspect(ctx context.Context) {
 	g.checkRepoints()
 	g.inspectedAt = time.Now()
 	if lost := g.ledger.compare(readings, g.inspectedAt); lost != (losses{}) {
-		g.logf("  last copies vanished: %d in the fault; in a resync, %d excused and %d that need a lost-writes file",
+		g.logf("  last copies vanished: %d in the fault; in a resync, %d with an exception and %d without",
 			lost.inFault, lost.excused, lost.unexcused)
 	}
 	for _, in := range g.master.peers() {

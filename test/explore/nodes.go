@@ -102,7 +102,12 @@ func (g *group) startNodes(ctx context.Context) error {
 	return g.step(func() error { return g.monitor.cluster.Start(ctx) })
 }
 
-// hasLeader reports whether the story's own cluster, if it has one, has recovered.
-func (g *group) hasLeader(ctx context.Context) bool {
-	return !g.story.restartsNodes() || g.monitor.cluster.Formed(ctx) == nil
+// checkNodes returns an error unless the story's own cluster, if it has one, has a leader that all nodes know.
+func (g *group) checkNodes(ctx context.Context) error {
+	if !g.story.restartsNodes() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lab.Poll.CheckLimit)
+	defer cancel()
+	return g.monitor.cluster.Formed(ctx)
 }

@@ -30,6 +30,9 @@ func (x *result) summary() string {
 			parts = append(parts, fmt.Sprintf("%s: %s", v, reason))
 		}
 	}
+	if len(parts) == 0 && x.story.knownFault != "" {
+		return "inconclusive: the known fault depends on timing, and did not occur in this attempt"
+	}
 	return cmp.Or(strings.Join(parts, "; "), "correct")
 }
 
@@ -167,6 +170,9 @@ func (r *report) finish() error {
 	err := errors.Join(r.printTable(), atMost(0, unplayable, anyStory, "could not be played"))
 	if r.variant.unguarded || r.variant.redisSentinel {
 		return err
+	}
+	if slices.ContainsFunc(r.results, func(x result) bool { return x.story.knownFault != "" }) {
+		err = errors.Join(err, errors.New("the story has a known fault; once that is fixed, remove its knownFault"))
 	}
 	hasSafeRestarts := func(x *result) bool { return x.story.safeRestarts }
 	return errors.Join(err,

@@ -86,7 +86,6 @@ func (g *group) judgeCourse(saved contents, found verdicts) {
 type ending struct {
 	// record is used only to find holds and quarantines. Without a reading to confirm them, they excuse nothing.
 	record         *sentinelv1.Master
-	hasLeader      bool
 	hasDeletedUser bool
 }
 
@@ -101,15 +100,15 @@ func (g *group) judgeEnding(ctx context.Context, found verdicts) error {
 		return err
 	}
 	hasDeletedUser := g.story.decision == deleteUser && g.master.hasDeletedUser(ctx)
-	g.judge(ending{record, g.hasLeader(ctx), hasDeletedUser}, found)
+	g.judge(ending{record, hasDeletedUser}, found)
 	return nil
 }
 
 func (g *group) judge(e ending, found verdicts) {
 	held := g.isHeldForAReason(e.record)
 	switch {
-	case !e.hasLeader:
-		found[stuck] = "the nodes have not recovered"
+	case g.nodesError != nil:
+		found[stuck] = "the nodes have not recovered: " + g.nodesError.Error()
 	case g.acceptsWrites():
 	case held || g.awaitsOperator():
 		g.exceptions[operatorWait] = true
@@ -151,7 +150,7 @@ func (g *group) awaitRest(ctx context.Context) error {
 				return err
 			}
 		}
-		if !g.isIntact() || !g.hasLeader(ctx) {
+		if g.nodesError = g.checkNodes(ctx); g.nodesError != nil || !g.isIntact() {
 			intactSince = time.Now()
 		}
 		limit := lateResync

@@ -108,7 +108,7 @@ func TestOneVerdictHidesNoOther(t *testing.T) {
 	g.undoneBy, g.reversedOn = "B", "A"
 	found := verdicts{}
 	held := &sentinelv1.Master{Hold: &sentinelv1.Pause{Since: timestamppb.Now()}}
-	g.judge(ending{record: held, hasLeader: true}, found)
+	g.judge(ending{record: held}, found)
 	g.judgeCourse(nil, found)
 	expectKeys(t, found, destroyed, reversed, stuck, needless, undone)
 }
@@ -138,7 +138,7 @@ func TestOnlyOwnRecordsExcuseAnOutage(t *testing.T) {
 				g.instances[1].unprovenAt = g.ackedAt
 			}
 			found := verdicts{}
-			g.judge(ending{record: tc.record, hasLeader: true}, found)
+			g.judge(ending{record: tc.record}, found)
 			expectKeys(t, found, tc.want...)
 			if excused := g.exceptions[operatorWait]; excused != (tc.want == nil) {
 				t.Errorf("the wait counts as an exception: %t", excused)
@@ -169,6 +169,14 @@ func TestVerdictsThatFailARun(t *testing.T) {
 				t.Errorf("%s with %s: got %v", v, s.class(), err)
 			}
 		}
+	}
+}
+
+func TestStoryWithAKnownFaultNeverPasses(t *testing.T) {
+	r := report{out: io.Discard}
+	r.add(result{story: story{knownFault: "a fault"}})
+	if r.finish() == nil {
+		t.Error("the run has passed")
 	}
 }
 
