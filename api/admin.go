@@ -69,7 +69,7 @@ func (s *adminService) MonitorMaster(
 	}
 	applyDefaultCrashAfter(base, monitor, opts)
 	if m, ok := base.Master(name); ok {
-		err = checkSameOptions(m, addr, monitor.GetOptions())
+		err = checkSameOptions(base, m, addr, monitor.GetOptions())
 	} else {
 		err = s.checkOptionChanges(base, name, raftfsm.Options{}, opts)
 	}
@@ -100,6 +100,7 @@ func (s *adminService) MonitorMaster(
 	if out.Changed {
 		report.Warnings = append(report.Warnings, configRewriteWarning(name, raftfsm.DefaultOptions(), opts)...)
 	}
+	report.Warnings = append(report.Warnings, temporaryOffWarning(base, opts, monitor.GetOptions())...)
 	return &sentinelv1.MonitorMasterResponse{
 		ClusterId: out.State.Cluster().PublicID, Revision: out.Index, Changed: out.Changed,
 		Master:   s.reader.MasterMessage(out.State, name),
@@ -171,8 +172,9 @@ func parseInstanceAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, err
 // checkSameOptions refuses to monitor an existing master again with different options. The state
 // machine would refuse too, but its error does not name the options. If a is not in the group or
 // values are invalid, checkSameOptions returns nil and leaves the refusal to the state machine.
-func checkSameOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionValue) error {
+func checkSameOptions(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionValue) error {
 	wanted, err := m.Options.With(values)
+	wanted = st.StoredOptions(wanted)
 	if _, member := m.Instance(a); !member || err != nil || wanted.Equal(m.Options) {
 		return nil
 	}
@@ -230,6 +232,9 @@ func (s *adminService) UpdateMaster(
 			return nil, err
 		}
 	}
+	if spellResetForOldNodes(base, values) {
+		needsRevision = true
+	}
 	set := &raftlogv1.Set{Name: m.Name, Options: values, ExpectedRevision: req.GetExpectedRevision()}
 	if needsRevision && set.GetExpectedRevision() == 0 {
 		set.ExpectedRevision = m.Revision
@@ -265,7 +270,8 @@ func (s *adminService) UpdateMaster(
 		ClusterId: out.State.Cluster().PublicID, Revision: out.Index, Changed: out.Changed,
 		Master: s.reader.MasterMessage(out.State, m.Name),
 		Warnings: slices.Concat(report.Warnings, quorumWarning(out.State, m.Name), crashAfterWarning(m, wanted, values),
-			discardWarnings(m, wanted), configRewriteWarning(m.Name, m.Options, wanted)),
+			discardWarnings(m, wanted), configRewriteWarning(m.Name, m.Options, wanted),
+			temporaryOffWarning(base, wanted, values)),
 	}, nil
 }
 

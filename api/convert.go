@@ -62,7 +62,7 @@ func (v view) master(m *raftfsm.Master) *sentinelv1.Master {
 		Name: m.Name, Address: message.Address(m.Address), Announced: message.Address(v.st.Announced(m.Address)),
 		Epoch:    m.Epoch,
 		Revision: m.Revision, Generation: m.Generation,
-		Status: v.status(m), Options: optionsMessage(m.Options),
+		Status: v.status(m), Options: optionsMessage(v.st, m.Options),
 		DownVotes: uint32(down), Voters: uint32(v.st.Voters()), OdownAt: message.Timestamp(m.ODownAtMs),
 		Pause: message.Pause(m.Pause), Hold: message.Pause(m.Hold),
 		ReplicaCount: uint32(max(0, len(m.Instances)-1)), HistoryCount: uint32(len(m.History)),

@@ -172,7 +172,7 @@ var nonWarningChannels = map[string]bool{
 	"+slave-reconf-done": true,
 	"+convert-to-slave":  true, "+fix-slave-config": true, "+role-change": true, "-role-change": true,
 	"+failover-step": true, "+detach": true, "-detach": true, "+redis-users": true,
-	"+feature-level": true, "+founded": true,
+	"+feature-level": true, "+new-defaults": true, "+founded": true,
 }
 
 // Payload returns the message that Redis Sentinel would publish on the channel e.Kind (see

@@ -115,13 +115,16 @@ func renameCommandDiff(from, to map[string]string) []*raftlogv1.OptionValue {
 }
 
 // optionsMessage converts options to their message. It omits secrets and shows only whether a
-// password is set, and which commands are renamed.
-func optionsMessage(o raftfsm.Options) *sentinelv1.MasterOptions {
+// password is set, and which commands are renamed. keep-lost-writes has its effective value in st.
+func optionsMessage(st *raftfsm.State, o raftfsm.Options) *sentinelv1.MasterOptions {
 	out := &sentinelv1.MasterOptions{AuthPassSet: !o.AuthPass.IsZero()}
 	for _, opt := range scalarOptions {
 		if !opt.Secret {
 			opt.Put(out, &o)
 		}
+	}
+	if o.KeepLostWrites == raftfsm.KeepLostWritesDefault {
+		out.KeepLostWrites, out.DefaultKeepLostWrites = new(st.KeepsLostWrites(o)), new(st.KeepsLostWrites(o))
 	}
 	out.RenameCommand = hideNames(o, func(string) bool { return false })
 	return out

@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// keep-lost-writes is refused if the Redis user cannot read lost writes, both when the option is
-// set and when the user is changed later.
+// An explicit keep-lost-writes is refused if the Redis user cannot read lost writes, both when the option is
+// set and when the user is changed later. The default and a new master are never refused.
 func TestKeepLostWritesNeedsPsync(t *testing.T) {
 	master, replica := preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}},
 		preflight.Inspection{Info: &detector.Info{Role: raftfsm.RoleReplica}}
@@ -24,7 +24,9 @@ func TestKeepLostWritesNeedsPsync(t *testing.T) {
 			Text: "NOPERM this user has no permissions to run the 'psync' command",
 		},
 	}
-	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": denied}
+	deniedMaster := master
+	deniedMaster.MissingPermissions = denied.MissingPermissions
+	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": deniedMaster}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
@@ -40,6 +42,9 @@ func TestKeepLostWritesNeedsPsync(t *testing.T) {
 			strings.Contains(err.Error(), "10.0.0.1:6379") {
 			t.Errorf("got %q; want the missing ACL permission, and only %s", err, at)
 		}
+	}
+	if w, err := set(&sentinelv1.MasterOptions{AuthUser: new("first")}, false); err != nil || len(w) > 0 {
+		t.Errorf("with the default: got %q, %v; want no warning and no error", w, err)
 	}
 	keep := &sentinelv1.MasterOptions{KeepLostWrites: new(true)}
 	_, err := set(keep, false)
@@ -57,9 +62,11 @@ func TestKeepLostWritesNeedsPsync(t *testing.T) {
 	if w, err := set(&sentinelv1.MasterOptions{KeepLostWrites: new(false)}, false); err != nil || len(w) > 0 {
 		t.Errorf("turned off: got %q, %v; want no warning and no error", w, err)
 	}
-	_, err = r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
+	added, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
 		Name: "n", Address: addr("10.0.0.3", 6379),
 		Options: &sentinelv1.MasterOptions{Quorum: new(int32(2)), KeepLostWrites: new(true)},
 	})
-	refused(err, "10.0.0.3:6379")
+	if err != nil || !strings.Contains(strings.Join(added.GetWarnings(), ""), "+psync") {
+		t.Errorf("a new master: got %q, %v; want only a warning", added.GetWarnings(), err)
+	}
 }

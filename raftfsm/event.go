@@ -46,6 +46,7 @@ const (
 	EventZoneDrainEnd     = "-zone-drain"
 	EventReportsExpired   = "+reports-expired"
 	EventFeatureLevel     = "+feature-level"
+	EventNewDefaults      = "+new-defaults"
 	EventFounded          = "+founded"
 	EventRestored         = "+restored"
 	EventRecovered        = "+recovered"

@@ -31,8 +31,9 @@ func (s *State) IsLegacyName(m *Master, command string) bool {
 }
 
 // raiseLevel raises the feature level. If that reaches closedDefaultsLevel, it records all masters,
-// proxies and names as legacy.
+// proxies and names as legacy. If it reaches lostWritesLevel, it announces the new defaults of the masters.
 func (d *draft) raiseLevel(level uint32) {
+	changesDefaults := d.s.level < lostWritesLevel && level >= lostWritesLevel
 	if d.s.level < closedDefaultsLevel && level >= closedDefaultsLevel {
 		d.s.legacyProxies = d.s.proxies
 		for m := range d.s.Masters() {
@@ -40,6 +41,11 @@ func (d *draft) raiseLevel(level uint32) {
 		}
 	}
 	d.s.level = max(d.s.level, level)
+	if changesDefaults {
+		for m := range d.s.Masters() {
+			d.announceNewDefaults(m)
+		}
+	}
 	d.s.rebuildArchive()
 }
 

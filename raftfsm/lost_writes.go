@@ -25,6 +25,30 @@ func (o Options) KeepsLostWrites() bool {
 	return o.KeepLostWrites == KeepLostWritesOn
 }
 
+// KeepsLostWrites is [Options.KeepsLostWrites] at the feature level of s.
+func (s *State) KeepsLostWrites(o Options) bool {
+	return o.KeepLostWrites == KeepLostWritesOn || s.HasLostWritesDefault() && o.KeepsLostWrites()
+}
+
+// HasLostWritesDefault reports whether the feature level has turned keep-lost-writes on by default. Until then, the
+// state cannot tell the value "off" from the default.
+func (s *State) HasLostWritesDefault() bool { return s.level >= lostWritesLevel }
+
+// StoredOptions returns o as s would store it.
+func (s *State) StoredOptions(o Options) Options { return o.storedAt(s.level) }
+
+// announceNewDefaults emits an event for a master from before [lostWritesLevel], if that level changes what happens
+// to its lost writes.
+func (d *draft) announceNewDefaults(m *Master) {
+	if !d.s.LimitsLostWrites(m) {
+		return
+	}
+	d.emitOn(m, EventNewDefaults, m.Address, Event{
+		Detail: "keep-lost-writes is on: lost writes are saved to files on the nodes, " +
+			"and an instance is quarantined if more than 10 s of them cannot be saved",
+	})
+}
+
 // SavesLostWrites reports whether the extra writes of a second master in the history replID are saved to a file
 // before it is demoted. After a forced failover, they are saved only if the operator has set keep-lost-writes.
 func (s *State) SavesLostWrites(m *Master, replID string) bool {

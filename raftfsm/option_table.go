@@ -135,9 +135,9 @@ var optionTable = []Option{
 		Name:     KeepLostWritesOption,
 		Field:    "keep_lost_writes",
 		allowed:  []string{KeepLostWritesOff, KeepLostWritesOn, KeepLostWritesDefault},
-		expected: "on or off",
+		expected: "on, off, or empty for the default",
 		Pointer:  func(o *Options) any { return &o.KeepLostWrites },
-		Help:     "If on, the writes that only an old master has are saved to a file before a resync replaces its data. If more than about 10 s of writes cannot be saved, the instance is quarantined. If off, the writes are lost. The default is on, except with quarantine no or in synchronous mode.",
+		Help:     "If on, the writes that only an old master has are saved to a file before a resync replaces its data. If more than about 10 s of writes cannot be saved, the instance is quarantined. If off, the writes are lost. The default is on, except with quarantine no or in synchronous mode. An empty value restores the default.",
 		Example:  "off",
 	},
 	{

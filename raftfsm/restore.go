@@ -78,6 +78,11 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 				count, c.GetClusterId(), c.GetRevision(), formatTime(c.GetTakenAtMs())),
 		},
 	)
+	if c.GetLevel() < lostWritesLevel {
+		for _, m := range masters {
+			d.announceNewDefaults(m)
+		}
+	}
 	return accept()
 }
 

@@ -87,6 +87,7 @@ func (c *Checker) checkNewMaster(
 	case seen.Info == nil:
 		return nil
 	}
+	seen.MissingPermissions = v.warnAboutUnsavedWrites(a, seen.MissingPermissions)
 	if err := v.checkPermissions(o, []raftfsm.Instance{{Addr: a}}, []inspectResult{{inspection: seen}}); err != nil {
 		return err
 	}

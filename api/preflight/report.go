@@ -140,6 +140,20 @@ func (v *Report) checkPermissions(o raftfsm.Options, instances []raftfsm.Instanc
 		first.Option, text.JoinFirstFew(addrs, ", "), fix))
 }
 
+// warnAboutUnsavedWrites warns if keep-lost-writes is missing a permission on the instance at a, and returns the
+// permissions that other options are missing. A master is safer monitored without that permission than unmonitored.
+func (v *Report) warnAboutUnsavedWrites(a raftfsm.Addr, missing []MissingPermission) (others []MissingPermission) {
+	for _, p := range missing {
+		if p.Option == raftfsm.KeepLostWritesOption {
+			v.warn("lost writes cannot be saved from %s (%s); grant %s to sentineld's user there", a, p.Text,
+				p.Permission)
+		} else {
+			others = append(others, p)
+		}
+	}
+	return others
+}
+
 func authFailedError(addrs []string) *apierror.Error {
 	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
 		"authentication failed on %s", text.JoinFirstFew(addrs, ", "))

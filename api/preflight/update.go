@@ -146,7 +146,8 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 
 // checkOptionPermissions refuses the update, unless forced, if fence, keep-lost-writes, replicate-users or
 // sync-replication is enabled and the Redis user does not have the ACL permissions for that option. It checks only if the
-// update sets one of these options, the credentials or command names.
+// update sets one of these options, the credentials or command names. The default of keep-lost-writes never
+// causes a refusal.
 func (c *Checker) checkOptionPermissions(
 	ctx context.Context,
 	v *Report,
@@ -154,7 +155,8 @@ func (c *Checker) checkOptionPermissions(
 	o raftfsm.Options,
 	values []*raftlogv1.OptionValue,
 ) error {
-	if c.Inspector == nil || o.KeepLostWrites != raftfsm.KeepLostWritesOn && !o.Fence && !o.Synchronous() && !o.ReplicateUsers ||
+	needsPermissions := o.KeepLostWrites == raftfsm.KeepLostWritesOn || o.Fence || o.Synchronous() || o.ReplicateUsers
+	if c.Inspector == nil || !needsPermissions ||
 		!SetsAnyOption(
 			values,
 			"fence",

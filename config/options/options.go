@@ -80,6 +80,9 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 	m := o.ProtoReflect()
 	switch opt.field.Kind() {
 	case protoreflect.BoolKind:
+		if !m.Has(opt.field) || opt.showsDefault(o) {
+			return opt.Default, false
+		}
 		value = opt.BoolText(m.Get(opt.field).Bool())
 	case protoreflect.EnumKind:
 		var known bool
@@ -92,8 +95,15 @@ func (opt *Option) Value(o *sentinelv1.MasterOptions) (value string, set bool) {
 	return value, m.Has(opt.field)
 }
 
+// showsDefault reports whether o has the effective value of an option that is not set. Only
+// keep-lost-writes needs that distinction, because its default depends on other options.
+func (opt *Option) showsDefault(o *sentinelv1.MasterOptions) bool {
+	return opt.Name == raftfsm.KeepLostWritesOption && o != nil && o.DefaultKeepLostWrites != nil &&
+		o.GetDefaultKeepLostWrites() == o.GetKeepLostWrites()
+}
+
 // Put copies the option's value from the state machine's options into a message. A password is
-// copied in plain text.
+// copied in plain text. If keep-lost-writes has its default, the field is cleared.
 func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 	var value protoreflect.Value
 	switch v := opt.Pointer(from).(type) {
@@ -107,8 +117,11 @@ func (opt *Option) Put(to *sentinelv1.MasterOptions, from *raftfsm.Options) {
 		value = protoreflect.ValueOfString(v.Reveal())
 	case *string:
 		switch {
-		case opt.Name == raftfsm.KeepLostWritesOption:
-			value = protoreflect.ValueOfBool(from.KeepsLostWrites())
+		case opt.field.Kind() == protoreflect.BoolKind && *v == "":
+			to.ProtoReflect().Clear(opt.field)
+			return
+		case opt.field.Kind() == protoreflect.BoolKind:
+			value = protoreflect.ValueOfBool(*v == opt.BoolText(true))
 		case opt.field.Kind() == protoreflect.EnumKind:
 			value = protoreflect.ValueOfEnum(tlsModes[*v].Number())
 		default:
@@ -140,7 +153,8 @@ func IgnoredWarnings(sent *sentinelv1.MasterOptions, created *sentinelv1.Master)
 			continue
 		}
 		value, requested := opt.Value(sent)
-		if _, known := opt.Value(created.GetOptions()); requested && !known && value != opt.Default {
+		known := created.GetOptions().ProtoReflect().Has(opt.field)
+		if requested && !known && value != opt.Default {
 			warnings = append(warnings, "the node runs an older version and ignores the option "+opt.Name+
 				"; upgrade all nodes, then set the option again")
 		}
@@ -176,6 +190,15 @@ func Get(o *sentinelv1.MasterOptions, name string) string {
 	return Named(name).displayValue(o)
 }
 
+// Stored is like [Get], but returns the value that the cluster stores, which is "" if keep-lost-writes has
+// its default.
+func Stored(o *sentinelv1.MasterOptions, name string) string {
+	if opt := Named(name); opt.showsDefault(o) {
+		return opt.Default
+	}
+	return Get(o, name)
+}
+
 // displayValue returns the option's value as text. It masks the password only if AuthPassSet is
 // true. An unset number is "0", and an unset bool is "".
 func (opt *Option) displayValue(o *sentinelv1.MasterOptions) string {
@@ -188,6 +211,8 @@ func (opt *Option) displayValue(o *sentinelv1.MasterOptions) string {
 		return strings.Join(pairs, ", ")
 	case opt.Secret && o.GetAuthPassSet():
 		return Hidden
+	case opt.showsDefault(o):
+		return opt.BoolText(o.GetKeepLostWrites()) + " (default)"
 	}
 	v, set := opt.Value(o)
 	if !set && opt.field.Kind() == protoreflect.BoolKind {

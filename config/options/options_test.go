@@ -16,7 +16,7 @@ func TestEveryOptionHasItsField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fields := []string{"auth_pass_set"}
+	fields := []string{"auth_pass_set", "default_keep_lost_writes"}
 	for _, opt := range Table() {
 		fields = append(fields, opt.Field)
 		other := normal
@@ -41,8 +41,10 @@ func TestEveryOptionHasItsField(t *testing.T) {
 				}
 				continue
 			}
-			if got, set := opt.Value(o); !set || got != opt.Values(&from)[0] {
-				t.Errorf("%s: got %q, %v; want %q, and that it is set", opt.Name, got, set, opt.Values(&from)[0])
+			want := opt.Values(&from)[0]
+			wantSet := opt.Name != raftfsm.KeepLostWritesOption || want != raftfsm.KeepLostWritesDefault
+			if got, set := opt.Value(o); set != wantSet || got != want {
+				t.Errorf("%s: got %q, %v; want %q, %v", opt.Name, got, set, want, wantSet)
 			}
 		}
 	}

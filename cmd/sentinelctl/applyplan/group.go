@@ -103,8 +103,8 @@ func (g group) compare(m *sentinelv1.Master, otherPassword bool) *Change {
 				c.Differences = append(c.Differences, Difference{name, hidden[has], hidden[wants]})
 			}
 		default:
-			if have, want := options.Get(m.GetOptions(), name), g.values(name)[0]; have != want {
-				c.Differences = append(c.Differences, Difference{name, have, want})
+			if want := g.values(name)[0]; want != options.Stored(m.GetOptions(), name) {
+				c.Differences = append(c.Differences, Difference{name, options.Get(m.GetOptions(), name), want})
 			}
 		}
 	}

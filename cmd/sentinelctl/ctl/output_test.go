@@ -154,7 +154,7 @@ func TestOutputAndRequestsOfWriteCommands(t *testing.T) {
 			"monitoring m at 10.0.0.9:6379; it is considered down after 900 ms without a response (down-after-milliseconds)\n", "m is already monitored at 10.0.0.9:6379; nothing was changed\n",
 			`{"name":"m","address":{"host":"10.0.0.9","port":6379},"options":{"quorum":2,"down_after_ms":900,"failover_timeout_ms":null,` +
 				`"parallel_syncs":null,"auth_user":null,"auth_pass":null,"auth_pass_set":false,"notification_script":null,` +
-				`"client_reconfig_script":null,"master_reboot_down_after_ms":null,"rename_command":{},"tls":"TLS_MODE_YES","failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null,"sync_replication":null,"announce_proxy":null,"home_zone":null,"failback_after_ms":null,"cross_zone_failover":null,"replicate_users":null,"config_rewrite":null},` +
+				`"client_reconfig_script":null,"master_reboot_down_after_ms":null,"rename_command":{},"tls":"TLS_MODE_YES","failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"default_keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null,"sync_replication":null,"announce_proxy":null,"home_zone":null,"failback_after_ms":null,"cross_zone_failover":null,"replicate_users":null,"config_rewrite":null},` +
 				`"validate_only":false,"force":true,"expected_revision":0,"paused_reason":"","epoch":0,"replicas":[],"paused_until":null,"add_replicas":false}`,
 		},
 		{
@@ -165,7 +165,7 @@ func TestOutputAndRequestsOfWriteCommands(t *testing.T) {
 			"cache already has these options; nothing was changed\n",
 			`{"name":"cache","options":{"quorum":1,"down_after_ms":null,"failover_timeout_ms":null,"parallel_syncs":null,` +
 				`"auth_user":null,"auth_pass":"","auth_pass_set":false,"notification_script":null,"client_reconfig_script":null,` +
-				`"master_reboot_down_after_ms":null,"rename_command":{"config":"CFG","keys":"NOKEYS"},"tls":null,"failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null,"sync_replication":null,"announce_proxy":null,"home_zone":null,"failback_after_ms":null,"cross_zone_failover":null,"replicate_users":null,"config_rewrite":null},` +
+				`"master_reboot_down_after_ms":null,"rename_command":{"config":"CFG","keys":"NOKEYS"},"tls":null,"failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"default_keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null,"sync_replication":null,"announce_proxy":null,"home_zone":null,"failback_after_ms":null,"cross_zone_failover":null,"replicate_users":null,"config_rewrite":null},` +
 				`"update_mask":{"paths":["auth_pass","quorum","rename_command"]},"expected_revision":40,"validate_only":false,"force":false,"overwrite_users":false}`,
 		},
 		{

@@ -19,12 +19,13 @@ failback-after-milliseconds: [1000, 0]
 
 {{/* The other options, each with a regular expression and a description of its values. */}}
 {{- define "sentineld.textOptions" -}}
-{{- range list "fence" "keep-lost-writes" "restart-guard" "quarantine" "config-rewrite" }}
+{{- range list "fence" "restart-guard" "quarantine" "config-rewrite" }}
 {{ . }}: ['yes|no|on|off', 'yes, no, on or off']
 {{- end }}
 {{- range list "auth-user" "auth-pass" "notification-script" "client-reconfig-script" }}
 {{ . }}: ['[^[:cntrl:]]*', 'one line of text']
 {{- end }}
+keep-lost-writes: ['(yes|no|on|off)?', 'yes, no, on or off']
 rename-command: ['\S+ +\S+', 'COMMAND NEWNAME']
 sync-replication: ['yes|no|on|off|strict', 'off, on or strict']
 announce-proxy: ['yes|no|on|off|([-._a-z0-9]+|\[[:.%a-z0-9]+\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])', 'yes, no or HOST:PORT']

@@ -315,8 +315,12 @@ type MasterOptions struct {
 	// fence: a master that is partitioned from its replicas rejects writes; default false.
 	Fence *bool `protobuf:"varint,16,opt,name=fence,proto3,oneof" json:"fence,omitempty"`
 	// keep-lost-writes: after a failover, writes that only the old master has are saved to a file before it is resynced;
-	// default true, except with quarantine false or in synchronous mode.
+	// default true, except with quarantine false, in synchronous mode, or below feature level 15. A response has the
+	// effective value.
 	KeepLostWrites *bool `protobuf:"varint,17,opt,name=keep_lost_writes,json=keepLostWrites,proto3,oneof" json:"keep_lost_writes,omitempty"`
+	// A response repeats keep_lost_writes here if that value is only the default. In a request, keep_lost_writes counts
+	// as unset if both fields have the same value, so a client can send back the options that it has read.
+	DefaultKeepLostWrites *bool `protobuf:"varint,27,opt,name=default_keep_lost_writes,json=defaultKeepLostWrites,proto3,oneof" json:"default_keep_lost_writes,omitempty"`
 	// max-failover-loss-milliseconds: the maximum data loss of an automatic failover. It is measured from the first write
 	// that the replica is missing to the master's last response. A replica that is missing more can only be promoted
 	// manually. 0 = off; default 0.
@@ -493,6 +497,13 @@ func (x *MasterOptions) GetFence() bool {
 func (x *MasterOptions) GetKeepLostWrites() bool {
 	if x != nil && x.KeepLostWrites != nil {
 		return *x.KeepLostWrites
+	}
+	return false
+}
+
+func (x *MasterOptions) GetDefaultKeepLostWrites() bool {
+	if x != nil && x.DefaultKeepLostWrites != nil {
+		return *x.DefaultKeepLostWrites
 	}
 	return false
 }
@@ -1816,7 +1827,7 @@ var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\xd5\r\n" +
+	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\xb0\x0e\n" +
 	"\rMasterOptions\x12\x1b\n" +
 	"\x06quorum\x18\x01 \x01(\x05H\x00R\x06quorum\x88\x01\x01\x12'\n" +
 	"\rdown_after_ms\x18\x02 \x01(\x03H\x01R\vdownAfterMs\x88\x01\x01\x123\n" +
@@ -1836,18 +1847,19 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\rrestart_guard\x18\x0e \x01(\bH\vR\frestartGuard\x88\x01\x01\x12)\n" +
 	"\x0ecrash_after_ms\x18\x0f \x01(\x03H\fR\fcrashAfterMs\x88\x01\x01\x12\x19\n" +
 	"\x05fence\x18\x10 \x01(\bH\rR\x05fence\x88\x01\x01\x12-\n" +
-	"\x10keep_lost_writes\x18\x11 \x01(\bH\x0eR\x0ekeepLostWrites\x88\x01\x01\x124\n" +
-	"\x14max_failover_loss_ms\x18\x12 \x01(\x03H\x0fR\x11maxFailoverLossMs\x88\x01\x01\x12#\n" +
+	"\x10keep_lost_writes\x18\x11 \x01(\bH\x0eR\x0ekeepLostWrites\x88\x01\x01\x12<\n" +
+	"\x18default_keep_lost_writes\x18\x1b \x01(\bH\x0fR\x15defaultKeepLostWrites\x88\x01\x01\x124\n" +
+	"\x14max_failover_loss_ms\x18\x12 \x01(\x03H\x10R\x11maxFailoverLossMs\x88\x01\x01\x12#\n" +
 	"\n" +
-	"quarantine\x18\x13 \x01(\bH\x10R\n" +
+	"quarantine\x18\x13 \x01(\bH\x11R\n" +
 	"quarantine\x88\x01\x01\x12.\n" +
-	"\x10sync_replication\x18\x14 \x01(\tH\x11R\x0fsyncReplication\x88\x01\x01\x12*\n" +
-	"\x0eannounce_proxy\x18\x15 \x01(\tH\x12R\rannounceProxy\x88\x01\x01\x12 \n" +
-	"\thome_zone\x18\x16 \x01(\tH\x13R\bhomeZone\x88\x01\x01\x12/\n" +
-	"\x11failback_after_ms\x18\x17 \x01(\x03H\x14R\x0ffailbackAfterMs\x88\x01\x01\x123\n" +
-	"\x13cross_zone_failover\x18\x18 \x01(\tH\x15R\x11crossZoneFailover\x88\x01\x01\x12,\n" +
-	"\x0freplicate_users\x18\x19 \x01(\bH\x16R\x0ereplicateUsers\x88\x01\x01\x12*\n" +
-	"\x0econfig_rewrite\x18\x1a \x01(\bH\x17R\rconfigRewrite\x88\x01\x01\x1a@\n" +
+	"\x10sync_replication\x18\x14 \x01(\tH\x12R\x0fsyncReplication\x88\x01\x01\x12*\n" +
+	"\x0eannounce_proxy\x18\x15 \x01(\tH\x13R\rannounceProxy\x88\x01\x01\x12 \n" +
+	"\thome_zone\x18\x16 \x01(\tH\x14R\bhomeZone\x88\x01\x01\x12/\n" +
+	"\x11failback_after_ms\x18\x17 \x01(\x03H\x15R\x0ffailbackAfterMs\x88\x01\x01\x123\n" +
+	"\x13cross_zone_failover\x18\x18 \x01(\tH\x16R\x11crossZoneFailover\x88\x01\x01\x12,\n" +
+	"\x0freplicate_users\x18\x19 \x01(\bH\x17R\x0ereplicateUsers\x88\x01\x01\x12*\n" +
+	"\x0econfig_rewrite\x18\x1a \x01(\bH\x18R\rconfigRewrite\x88\x01\x01\x1a@\n" +
 	"\x12RenameCommandEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -1867,7 +1879,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x0e_restart_guardB\x11\n" +
 	"\x0f_crash_after_msB\b\n" +
 	"\x06_fenceB\x13\n" +
-	"\x11_keep_lost_writesB\x17\n" +
+	"\x11_keep_lost_writesB\x1b\n" +
+	"\x19_default_keep_lost_writesB\x17\n" +
 	"\x15_max_failover_loss_msB\r\n" +
 	"\v_quarantineB\x13\n" +
 	"\x11_sync_replicationB\x11\n" +
