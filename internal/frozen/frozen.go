@@ -65,6 +65,11 @@ func KeptWrites(clauses []string) string { return strings.Join(clauses, "; ") }
 // KeptWritesName reports whether kept_writes names a file with the given base name.
 func KeptWritesName(kept, file string) bool { return strings.Contains(kept+";", "/"+file+";") }
 
+// KeptWritesOnNode reports whether kept_writes names the file at path on the node with the given name.
+func KeptWritesOnNode(kept, node, path string) bool {
+	return strings.Contains(kept+";", ", on "+node+" in "+path+";")
+}
+
 // DatabaseUnknown is the clause of kept_writes about the first commands of a file, if their
 // database is unknown.
 func DatabaseUnknown(commands int64) string {

@@ -19,7 +19,21 @@ const (
 	writesSuffix    = ".resp"
 	deletionsSuffix = "-deletions.resp"
 	doneSuffix      = ".done"
+	journalSuffix   = ".played"
 )
+
+// ExpiriesHeader begins a file that has only expiries and evictions. Such a file needs no operator, because the
+// new master expires and evicts its own keys. The header is a command, so that redis-cli --pipe accepts the file.
+const ExpiriesHeader = "*2\r\n$4\r\nECHO\r\n$27\r\nonly expiries and evictions\r\n"
+
+// DonePath returns the path that a file has after it was marked as done.
+func DonePath(path string) string { return OriginalPath(path) + doneSuffix }
+
+// IsDone reports whether path is that of a file that is marked as done.
+func IsDone(path string) bool { return strings.HasSuffix(path, writesSuffix+doneSuffix) }
+
+// JournalPath returns the path of a file's [Journal].
+func JournalPath(path string) string { return OriginalPath(path) + journalSuffix }
 
 // PendingFiles returns one absolute path per failover in dir that is not marked as done. The path
 // is the file of writes, or the file of deletions if that is the only file. A missing dir is not an

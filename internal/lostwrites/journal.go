@@ -23,7 +23,7 @@ type Journal struct {
 // if necessary. It fails without waiting if the journal is already locked, and also if it is
 // corrupt.
 func OpenJournal(path string) (*Journal, error) {
-	f, err := os.OpenFile(OriginalPath(path)+".played", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := os.OpenFile(JournalPath(path), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}

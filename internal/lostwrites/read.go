@@ -58,6 +58,7 @@ func Read(path string, first int) ([]Write, error) {
 	if err != nil {
 		return nil, err
 	}
+	data = bytes.TrimPrefix(data, []byte(ExpiriesHeader))
 	var out []Write
 	database, transaction, multi := max(first, 0), 0, false
 	for rest := data; len(rest) > 0 || multi; {

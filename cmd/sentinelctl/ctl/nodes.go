@@ -97,7 +97,8 @@ func nodeRemoveCmd(a *app) *cobra.Command {
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster",
 		Long: `Remove a node from the cluster. The node cannot join again until you empty its data directory (the
-dir directive).
+dir directive). The command first lists the node's unresolved lost-writes files, and does not delete
+them. Replay or copy them before you empty the directory or retire the host.
 
 A majority of the remaining voters must be reachable, or the command is refused. Enough voters must
 also remain to reach the quorum of every master. For example, a quorum of 3 needs three remaining
@@ -107,6 +108,7 @@ voters. --force overrides only this quorum check.`,
 		Annotations:       changesState,
 		ValidArgsFunction: completer{a}.node,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			warnAboutLostWrites(cmd.Context(), a, args[0])
 			if err := a.console.Confirm(yes,
 				"remove node %s from the cluster. It cannot join again until you empty its data directory",
 				args[0]); err != nil {

@@ -150,7 +150,9 @@ func recordsFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bo
 	if len(f.GetKeptFiles()) == 0 { // An older version recorded the failover.
 		return frozen.KeptWritesName(f.GetKeptWrites(), file), frozen.HasDatabaseUnknown(f.GetKeptWrites())
 	}
-	named = slices.ContainsFunc(f.GetKeptFiles(), func(path string) bool { return filepath.Base(path) == file })
+	named = slices.ContainsFunc(f.GetKeptFiles(), func(path string) bool {
+		return filepath.Base(lostwrites.OriginalPath(path)) == file
+	})
 	return named, f.GetKeptDatabaseUnknown()
 }
 

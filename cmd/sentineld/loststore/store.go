@@ -2,99 +2,94 @@
 package loststore
 
 import (
+	"bytes"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"sync"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/diskusage"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
-const (
-	// maxFiles and maxBytes limit the saved files. The newest file is always kept, whatever its
-	// size.
-	maxFiles = 100
-	maxBytes = 1 << 30
-	// reservedBytes is the free disk space that is required to save a file, because the Raft log is
-	// on the same disk. One file takes at most 64 MiB.
-	reservedBytes = 128 << 20
-)
+// tmpSuffix ends the name of a file that is still being written.
+const tmpSuffix = ".tmp"
 
-// Store is the directory that holds a node's lost-writes files.
-type Store struct{ dir string }
+// Store is the directory that holds a node's lost-writes files. It never deletes an unresolved file.
+type Store struct {
+	dir string
+	// diskOf describes the volume of a directory.
+	diskOf func(dir string) doctor.Disk
+	// mu keeps concurrent saves from claiming the same space.
+	mu sync.Mutex
+}
 
 var errNoDir = errors.New("this node has no data directory")
 
 // New returns the store in a node's data directory. If dataDir is empty, [Store.Save] always fails.
-func New(dataDir string) Store {
+func New(dataDir string) *Store {
 	if dataDir == "" {
-		return Store{}
+		return &Store{}
 	}
-	return Store{filepath.Join(dataDir, lostwrites.Dir)}
+	return &Store{dir: filepath.Join(dataDir, lostwrites.Dir), diskOf: diskusage.Of}
 }
 
-// Save atomically creates the named file with the output of write, and returns its path. It fails
-// if less than reservedBytes of disk space is free. It then removes the oldest files that exceed
-// the limits. If only that removal fails, it returns both the path and the error.
-func (l Store) Save(name string, write func(io.Writer) error) (path string, err error) {
+// Save atomically creates the named file with the output of write, and returns its path. A file with only
+// expiries and evictions is marked as done from the start. Save fails if the file does not fit; see [shortfall].
+//
+// A second attempt to save the same loss has the same name. It replaces the first file, unless it has read less.
+func (l *Store) Save(name string, write func(io.Writer) error) (path string, err error) {
 	if l.dir == "" {
 		return "", errNoDir
 	}
-	if err := os.MkdirAll(l.dir, 0o700); err != nil {
+	// write waits for the network, so it runs before the lock is taken.
+	var content bytes.Buffer
+	if err := write(&content); err != nil {
 		return "", err
 	}
-	if disk := diskusage.Of(l.dir); disk.Unknown == "" && disk.Free < reservedBytes {
-		return "", fmt.Errorf("%s has only %d MiB free, and %d MiB are reserved for the Raft log; free up disk space",
-			l.dir, disk.Free>>20, reservedBytes>>20)
-	}
 	path = filepath.Join(l.dir, name)
-	tmp := path + ".tmp"
-	if err := atomicfile.Write(path, tmp, write); err != nil {
-		return "", errors.Join(err, os.RemoveAll(tmp))
+	if bytes.HasPrefix(content.Bytes(), []byte(lostwrites.ExpiriesHeader)) {
+		path = lostwrites.DonePath(path)
 	}
-	return path, l.prune()
+	if err := l.store(path, content.Bytes()); err != nil {
+		return "", err
+	}
+	return path, nil
+}
+
+// store writes content to the file at path, unless the file already begins with that content.
+func (l *Store) store(path string, content []byte) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if earlier, err := os.ReadFile(path); err == nil && bytes.HasPrefix(earlier, content) {
+		return nil
+	}
+	if err := os.MkdirAll(l.dir, 0o700); err != nil {
+		return err
+	}
+	if err := l.makeRoom(path, int64(len(content))); err != nil {
+		return err
+	}
+	tmp := path + tmpSuffix
+	err := atomicfile.Write(path, tmp, func(out io.Writer) error {
+		_, err := out.Write(content)
+		return err
+	})
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(tmp))
+	}
+	return nil
 }
 
 // Pending returns an absolute path for each failover whose lost writes are not yet marked as done.
 // It returns nil if the directory cannot be read.
-func (l Store) Pending() []string {
+func (l *Store) Pending() []string {
 	if l.dir == "" {
 		return nil
 	}
 	paths, _ := lostwrites.PendingFiles(l.dir) // Save reports an unreadable directory.
 	return paths
-}
-
-// prune removes the oldest files until the rest is within the limits, even files that are not yet
-// marked as done. It always keeps the newest file. Every regular file counts, including journals
-// and leftovers of interrupted writes.
-func (l Store) prune() error {
-	entries, err := os.ReadDir(l.dir)
-	if err != nil {
-		return err
-	}
-	var files []fs.FileInfo
-	for _, e := range entries {
-		// An error means that the file was just removed.
-		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
-			files = append(files, info)
-		}
-	}
-	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	var sum int64
-	for i, f := range files {
-		sum += f.Size()
-		if i == 0 || i < maxFiles && sum <= maxBytes {
-			continue
-		}
-		if err := os.Remove(filepath.Join(l.dir, f.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }

@@ -4,12 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
@@ -46,44 +50,114 @@ func TestSaveWritesAPrivateFileAtomically(t *testing.T) {
 	}
 }
 
-// The oldest files are removed if there are too many files or too many bytes.
-func TestOldestFilesAreRemovedBeyondTheLimits(t *testing.T) {
+// storeOnVolume returns a store on a volume with the given free space, of which the files may use 1000 bytes. It has
+// files with the given names, the oldest first, that each have the given size.
+func storeOnVolume(t *testing.T, free int64, size int, names ...string) *Store {
+	t.Helper()
+	l := New(t.TempDir())
+	l.diskOf = func(dir string) doctor.Disk { return doctor.Disk{Dir: dir, Size: 4000, Free: free} }
+	if err := os.Mkdir(l.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for i, name := range names {
+		path, at := filepath.Join(l.dir, name), time.Unix(int64(1000+i), 0)
+		if err := errors.Join(os.WriteFile(path, make([]byte, size), 0o600), os.Chtimes(path, at, at)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return l
+}
+
+func saveText(l *Store, name, text string) (string, error) {
+	return l.Save(name, func(out io.Writer) error {
+		_, err := io.WriteString(out, text)
+		return err
+	})
+}
+
+func TestOnlyResolvedFilesAreDeletedForSpace(t *testing.T) {
+	const plenty = 1 << 30
 	for _, c := range []struct {
-		name  string
-		files int
-		size  int64
-		left  int
+		name         string
+		free         int64
+		before       string // Each file has 200 bytes.
+		size         int
+		after, limit string
 	}{
-		{"few", 5, 10, 6},
-		{"too many files", maxFiles + 5, 10, maxFiles},
-		{"too many bytes", 5, maxBytes / 2, 2},
-		{"one file exceeds the size limit", 1, maxBytes + 1, 1},
+		{"exactly a quarter", plenty, "a.resp b.resp.done", 600, "a.resp b.resp.done new.resp", ""},
+		{
+			"the oldest resolved file", plenty, "a.resp c.resp.done b.resp.done", 401,
+			"a.resp b.resp.done new.resp", "",
+		},
+		{"the leftover of a crash", plenty, "a.resp b.resp.tmp", 800, "a.resp new.resp", ""},
+		{"a journal goes with its file", plenty, "a.resp.done a.resp.played", 800, "new.resp", ""},
+		{
+			"the journal of an unresolved copy", plenty, "a.resp.done a.resp a.resp.played", 600,
+			"a.resp a.resp.played new.resp", "",
+		},
+		{
+			"unresolved files", plenty, "a.resp a.resp.played b-deletions.resp c.resp.done", 401,
+			"a.resp a.resp.played b-deletions.resp c.resp.done", "a quarter of the volume",
+		},
+		{"a replaced file does not count", plenty, "a.resp new.resp", 800, "a.resp new.resp", ""},
+		{"a full disk", reservedBytes - 1, "a.resp", 1, "a.resp", "reserved for the Raft log"},
+		{"a full disk with a resolved file", reservedBytes - 1, "a.resp.done", 1, "new.resp", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := New(t.TempDir())
-			if err := os.Mkdir(l.dir, 0o700); err != nil {
-				t.Fatal(err)
+			l := storeOnVolume(t, c.free, 200, strings.Fields(c.before)...)
+			path, err := saveText(l, "new.resp", strings.Repeat("x", c.size))
+			if (path == "") != (c.limit != "") || c.limit != "" && !strings.Contains(fmt.Sprint(err), c.limit) {
+				t.Errorf("got %q, %v; want the limit %q", path, err, c.limit)
 			}
-			for i := range c.files {
-				path, at := filepath.Join(l.dir, fmt.Sprint(i)), time.Now().Add(-time.Duration(i+1)*time.Hour)
-				if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, c.size),
-					os.Chtimes(path, at, at)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			path, err := l.Save("newest", func(out io.Writer) error {
-				_, err := out.Write([]byte("x"))
-				return err
-			})
-			left, readErr := os.ReadDir(l.dir)
-			_, statErr := os.Stat(path)
-			if err := errors.Join(err, readErr, statErr); err != nil || len(left) != c.left {
-				t.Errorf("got %d files, %v; want %d", len(left), err, c.left)
-			}
-			if _, err := os.Stat(filepath.Join(l.dir, "0")); (err == nil) != (c.left > 1) {
-				t.Errorf("stat of the newest earlier file: got %v; want it kept only if it fits", err)
+			left, err := fs.Glob(os.DirFS(l.dir), "*")
+			if got := strings.Join(left, " "); err != nil || got != c.after {
+				t.Errorf("got %q, %v; want %q", got, err, c.after)
 			}
 		})
+	}
+}
+
+func TestNumberOfFilesIsNotLimited(t *testing.T) {
+	var names []string
+	for i := range 300 {
+		names = append(names, fmt.Sprint(i, ".resp"))
+	}
+	l := storeOnVolume(t, 1<<30, 1, names...)
+	if _, err := saveText(l, "new.resp", "x"); err != nil || len(l.Pending()) != len(names)+1 {
+		t.Errorf("got %d files, %v; want %d", len(l.Pending()), err, len(names)+1)
+	}
+}
+
+func TestConcurrentSavesStayWithinTheLimit(t *testing.T) {
+	l := storeOnVolume(t, 1<<30, 0)
+	var saves sync.WaitGroup
+	for i := range 8 {
+		saves.Go(func() { _, _ = saveText(l, fmt.Sprint(i, ".resp"), strings.Repeat("x", 300)) })
+	}
+	saves.Wait()
+	if got := l.Pending(); len(got) != 3 {
+		t.Errorf("got %q; want three files", got)
+	}
+}
+
+func TestInterruptedSecondAttemptKeepsTheLongerFile(t *testing.T) {
+	l := New(t.TempDir())
+	for _, step := range [][2]string{{"ab", "ab"}, {"a", "ab"}, {"abc", "abc"}} {
+		path, err := saveText(l, "a.resp", step[0])
+		if got, _ := os.ReadFile(path); err != nil || string(got) != step[1] {
+			t.Errorf("after saving %q: got %q, %v; want %q", step[0], got, err, step[1])
+		}
+	}
+}
+
+func TestFileWithOnlyExpiriesNeedsNoOperator(t *testing.T) {
+	l := New(t.TempDir())
+	path, err := saveText(l, "a-deletions.resp", lostwrites.ExpiriesHeader+"*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n")
+	if err != nil || len(l.Pending()) > 0 {
+		t.Fatalf("got %v, and the unresolved files %q; want none", err, l.Pending())
+	}
+	if writes, err := lostwrites.Read(path, -1); err != nil || fmt.Sprint(writes) != "[DEL k]" {
+		t.Errorf("got %v, %v; want the deletion", writes, err)
 	}
 }
 
