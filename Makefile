@@ -291,7 +291,7 @@ test-servers: redis nft runner ## the core of e2e with six Redis and Valkey vers
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^TestRotatePassword' ./test/e2e; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^Test(SwitchoversWithIOThreads|BlockedOldMaster|StuckFailover)' ./test/e2e; \
 		case $$dir in *bullseye*) ;; *) $(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^TestRedisUsers' ./test/e2e;; esac; \
-		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^TestDemotionKeepsOffsets$$' ./detector/redisconn; \
+		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^Test(DemotionKeepsOffsets|KeyPositionsMatchTheServer|RealEviction.*)$$' ./detector/redisconn; \
 		$(RUN) PATH=$$dir:$$PATH -run '^Test(Sync|Drain|Stop)' ./proxy; \
 	done
 	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \

@@ -189,20 +189,48 @@ func (c *Conn) DeniedFailoverCommands(ctx context.Context) (denied []string, err
 	return denied, err
 }
 
+// checkChannel is the channel that a check of PSYNC subscribes to. Nothing is published there.
+const checkChannel = "__sentineld__:check"
+
+// psyncCheck would start a full resync if it were executed.
+var psyncCheck = []string{"PSYNC", "?", "-1"}
+
 // MayReadWrites returns an error if [Conn.ReadWrites] would be rejected because PSYNC is forbidden
-// or renamed. The connection is unusable afterwards.
+// or renamed, or if that cannot be checked. The connection is unusable afterwards.
+func (c *Conn) MayReadWrites(ctx context.Context) error {
+	refusal, err := c.checkPSYNC(ctx)
+	return cmp.Or(refusal, err)
+}
+
+// RejectsPSYNC is like [Conn.MayReadWrites], but returns false if the permission cannot be checked.
+func (c *Conn) RejectsPSYNC(ctx context.Context) bool {
+	refusal, _ := c.checkPSYNC(ctx)
+	return refusal != nil
+}
+
+// checkPSYNC returns the reply with which the instance rejects PSYNC as forbidden or unknown, or nil. err is set
+// if the check itself fails. The connection is unusable afterwards.
 //
 // PSYNC is never executed. It is sent on a subscribed connection, where Redis rejects it after
 // checking its name and permission. A MULTI would not work, because Redis rejects PSYNC there
 // before it checks permissions.
-func (c *Conn) MayReadWrites(ctx context.Context) error {
-	if _, err := c.Do(ctx, "SUBSCRIBE", helloChannel); err != nil {
-		return err
-	}
+func (c *Conn) checkPSYNC(ctx context.Context) (refusal, err error) {
 	defer func() { _ = c.Close() }()
-	reply, err := c.Do(ctx, "PSYNC", "?", "-1")
-	if refusal, refused := errors.AsType[ReplyError](err); refused && !refusal.isNoPerm() && !refusal.isUnknown() {
-		return nil
+	if known, cached := c.refused[strings.Join(psyncCheck, " ")]; cached {
+		return known, nil
 	}
-	return cmp.Or(err, c.unexpectedReply("psync", reply))
+	// A subscriber of the hello channel can be mistaken for a Sentinel, so that channel is the last resort.
+	if _, err := c.Do(ctx, "SUBSCRIBE", checkChannel); err != nil {
+		if _, err := c.Do(ctx, "SUBSCRIBE", helloChannel); err != nil {
+			return nil, err
+		}
+	}
+	reply, err := c.Do(ctx, psyncCheck...)
+	switch rejected, is := errors.AsType[ReplyError](err); {
+	case !is:
+		return nil, cmp.Or(err, c.unexpectedReply("psync", reply))
+	case rejected.isNoPerm(), rejected.isUnknown():
+		return err, nil
+	}
+	return nil, nil
 }

@@ -95,6 +95,7 @@ func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions 
 		begin = p.Earlier + 1
 	}
 	size := info.Offset - begin + 1
+	removed := c.countRemovals(ctx)
 	var data []byte
 	err = c.withContext(ctx, func() error {
 		in, err := c.psync(p.ReplID, begin)
@@ -105,9 +106,12 @@ func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions 
 		return err
 	})
 	_ = c.Close() // After PSYNC, the connection is a replication link.
+	if int64(len(data)) < size {
+		removed = removals{} // The unread writes may be those of clients.
+	}
 	kept, copyErr := segment{
-		data: data, begin: begin, from: p.Offset, markedDB: p.Database, singleDB: info.Databases == 1 &&
-			info.Database == p.Database,
+		data: data, begin: begin, from: p.Offset, markedDB: p.Database, removed: removed,
+		singleDB: info.Databases == 1 && info.Database == p.Database,
 	}.copyTo(out, deletions)
 	switch {
 	case err != nil: // The read error takes precedence.

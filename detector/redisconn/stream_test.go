@@ -207,7 +207,8 @@ func master(size int, answer string) (c *Conn, left chan error) {
 	left = make(chan error, 1)
 	go func() {
 		b := make([]byte, 1<<12)
-		for _, reply := range []string{strings.Repeat(info, len(infoCommandsWithStatistics)), answer} {
+		counters := strings.Repeat(info, 3) // InfoCounters reads three sections.
+		for _, reply := range []string{strings.Repeat(info, len(infoCommandsWithStatistics)), counters, answer} {
 			_, readErr := theirs.Read(b)
 			if _, err := io.WriteString(theirs, reply); err != nil || readErr != nil {
 				left <- errors.Join(readErr, err)
@@ -294,5 +295,24 @@ func TestRealMayReadWritesChecksPermissionsWithoutResync(t *testing.T) {
 	}
 	if full, _ := resyncCounts(t, c); full != "0" {
 		t.Errorf("got %s full resyncs; want 0", full)
+	}
+}
+
+// The routine check of the leader leaves one entry in the ACL log, however often it runs.
+func TestRealPSYNCDenialIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	r := realRedis(t, newStage(t), launcher.RedisOptions{})
+	admin := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
+	write(t, admin, "ACL SETUSER default -psync")
+	refused := Refused{}
+	for range 3 {
+		c := mustDial(t, &Dialer{}, target(t, r.Addr()), "")
+		if c.CacheRefusals(refused); !c.RejectsPSYNC(bounded(t)) {
+			t.Error("PSYNC counts as permitted")
+		}
+	}
+	log, err := admin.Do(bounded(t), "ACL", "LOG")
+	if got := fmt.Sprint(log); err != nil || strings.Count(got, "count") != 1 || !strings.Contains(got, "count 1 ") {
+		t.Errorf("got %v, %v; want one denial", log, err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"io"
 	"strconv"
 	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
 // Writes counts the commands that were copied from a replication stream.
@@ -35,13 +37,15 @@ type segment struct {
 	// database has keys.
 	markedDB int
 	singleDB bool
+	// removed counts the data that the instance has expired or evicted since it started.
+	removed removals
 }
 
 // copyTo copies the writes to out in the format of redis-cli --pipe. Writes to keys that were
 // finally deleted go to deletions instead: an expired or evicted key produces the same DEL as a
 // client does, and the key may have been created again on the new master. A transaction is copied
 // completely or not at all. Commands that write no data, such as PING, REPLCONF and PUBLISH, are
-// omitted.
+// omitted. If the writes are only expiries and evictions, the outputs begin with [lostwrites.ExpiriesHeader].
 //
 // It returns an error if the stream is malformed, ends inside a command or transaction, or cannot
 // be written out. All complete commands before that point are still copied.
@@ -50,18 +54,21 @@ func (p segment) copyTo(out, deletions io.Writer) (Writes, error) {
 	p.data = p.data[:size]
 	deleted := p.deletedKeys(db)
 	main, apart := copier{out: out, selected: unknownDB}, copier{out: deletions, selected: unknownDB}
+	if streamErr == nil && p.hasOnlyRemovals() {
+		main.header, apart.header = lostwrites.ExpiriesHeader, lostwrites.ExpiriesHeader
+	}
 	var err error
 	for s := p.stream(db); err == nil && s.next() == nil; {
-		if keys := s.keys(); !s.isWriteFrom(p.from) {
+		if keys := s.keys(p.markedDB); !s.isWriteFrom(p.from) {
 		} else if s.isDeletion() {
 			for _, key := range keys {
 				to := &main
-				if deleted[p.key(s.db, key)] {
+				if deleted[key] {
 					to = &apart
 				}
-				to.add(s, p.markedDB, appendCommand(nil, s.name, []string{string(key)}))
+				to.add(s, p.markedDB, s.deletionOf(key))
 			}
-		} else if len(keys) == 1 && deleted[p.key(s.db, keys[0])] {
+		} else if len(keys) == 1 && deleted[keys[0]] {
 			apart.add(s, p.markedDB, s.raw)
 		} else {
 			main.add(s, p.markedDB, s.raw)
@@ -113,19 +120,6 @@ func (p segment) scan() (size, db int, err error) {
 	}
 }
 
-type key struct {
-	db   int
-	name string
-}
-
-// key returns the identity of a key. An unknown database is assumed to be the marked one.
-func (p segment) key(db int, name []byte) key {
-	if db == unknownDB {
-		db = p.markedDB
-	}
-	return key{db, string(name)}
-}
-
 // deletedKeys returns a map that is true for the keys whose last write is a deletion. A key that a
 // command wrote together with other keys is false: that command stays in the main output, so the
 // key's later commands must stay there too.
@@ -135,9 +129,8 @@ func (p segment) deletedKeys(db int) map[key]bool {
 		if !s.isWriteFrom(p.from) {
 			continue
 		}
-		keys := s.keys()
-		for _, name := range keys {
-			k := p.key(s.db, name)
+		keys := s.keys(p.markedDB)
+		for _, k := range keys {
 			deleted, known := out[k]
 			switch {
 			case s.isDeletion():
@@ -248,32 +241,10 @@ func (s *stream) isMarker(db int) bool {
 	return isHello && (db == 0 || string(s.args[1]) == markerMessage(db))
 }
 
-func (s *stream) isDeletion() bool { return s.name == "DEL" || s.name == "UNLINK" }
-
-// keys returns the keys that the current command may write. For a command with several keys, the
-// result may include arguments that are not keys.
-func (s *stream) keys() [][]byte {
-	switch s.name {
-	case "MSET", "MSETNX":
-		var out [][]byte
-		for i := 0; i < len(s.args); i += 2 {
-			out = append(out, s.args[i])
-		}
-		return out
-	case "DEL", "UNLINK", "RENAME", "RENAMENX", "COPY", "SMOVE", "LMOVE", "RPOPLPUSH", "BITOP", "PFMERGE", "SORT",
-		"GEORADIUS", "GEORADIUSBYMEMBER", "XGROUP",
-		"EVAL", "EVALSHA", "FCALL", "JSON.MSET":
-		return s.args
-	}
-	if strings.HasSuffix(s.name, "STORE") && s.name != "RESTORE" {
-		return s.args
-	}
-	return s.args[:min(len(s.args), 1)]
-}
-
 // copier writes commands out, with the SELECT, MULTI and EXEC that they need.
 type copier struct {
 	out     io.Writer
+	header  string       // Output that precedes the first command.
 	pending bytes.Buffer // Output that is buffered until the transaction ends.
 	inMulti bool         // pending contains a MULTI.
 	// selected is the database that is selected in the output.
@@ -285,6 +256,9 @@ type copier struct {
 // add buffers a command from the stream. If its database is unknown, the command is replayed in
 // the marked database. A replay starts in database 0, so that case needs no SELECT.
 func (k *copier) add(s *stream, marked int, command []byte) {
+	if k.withPending.Commands == 0 {
+		k.pending.WriteString(k.header)
+	}
 	db := s.db
 	if db == unknownDB {
 		k.withPending.UnknownDatabase++
