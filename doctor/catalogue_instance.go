@@ -116,6 +116,18 @@ var instanceEntries = map[string]Entry{
 			"Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
+	"lost_writes_denied": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "`keep-lost-writes` is on, which is the default, but an instance rejects a command that sentineld needs " +
+			"to save lost writes: `PSYNC`, or the commands that stop writes.",
+		Why: "if this instance is the master during a long network partition, it is quarantined afterwards, instead of " +
+			"rejoining with its writes saved to a file. Up to about 10 s of writes are lost without a copy. " +
+			"Failovers are not affected",
+		Advice: "grant the permissions to sentineld's user on the instance, and persist them {persist-acl}. " +
+			"PSYNC allows that user to read all data. If the command is renamed, set the rename-command option instead",
+		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
+	},
 	"command_missing": {
 		Severity:  Problem,
 		Effect:    effectNoFailover,

@@ -40,7 +40,7 @@ var integrityEntries = map[string]Entry{
 		Why: "the node serves no master lookups or proxy clients until an operator acts. Repeated damage " +
 			"suggests faulty hardware",
 		Advice: checkHardwareAdvice + beforeReplacementAdvice +
-			"Then stop the node, empty its data directory (dir), and start it again" + replacementAdvice,
+			"Then stop the node, empty its data directory (dir) except for lost-writes, and start it again" + replacementAdvice,
 		Commands: run("journalctl -u sentineld -n 50"),
 	},
 	"state_disputed": {

@@ -58,7 +58,7 @@ var nodeEntries = map[string]Entry{
 		Why:       "two sentineld clusters may be managing the same masters. If so, they may promote different replicas in the next failover",
 		Advice: "remove the other cluster's node from cluster-peers. If you want that node to join this cluster " +
 			"instead, stop it and empty its data directory. Emptying the directory deletes the node's copy of " +
-			"the other cluster's state",
+			"the other cluster's state, and its lost-writes files",
 		Commands: run("sentinelctl nodes"),
 	},
 	"leader_unanswered": {
@@ -365,7 +365,7 @@ var nodeEntries = map[string]Entry{
 		Commands: run("sentinelctl tls init --renew"),
 	},
 	"lost_writes": {
-		Severity:  Problem,
+		Severity:  Warning, // An ordinary hang can leave a file, and that must not page.
 		Effect:    effectLostWrites,
 		Condition: "Writes were lost in a failover, and a node saved them to a file (see the `keep-lost-writes` option). The file has not been replayed or marked as done yet.",
 		Why:       "these writes were acknowledged to clients, but are missing from the master",

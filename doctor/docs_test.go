@@ -54,7 +54,7 @@ var placeholders = map[string][]string{
 	"BYTES":         {"maxmemory_smaller", "master_full"},
 	"MASTER PORT":   {"replica_through_proxy"},
 	"SETTING VALUE": {"persistence_missing"},
-	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown"},
+	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown", "lost_writes_denied"},
 }
 
 // guides maps links to the codes whose sections end with them.
@@ -82,7 +82,7 @@ var guides = map[string][]string{
 	"[Replicas and announced proxies](../guides/proxy.md#send-sentinel-clients-to-the-proxy)": {
 		"replica_through_proxy", "replica_behind_proxy",
 	},
-	"[Lost writes](../guides/lost-writes.md)":   {"lost_writes", "replica_written"},
+	"[Lost writes](../guides/lost-writes.md)":   {"lost_writes", "lost_writes_denied", "replica_written"},
 	"[Quarantine](../guides/quarantine.md)":     {"quarantined"},
 	"[Split-brain](../concepts/split-brain.md)": {"held", "fence_denied", "replication_client"},
 	"[Failure detection](../concepts/failure-detection.md)": {

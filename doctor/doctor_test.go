@@ -273,6 +273,17 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"switchover_limited", "master m", "r2:6379 does not allow sentineld to run CLIENT LIST, CLIENT PAUSE", func(f *Facts) {
 			f.Groups[0].Instances[1].Switchover = []string{"client list", "client pause"}
 		}},
+		{"lost_writes_denied", "master m", "r2:6379 does not allow sentineld to run PSYNC,", func(f *Facts) {
+			f.Groups[0].Master.Options.KeepLostWrites = raftfsm.KeepLostWritesOn
+			f.Groups[0].Instances[1].PSYNCRejected = true
+		}},
+		{"lost_writes_denied", "master m", "r2:6379 does not allow sentineld to run CONFIG SET,", func(f *Facts) {
+			f.Groups[0].Master.Options.KeepLostWrites = raftfsm.KeepLostWritesOn
+			for i := range f.Groups[0].Instances {
+				f.Groups[0].Instances[i].Version = "6.0.16" // It cannot pause writes.
+			}
+			f.Groups[0].Instances[1].Options = []string{"config set"}
+		}},
 		{"rights_unknown", "master m", "LOADING", func(f *Facts) {
 			f.Groups[0].Instances[1].RightsUnknown = "LOADING"
 		}},

@@ -245,6 +245,8 @@ type Instance struct {
 	Switchover      []string
 	// Options lists the denied commands that only certain options need.
 	Options []string
+	// PSYNCRejected is set if keep-lost-writes is on, and PSYNC is denied or missing.
+	PSYNCRejected bool
 	// RightsUnknown is the reason why the permissions could not be checked, or "".
 	RightsUnknown string
 	// OutOfMemory is set if the instance rejected a command of the permission check with OOM.

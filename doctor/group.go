@@ -279,6 +279,7 @@ func checkPermissions(rep *reporter, g Group, in Instance) {
 		rep.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s",
 			strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
+	checkLostWritesPermissions(rep, g, in)
 	// Redis returns the same error for every command, so the first line is enough.
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); {
 	case strings.Contains(why, "MISCONF"):

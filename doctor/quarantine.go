@@ -37,6 +37,9 @@ func reportQuarantine(rep *reporter, w MasterView, in raftfsm.Instance) {
 	if in.Quarantine.Cause == raftfsm.QuarantineReplacedData {
 		f.setAdvice(replacedDataAdvice, f.Commands[2], f.Commands[1])
 	}
+	if in.Quarantine.Cause == raftfsm.QuarantineUnsavedWrites {
+		f.setAdvice(rep.expand(in.Addr, unsavedWritesAdvice), f.Commands[0], f.Commands[2], f.Commands[1])
+	}
 	if n := countQuarantined(m); n > 1 {
 		f.Advice += fmt.Sprintf(". To discard the data of all %d quarantined instances, run ", n) +
 			"sentinelctl quarantine discard " + text.Args(m.Name, "--all")

@@ -31,7 +31,16 @@ func quarantineCases() []findingCase {
 		}
 	}
 	repaired := func(s *scene) { s.Instances[1].Quarantine.Cause = raftfsm.QuarantineRepaired }
+	unsaved := func(s *scene) { s.Instances[1].Quarantine.Cause = raftfsm.QuarantineUnsavedWrites }
 	return []findingCase{
+		{
+			"the advice about unsaved writes", masterFindings(saved, unsaved), "quarantined/",
+			"To find out why no file was saved, run sentinelctl history m --steps",
+		},
+		{
+			"the commands for unsaved writes", masterFindings(saved, unsaved), "quarantined/",
+			"lost-writes copy m r2:6379; sentinelctl quarantine discard m r2:6379; sentinelctl failover m --force",
+		},
 		{
 			"a count times out", masterFindings(saved, countFails(observed.CountFailed)), "quarantined/",
 			"Its live keys cannot be counted (timeout)",

@@ -272,6 +272,12 @@ func (c *client) subscribe(args []string) string {
 	return b.String()
 }
 
+// psync rejects PSYNC as Redis does on a subscribed connection, where a monitor checks its permission.
+func (*client) psync([]string) string {
+	return errorReply("ERR Can't execute 'psync': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET " +
+		"are allowed in this context")
+}
+
 // command implements COMMAND INFO. It returns only the name and arity of each command.
 func (c *client) command(args []string) string {
 	if !strings.EqualFold(args[1], "info") {

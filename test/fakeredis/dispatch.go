@@ -52,6 +52,7 @@ var commands = map[string]command{
 	"info":      {arity: -1, loading: true, stale: true, run: (*client).info},
 	"multi":     {arity: 1, loading: true, stale: true, busy: true},
 	"ping":      {arity: -1, run: (*client).ping},
+	"psync":     {arity: -3, run: (*client).psync},
 	"pubsub":    {arity: -2, loading: true, stale: true, subs: true, run: (*client).pubsub},
 	"publish":   {arity: 3, loading: true, stale: true, run: (*client).publish},
 	"replicaof": {arity: 3, stale: true, run: (*client).replicaOf},

@@ -56,6 +56,8 @@ func (i Inspector) CheckUp(
 		}
 	}
 	switch {
+	case err == nil && v.Scope == diagnosis.Everything && m.Options.KeepsLostWrites():
+		c.out.PSYNCRejected = i.rejectsPSYNC(limited, target, v.Refused)
 	case err == nil, c.out.Sentinel:
 	case c.isAtMaxClients(err):
 		c.collectAtMaxClients(ctx)
@@ -72,6 +74,17 @@ func (i Inspector) CheckUp(
 		})
 	}
 	return c.out
+}
+
+// rejectsPSYNC reports whether an instance is known to reject the command that reads lost writes. The check
+// needs its own connection. A cached refusal is not provoked again.
+func (i Inspector) rejectsPSYNC(ctx context.Context, target redisconn.Target, refused redisconn.Refused) bool {
+	conn, err := i.dialer.Dial(ctx, target, "")
+	if err != nil {
+		return false
+	}
+	conn.CacheRefusals(refused)
+	return conn.RejectsPSYNC(ctx)
 }
 
 // checkUp holds the state of one check of an instance. managed is set if this cluster reconfigures

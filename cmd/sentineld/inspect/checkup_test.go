@@ -59,6 +59,10 @@ func TestCheckUpReportsInstanceStateAndChangesNothing(t *testing.T) {
 		if got = check(o); fmt.Sprint(got.Denied) != "[client kill config rewrite]" || got.RightsUnknown != "" {
 			t.Errorf("denied: got %+v; want denied [client kill config rewrite], and known permissions", got)
 		}
+		redis.Deny("psync")
+		if got = check(o); !got.PSYNCRejected || len(got.Denied) != 0 {
+			t.Errorf("without PSYNC: got %+v; want only PSYNC rejected", got)
+		}
 		redis.Deny("info")
 		if got = check(o); fmt.Sprint(got.Denied) != "[info]" || got.AuthError != "" || got.Settings != nil {
 			t.Errorf("without INFO: got %+v; want denied [info], no authentication error, no settings", got)
