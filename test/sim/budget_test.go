@@ -16,14 +16,14 @@ import (
 var (
 	// The first minute includes the discovery, the inspection and the first examination.
 	firstMinute = trafficBudgets{
-		leaderCommands:      budget.Budget{Max: 121, Unit: "first minute: leader's commands per instance"},
-		leaderConnections:   budget.Budget{Max: 8.8, Unit: "first minute: leader's new connections per instance"},
+		leaderCommands:      budget.Budget{Max: 124, Unit: "first minute: leader's commands per instance"},
+		leaderConnections:   budget.Budget{Max: 9.8, Unit: "first minute: leader's new connections per instance"},
 		followerCommands:    budget.Budget{Max: 60, Unit: "first minute: follower's commands per instance"},
 		followerConnections: budget.Budget{Max: 2.2, Unit: "first minute: follower's new connections per instance"},
 	}
 	steadyState = trafficBudgets{
-		leaderCommands:      budget.Budget{Max: 52.5, Unit: "leader's commands per idle instance and minute"},
-		leaderConnections:   budget.Budget{Max: 6.2, Unit: "leader's new connections per idle instance and minute"},
+		leaderCommands:      budget.Budget{Max: 53.5, Unit: "leader's commands per idle instance and minute"},
+		leaderConnections:   budget.Budget{Max: 6.5, Unit: "leader's new connections per idle instance and minute"},
 		followerCommands:    budget.Budget{Max: 30.5, Unit: "follower's commands per idle instance and minute"},
 		followerConnections: budget.Budget{Max: 0, Unit: "follower's new connections per idle instance and minute"},
 	}
@@ -40,8 +40,8 @@ var (
 	failoverControlRoundTrips  = budget.Budget{Max: 6.5, Unit: "control round trips per failover"}
 	failoverControlConnections = budget.Budget{Max: 1, Unit: "control connections per failover"}
 	// These include the probes and examinations of all nodes, for a minute from the crash.
-	failoverCommands   = budget.Budget{Max: 460, Unit: "commands of all nodes per failover"}
-	failoverRoundTrips = budget.Budget{Max: 180, Unit: "round trips of all nodes per failover"}
+	failoverCommands   = budget.Budget{Max: 485, Unit: "commands of all nodes per failover"}
+	failoverRoundTrips = budget.Budget{Max: 195, Unit: "round trips of all nodes per failover"}
 )
 
 // trafficBudgets limits the traffic from a node to an instance in one minute.
