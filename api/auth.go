@@ -47,6 +47,7 @@ var requiredCommands = map[string]string{
 	sentinelv1.AdminService_DiscardQuarantine_FullMethodName: "sentinel|failover",
 	sentinelv1.AdminService_DrainHost_FullMethodName:         "sentinel|failover",
 	sentinelv1.AdminService_UndrainHost_FullMethodName:       "sentinel|failover",
+	sentinelv1.AdminService_RecordSafeRestart_FullMethodName: "sentinel|set",
 	sentinelv1.AdminService_PauseMaster_FullMethodName:       "sentinel|set",
 	sentinelv1.AdminService_ResumeMaster_FullMethodName:      "sentinel|set",
 	sentinelv1.AdminService_CheckQuorum_FullMethodName:       "sentinel|ckquorum",

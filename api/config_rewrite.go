@@ -12,8 +12,9 @@ func configRewriteWarning(name string, was, wanted raftfsm.Options) []string {
 		return nil
 	}
 	return []string{
-		"config-rewrite no is safe only with safe restarts: every instance must start with replicaof 127.0.0.1 1. " +
-			"Delete every other replicaof line now, including those that sentineld has written. " +
+		"config-rewrite no is safe only with safe restarts: every instance must start with --replicaof 127.0.0.1 1. " +
+			"Run sentinelctl safe-restart enable on every host. If you use an include instead, delete every other " +
+			"replicaof line now, including those that sentineld has written. " +
 			"With such a line, a promoted master can resync after a crash and lose its data, even in synchronous " +
 			"mode. See docs/guides/config-rewrite.md, and then run: sentinelctl doctor " + text.Args(name),
 	}

@@ -71,20 +71,21 @@ var commandEvents = map[string]string{
 
 // irrelevantCommands gives the reason why a method that is not a query is not in [commandEvents].
 var irrelevantCommands = map[string]string{
-	"DrainHost":        "it consists of switchovers, maintenance and the drain of a node, which are all drawn",
-	"UndrainHost":      "it ends maintenance and the drain of a node, which are both drawn",
-	"RemoveNode":       "clusters of both sizes are drawn, and test/sim changes the membership under faults",
-	"UpdateSettings":   "the settings affect host names, the failover brake and the removal of nodes, but no rule",
-	"MarkDrill":        notAboutGroup,
-	"SetUser":          notAboutGroup,
-	"RemoveUser":       notAboutGroup,
-	"AddProxy":         notAboutGroup,
-	"RemoveProxy":      notAboutGroup,
-	"ReportProxy":      notAboutGroup,
-	"Diagnose":         readOnly,
-	"ExamineNode":      readOnly,
-	"CollectBundle":    readOnly,
-	"CompareInstances": readOnly,
+	"DrainHost":         "it consists of switchovers, maintenance and the drain of a node, which are all drawn",
+	"UndrainHost":       "it ends maintenance and the drain of a node, which are both drawn",
+	"RemoveNode":        "clusters of both sizes are drawn, and test/sim changes the membership under faults",
+	"UpdateSettings":    "the settings affect host names, the failover brake and the removal of nodes, but no rule",
+	"RecordSafeRestart": "only doctor reads the record",
+	"MarkDrill":         notAboutGroup,
+	"SetUser":           notAboutGroup,
+	"RemoveUser":        notAboutGroup,
+	"AddProxy":          notAboutGroup,
+	"RemoveProxy":       notAboutGroup,
+	"ReportProxy":       notAboutGroup,
+	"Diagnose":          readOnly,
+	"ExamineNode":       readOnly,
+	"CollectBundle":     readOnly,
+	"CompareInstances":  readOnly,
 }
 
 func isQuery(method string) bool {

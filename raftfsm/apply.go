@@ -165,6 +165,8 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 		return d.setSyncSet(op.SyncSet)
 	case *raftlogv1.Command_Await:
 		return d.setAwait(op.Await)
+	case *raftlogv1.Command_RecordSafeRestart:
+		return d.recordSafeRestart(op.RecordSafeRestart)
 	case *raftlogv1.Command_MarkDrill:
 		return d.markDrill(op.MarkDrill)
 	case *raftlogv1.Command_Quarantine:

@@ -277,8 +277,8 @@ func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped boo
 }
 
 // mergeFacts returns a copy of in with the facts f, and does not store it in m. It also recomputes
-// RoleBefore, Replaced and SafeStartRunID. Being in sync is recorded only under a replication ID of
-// this group, because a replica of a foreign master is in sync with foreign data.
+// RoleBefore, Replaced and the evidence of safe restarts. Being in sync is recorded only under a
+// replication ID of this group, because a replica of a foreign master is in sync with foreign data.
 func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
 	out := withFacts(in, f)
 	if id := f.GetSyncedReplId(); m.IsMasterReplID(id) {
@@ -294,22 +294,8 @@ func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) I
 		out.Replaced = m.processReplaced(in, out)
 	}
 	out.SafeStartRunID = m.lastSafeStart(in, out, f.GetSafeStart())
+	out.SafeRestartSetup = m.safeRestartSetupAfter(in, out, f.GetSafeStart())
 	return out
-}
-
-// lastSafeStart computes [Instance.SafeStartRunID]. With safe restarts, no process starts as a
-// master, and a master restarts as a replica of the unused address. A replica that restarts with its
-// own replicaof directive is no evidence either way, even if a failover has promoted it before its
-// restart was recorded.
-func (m *Master) lastSafeStart(was, now Instance, startedSafely bool) string {
-	promoted := m.Failover != nil && m.Failover.To == was.Addr && was.Role == RoleReplica
-	switch {
-	case startedSafely:
-		return now.RunID
-	case was.RunID != now.RunID && (was.Role == RoleMaster || now.Role == RoleMaster) && !promoted:
-		return ""
-	}
-	return was.SafeStartRunID
 }
 
 // processReplaced computes [Instance.Replaced]: it reports whether a different process has taken

@@ -26,6 +26,9 @@ const closedDefaultsLevel = 15
 // that limits the writes that a resync discards.
 const lostWritesLevel = 15
 
+// safeRestartSetupLevel is the level from which the state records [Instance.SafeRestartSetup].
+const safeRestartSetupLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	switch c.GetOp().(type) {
@@ -36,6 +39,8 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 	case *raftlogv1.Command_Report, *raftlogv1.Command_ExpireReports:
 		// Lookups and proxies need the down votes to avoid instances that are down.
 		return BaseLevel
+	case *raftlogv1.Command_RecordSafeRestart:
+		return safeRestartSetupLevel
 	}
 	if c.GetQuarantine().GetEvidence().GetCause() == QuarantineUnsavedWrites ||
 		slices.ContainsFunc(c.GetSet().GetOptions(), resetsKeepLostWrites) {

@@ -17,6 +17,7 @@ func TestOnlyCommandsThatKeepTheClusterRunningAreProposedBelowMinLevel(t *testin
 	allowed := []protoreflect.Name{
 		"mark", "found_cluster", "register_node", "set_feature_level", "report", "expire_reports",
 	}
+	newer := []protoreflect.Name{"record_safe_restart"}
 	below, at := newLogAt(t, raftfsm.MinLevel-1).state, newLogAt(t, raftfsm.MinLevel).state
 	ops := new(raftlogv1.Command).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {
@@ -25,8 +26,8 @@ func TestOnlyCommandsThatKeepTheClusterRunningAreProposedBelowMinLevel(t *testin
 		if err, want := below.CheckLevel(c), slices.Contains(allowed, op.Name()); (err == nil) != want {
 			t.Errorf("%s below MinLevel: got %v; want it allowed: %t", op.Name(), err, want)
 		}
-		if err := at.CheckLevel(c); err != nil {
-			t.Errorf("%s at MinLevel: %v", op.Name(), err)
+		if err, want := at.CheckLevel(c), !slices.Contains(newer, op.Name()); (err == nil) != want {
+			t.Errorf("%s at MinLevel: got %v; want it allowed: %t", op.Name(), err, want)
 		}
 	}
 }

@@ -204,6 +204,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 	case 17:
 		return l.resolve(name, 904+int(x/2)%2, fmt.Sprintf("10.1.0.%d", int(x/2)*3))
 	case 18:
+		if x%16 == 14 {
+			return recordSafeRestart(name, port, x/16%2 == 0)
+		}
 		if x%16 == 15 {
 			return markDrill(name, m.Epoch-uint64(x/16%2))
 		}

@@ -1,6 +1,7 @@
 package raftfsm_test
 
 import (
+	"bytes"
 	"testing"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -82,4 +83,51 @@ func TestSafeStartBeforeTheLastRewriteDoesNotCount(t *testing.T) {
 	check(start("d", true), true)
 	l.ok(set("m", "config-rewrite", "yes"))
 	check(set("m", "config-rewrite", "no"), false)
+}
+
+func recordSafeRestart(name string, port int, enabled bool) *raftlogv1.Command {
+	return &raftlogv1.Command{Op: &raftlogv1.Command_RecordSafeRestart{
+		RecordSafeRestart: &raftlogv1.RecordSafeRestart{Master: name, Instance: addr(port), Enabled: enabled},
+	}}
+}
+
+func TestSafeRestartSetupIsKeptUntilAStartContradictsIt(t *testing.T) {
+	l := newLog(t)
+	l.ok(monitor("m", 1))
+	l.ok(l.facts("m", 901))
+	start := func(runID string, role raftfsm.Role, safely bool) *raftlogv1.Command {
+		c := l.facts("m", 901)
+		f := c.GetStateFacts().GetInstances()[0]
+		f.RunId, f.Role, f.SafeStart = runID, role, safely
+		return c
+	}
+	check := func(after string, setup raftfsm.SafeRestartSetup, safeStart string) {
+		t.Helper()
+		in := l.master("m").InstanceRef(raftfsm.AddrOf(addr(901)))
+		if in.SafeRestartSetup != setup || in.SafeStartRunID != safeStart {
+			t.Errorf("after %s: got %v and %q, want %v and %q", after, in.SafeRestartSetup, in.SafeStartRunID,
+				setup, safeStart)
+		}
+	}
+	if !l.ok(recordSafeRestart("m", 901, true)).Changed || l.ok(recordSafeRestart("m", 901, true)).Changed {
+		t.Error("want a change by the first command, and none by the second")
+	}
+	l.ok(start("a", raftfsm.RoleReplica, true))
+	restored, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.state = restored
+	check("a safe start and a snapshot", raftfsm.SafeRestartEnabled, "a")
+	l.ok(recordSafeRestart("m", 901, false))
+	l.ok(start("a", raftfsm.RoleReplica, true))
+	check("the removal", raftfsm.SafeRestartDisabled, "a")
+	l.ok(start("b", raftfsm.RoleReplica, false))
+	check("a start after the removal", raftfsm.SafeRestartUnknown, "")
+	l.ok(recordSafeRestart("m", 901, true))
+	l.ok(start("c", raftfsm.RoleMaster, false))
+	check("a start as a master", raftfsm.SafeRestartUnknown, "")
+	if res := l.apply(recordSafeRestart("m", 902, true)); res.Code != raftfsm.NotFound {
+		t.Errorf("an unknown instance: got %v; want a refusal", res)
+	}
 }

@@ -314,10 +314,11 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(),
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
-			SafeStartRunId:  in.SafeStartRunID,
-			RewrittenRunId:  in.RewrittenRunID,
-			PredatesRestore: in.PredatesRestore,
-			Compatibility:   in.Compatibility.Proto(),
+			SafeStartRunId:   in.SafeStartRunID,
+			SafeRestartSetup: in.SafeRestartSetup,
+			RewrittenRunId:   in.RewrittenRunID,
+			PredatesRestore:  in.PredatesRestore,
+			Compatibility:    in.Compatibility.Proto(),
 		})
 	}
 	if m.Failover != nil {
@@ -366,6 +367,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Quarantine, i.Waiver, i.Detached = quarantineOf(in.GetQuarantine()), in.GetWaiver(), in.GetDetached()
 		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
 		i.SafeStartRunID = in.GetSafeStartRunId()
+		i.SafeRestartSetup = in.GetSafeRestartSetup()
 		i.RewrittenRunID = in.GetRewrittenRunId()
 		i.PredatesRestore = in.GetPredatesRestore()
 		i.Compatibility = compatibilityOf(in.GetCompatibility())

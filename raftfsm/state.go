@@ -193,6 +193,9 @@ type Instance struct {
 	// address, [QuarantineAddr]. It is empty if there was none, or if a later start has shown that the
 	// instance no longer starts that way.
 	SafeStartRunID string
+	// SafeRestartSetup is the last change that sentinelctl has made to the way in which the instance starts.
+	// A later start can reset it; see [Master.safeRestartSetupAfter].
+	SafeRestartSetup SafeRestartSetup
 	// RewrittenRunID is the run ID that the instance had when config-rewrite was last turned off. The
 	// configuration file may have gained a replicaof line since that process started.
 	RewrittenRunID string

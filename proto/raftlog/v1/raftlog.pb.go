@@ -729,6 +729,58 @@ func (Waiver) EnumDescriptor() ([]byte, []int) {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
 }
 
+// SafeRestartSetup is the last change that sentinelctl has made to the way in which an instance starts.
+type SafeRestartSetup int32
+
+const (
+	SafeRestartSetup_SAFE_RESTART_SETUP_UNSPECIFIED SafeRestartSetup = 0
+	// The instance's service has the argument that makes it start as a replica of the unused address.
+	SafeRestartSetup_SAFE_RESTART_SETUP_ENABLED SafeRestartSetup = 1
+	// The argument has been removed since the running process started.
+	SafeRestartSetup_SAFE_RESTART_SETUP_DISABLED SafeRestartSetup = 2
+)
+
+// Enum value maps for SafeRestartSetup.
+var (
+	SafeRestartSetup_name = map[int32]string{
+		0: "SAFE_RESTART_SETUP_UNSPECIFIED",
+		1: "SAFE_RESTART_SETUP_ENABLED",
+		2: "SAFE_RESTART_SETUP_DISABLED",
+	}
+	SafeRestartSetup_value = map[string]int32{
+		"SAFE_RESTART_SETUP_UNSPECIFIED": 0,
+		"SAFE_RESTART_SETUP_ENABLED":     1,
+		"SAFE_RESTART_SETUP_DISABLED":    2,
+	}
+)
+
+func (x SafeRestartSetup) Enum() *SafeRestartSetup {
+	p := new(SafeRestartSetup)
+	*p = x
+	return p
+}
+
+func (x SafeRestartSetup) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SafeRestartSetup) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[12].Descriptor()
+}
+
+func (SafeRestartSetup) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[12]
+}
+
+func (x SafeRestartSetup) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SafeRestartSetup.Descriptor instead.
+func (SafeRestartSetup) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
+}
+
 // Command is one entry of the Raft log.
 type Command struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -781,6 +833,7 @@ type Command struct {
 	//	*Command_SetCompatibility
 	//	*Command_SetRedisUsers
 	//	*Command_RevertedRedisUsers
+	//	*Command_RecordSafeRestart
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1233,6 +1286,15 @@ func (x *Command) GetRevertedRedisUsers() *RevertedRedisUsers {
 	return nil
 }
 
+func (x *Command) GetRecordSafeRestart() *RecordSafeRestart {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RecordSafeRestart); ok {
+			return x.RecordSafeRestart
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1413,6 +1475,10 @@ type Command_RevertedRedisUsers struct {
 	RevertedRedisUsers *RevertedRedisUsers `protobuf:"bytes,61,opt,name=reverted_redis_users,json=revertedRedisUsers,proto3,oneof"`
 }
 
+type Command_RecordSafeRestart struct {
+	RecordSafeRestart *RecordSafeRestart `protobuf:"bytes,62,opt,name=record_safe_restart,json=recordSafeRestart,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -1500,6 +1566,8 @@ func (*Command_SetCompatibility) isCommand_Op() {}
 func (*Command_SetRedisUsers) isCommand_Op() {}
 
 func (*Command_RevertedRedisUsers) isCommand_Op() {}
+
+func (*Command_RecordSafeRestart) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -7800,8 +7868,10 @@ type InstanceRecord struct {
 	RewrittenRunId string `protobuf:"bytes,17,opt,name=rewritten_run_id,json=rewrittenRunId,proto3" json:"rewritten_run_id,omitempty"`
 	// Level 14. It has not been seen to resync since the last data restore.
 	PredatesRestore bool `protobuf:"varint,18,opt,name=predates_restore,json=predatesRestore,proto3" json:"predates_restore,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Level 15.
+	SafeRestartSetup SafeRestartSetup `protobuf:"varint,19,opt,name=safe_restart_setup,json=safeRestartSetup,proto3,enum=raftlog.v1.SafeRestartSetup" json:"safe_restart_setup,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
@@ -7960,6 +8030,74 @@ func (x *InstanceRecord) GetPredatesRestore() bool {
 	return false
 }
 
+func (x *InstanceRecord) GetSafeRestartSetup() SafeRestartSetup {
+	if x != nil {
+		return x.SafeRestartSetup
+	}
+	return SafeRestartSetup_SAFE_RESTART_SETUP_UNSPECIFIED
+}
+
+// RecordSafeRestart records that safe restarts were enabled or disabled on the host of an instance. Level 15.
+type RecordSafeRestart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Instance      *Address               `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	Enabled       bool                   `protobuf:"varint,3,opt,name=enabled,proto3" json:"enabled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordSafeRestart) Reset() {
+	*x = RecordSafeRestart{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordSafeRestart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordSafeRestart) ProtoMessage() {}
+
+func (x *RecordSafeRestart) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordSafeRestart.ProtoReflect.Descriptor instead.
+func (*RecordSafeRestart) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *RecordSafeRestart) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *RecordSafeRestart) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *RecordSafeRestart) GetEnabled() bool {
+	if x != nil {
+		return x.Enabled
+	}
+	return false
+}
+
 // FailoverRecord is an open or past failover.
 type FailoverRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -8007,7 +8145,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8019,7 +8157,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8032,7 +8170,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -8321,7 +8459,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8333,7 +8471,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8346,7 +8484,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -8418,7 +8556,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8430,7 +8568,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8443,7 +8581,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -8530,7 +8668,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8542,7 +8680,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8555,7 +8693,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -8822,7 +8960,7 @@ type RevertedPromotionRecord struct {
 
 func (x *RevertedPromotionRecord) Reset() {
 	*x = RevertedPromotionRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8834,7 +8972,7 @@ func (x *RevertedPromotionRecord) String() string {
 func (*RevertedPromotionRecord) ProtoMessage() {}
 
 func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8847,7 +8985,7 @@ func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedPromotionRecord.ProtoReflect.Descriptor instead.
 func (*RevertedPromotionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RevertedPromotionRecord) GetInstance() *Address {
@@ -8876,7 +9014,7 @@ var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xe5\x13\n" +
+	"raftlog.v1\"\xb6\x14\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
 	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
@@ -8931,7 +9069,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06detach\x18: \x01(\v2\x12.raftlog.v1.DetachH\x00R\x06detach\x12K\n" +
 	"\x11set_compatibility\x18; \x01(\v2\x1c.raftlog.v1.SetCompatibilityH\x00R\x10setCompatibility\x12C\n" +
 	"\x0fset_redis_users\x18< \x01(\v2\x19.raftlog.v1.SetRedisUsersH\x00R\rsetRedisUsers\x12R\n" +
-	"\x14reverted_redis_users\x18= \x01(\v2\x1e.raftlog.v1.RevertedRedisUsersH\x00R\x12revertedRedisUsersB\x04\n" +
+	"\x14reverted_redis_users\x18= \x01(\v2\x1e.raftlog.v1.RevertedRedisUsersH\x00R\x12revertedRedisUsers\x12O\n" +
+	"\x13record_safe_restart\x18> \x01(\v2\x1d.raftlog.v1.RecordSafeRestartH\x00R\x11recordSafeRestartB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -9499,7 +9638,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xe7\x05\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xb3\x06\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -9523,7 +9662,12 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x11safe_start_run_id\x18\x0f \x01(\tR\x0esafeStartRunId\x12?\n" +
 	"\rcompatibility\x18\x10 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\x12(\n" +
 	"\x10rewritten_run_id\x18\x11 \x01(\tR\x0erewrittenRunId\x12)\n" +
-	"\x10predates_restore\x18\x12 \x01(\bR\x0fpredatesRestore\"\xca\n" +
+	"\x10predates_restore\x18\x12 \x01(\bR\x0fpredatesRestore\x12J\n" +
+	"\x12safe_restart_setup\x18\x13 \x01(\x0e2\x1c.raftlog.v1.SafeRestartSetupR\x10safeRestartSetup\"v\n" +
+	"\x11RecordSafeRestart\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12/\n" +
+	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x18\n" +
+	"\aenabled\x18\x03 \x01(\bR\aenabled\"\xca\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -9710,7 +9854,11 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06Waiver\x12\x16\n" +
 	"\x12WAIVER_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14WAIVER_MASTER_CHOSEN\x10\x01\x12\x14\n" +
-	"\x10WAIVER_DISCARDED\x10\x02BAZ?github.com/raftsentinel/raftsentinel/proto/raftlog/v1;raftlogv1b\x06proto3"
+	"\x10WAIVER_DISCARDED\x10\x02*w\n" +
+	"\x10SafeRestartSetup\x12\"\n" +
+	"\x1eSAFE_RESTART_SETUP_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aSAFE_RESTART_SETUP_ENABLED\x10\x01\x12\x1f\n" +
+	"\x1bSAFE_RESTART_SETUP_DISABLED\x10\x02BAZ?github.com/raftsentinel/raftsentinel/proto/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_proto_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -9724,8 +9872,8 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),                      // 0: raftlog.v1.Cause
 	(ZoneSource)(0),                 // 1: raftlog.v1.ZoneSource
@@ -9739,288 +9887,293 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(SkippedWrites)(0),              // 9: raftlog.v1.SkippedWrites
 	(Durability)(0),                 // 10: raftlog.v1.Durability
 	(Waiver)(0),                     // 11: raftlog.v1.Waiver
-	(*Command)(nil),                 // 12: raftlog.v1.Command
-	(*Header)(nil),                  // 13: raftlog.v1.Header
-	(*Precondition)(nil),            // 14: raftlog.v1.Precondition
-	(*Address)(nil),                 // 15: raftlog.v1.Address
-	(*OptionValue)(nil),             // 16: raftlog.v1.OptionValue
-	(*Mark)(nil),                    // 17: raftlog.v1.Mark
-	(*FoundCluster)(nil),            // 18: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),            // 19: raftlog.v1.RegisterNode
-	(*NodeRepair)(nil),              // 20: raftlog.v1.NodeRepair
-	(*SetFeatureLevel)(nil),         // 21: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),               // 22: raftlog.v1.DrainNode
-	(*Restore)(nil),                 // 23: raftlog.v1.Restore
-	(*Monitor)(nil),                 // 24: raftlog.v1.Monitor
-	(*Remove)(nil),                  // 25: raftlog.v1.Remove
-	(*Set)(nil),                     // 26: raftlog.v1.Set
-	(*Reset)(nil),                   // 27: raftlog.v1.Reset
-	(*Forget)(nil),                  // 28: raftlog.v1.Forget
-	(*Pause)(nil),                   // 29: raftlog.v1.Pause
-	(*Resume)(nil),                  // 30: raftlog.v1.Resume
-	(*Hold)(nil),                    // 31: raftlog.v1.Hold
-	(*Settle)(nil),                  // 32: raftlog.v1.Settle
-	(*Maintain)(nil),                // 33: raftlog.v1.Maintain
-	(*SetZone)(nil),                 // 34: raftlog.v1.SetZone
-	(*DrainZone)(nil),               // 35: raftlog.v1.DrainZone
-	(*SuspendFailback)(nil),         // 36: raftlog.v1.SuspendFailback
-	(*Configure)(nil),               // 37: raftlog.v1.Configure
-	(*SetUser)(nil),                 // 38: raftlog.v1.SetUser
-	(*SetProxy)(nil),                // 39: raftlog.v1.SetProxy
-	(*Verdict)(nil),                 // 40: raftlog.v1.Verdict
-	(*Report)(nil),                  // 41: raftlog.v1.Report
-	(*ExpireReports)(nil),           // 42: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),           // 43: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),              // 44: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),            // 45: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),            // 46: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),               // 47: raftlog.v1.Candidate
-	(*Step)(nil),                    // 48: raftlog.v1.Step
-	(*BeginFailover)(nil),           // 49: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),            // 50: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),              // 51: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),               // 52: raftlog.v1.MarkDrill
-	(*Loss)(nil),                    // 53: raftlog.v1.Loss
-	(*EndFailover)(nil),             // 54: raftlog.v1.EndFailover
-	(*Adopt)(nil),                   // 55: raftlog.v1.Adopt
-	(*Correct)(nil),                 // 56: raftlog.v1.Correct
-	(*KeptFiles)(nil),               // 57: raftlog.v1.KeptFiles
-	(*Fence)(nil),                   // 58: raftlog.v1.Fence
-	(*WriteLimits)(nil),             // 59: raftlog.v1.WriteLimits
-	(*Await)(nil),                   // 60: raftlog.v1.Await
-	(*Branch)(nil),                  // 61: raftlog.v1.Branch
-	(*Tail)(nil),                    // 62: raftlog.v1.Tail
-	(*QuarantineRecord)(nil),        // 63: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),              // 64: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),           // 65: raftlog.v1.EndQuarantine
-	(*Detach)(nil),                  // 66: raftlog.v1.Detach
-	(*SetRedisUsers)(nil),           // 67: raftlog.v1.SetRedisUsers
-	(*CommandRules)(nil),            // 68: raftlog.v1.CommandRules
-	(*RedisUser)(nil),               // 69: raftlog.v1.RedisUser
-	(*UserDeviation)(nil),           // 70: raftlog.v1.UserDeviation
-	(*RevertedRedisUsers)(nil),      // 71: raftlog.v1.RevertedRedisUsers
-	(*ReinstatedUser)(nil),          // 72: raftlog.v1.ReinstatedUser
-	(*RedisUsersRecord)(nil),        // 73: raftlog.v1.RedisUsersRecord
-	(*Guess)(nil),                   // 74: raftlog.v1.Guess
-	(*SyncSet)(nil),                 // 75: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),             // 76: raftlog.v1.SyncReplica
-	(*SetCompatibility)(nil),        // 77: raftlog.v1.SetCompatibility
-	(*InstanceCompatibility)(nil),   // 78: raftlog.v1.InstanceCompatibility
-	(*Compatibility)(nil),           // 79: raftlog.v1.Compatibility
-	(*Delivered)(nil),               // 80: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),          // 81: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),                  // 82: raftlog.v1.Backup
-	(*RaftServer)(nil),              // 83: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),          // 84: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),         // 85: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),              // 86: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),         // 87: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),             // 88: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),              // 89: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),          // 90: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),          // 91: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),             // 92: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),          // 93: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),            // 94: raftlog.v1.MasterRecord
-	(*RevertedPromotionRecord)(nil), // 95: raftlog.v1.RevertedPromotionRecord
+	(SafeRestartSetup)(0),           // 12: raftlog.v1.SafeRestartSetup
+	(*Command)(nil),                 // 13: raftlog.v1.Command
+	(*Header)(nil),                  // 14: raftlog.v1.Header
+	(*Precondition)(nil),            // 15: raftlog.v1.Precondition
+	(*Address)(nil),                 // 16: raftlog.v1.Address
+	(*OptionValue)(nil),             // 17: raftlog.v1.OptionValue
+	(*Mark)(nil),                    // 18: raftlog.v1.Mark
+	(*FoundCluster)(nil),            // 19: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),            // 20: raftlog.v1.RegisterNode
+	(*NodeRepair)(nil),              // 21: raftlog.v1.NodeRepair
+	(*SetFeatureLevel)(nil),         // 22: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),               // 23: raftlog.v1.DrainNode
+	(*Restore)(nil),                 // 24: raftlog.v1.Restore
+	(*Monitor)(nil),                 // 25: raftlog.v1.Monitor
+	(*Remove)(nil),                  // 26: raftlog.v1.Remove
+	(*Set)(nil),                     // 27: raftlog.v1.Set
+	(*Reset)(nil),                   // 28: raftlog.v1.Reset
+	(*Forget)(nil),                  // 29: raftlog.v1.Forget
+	(*Pause)(nil),                   // 30: raftlog.v1.Pause
+	(*Resume)(nil),                  // 31: raftlog.v1.Resume
+	(*Hold)(nil),                    // 32: raftlog.v1.Hold
+	(*Settle)(nil),                  // 33: raftlog.v1.Settle
+	(*Maintain)(nil),                // 34: raftlog.v1.Maintain
+	(*SetZone)(nil),                 // 35: raftlog.v1.SetZone
+	(*DrainZone)(nil),               // 36: raftlog.v1.DrainZone
+	(*SuspendFailback)(nil),         // 37: raftlog.v1.SuspendFailback
+	(*Configure)(nil),               // 38: raftlog.v1.Configure
+	(*SetUser)(nil),                 // 39: raftlog.v1.SetUser
+	(*SetProxy)(nil),                // 40: raftlog.v1.SetProxy
+	(*Verdict)(nil),                 // 41: raftlog.v1.Verdict
+	(*Report)(nil),                  // 42: raftlog.v1.Report
+	(*ExpireReports)(nil),           // 43: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),           // 44: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),              // 45: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),            // 46: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),            // 47: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),               // 48: raftlog.v1.Candidate
+	(*Step)(nil),                    // 49: raftlog.v1.Step
+	(*BeginFailover)(nil),           // 50: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),            // 51: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),              // 52: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),               // 53: raftlog.v1.MarkDrill
+	(*Loss)(nil),                    // 54: raftlog.v1.Loss
+	(*EndFailover)(nil),             // 55: raftlog.v1.EndFailover
+	(*Adopt)(nil),                   // 56: raftlog.v1.Adopt
+	(*Correct)(nil),                 // 57: raftlog.v1.Correct
+	(*KeptFiles)(nil),               // 58: raftlog.v1.KeptFiles
+	(*Fence)(nil),                   // 59: raftlog.v1.Fence
+	(*WriteLimits)(nil),             // 60: raftlog.v1.WriteLimits
+	(*Await)(nil),                   // 61: raftlog.v1.Await
+	(*Branch)(nil),                  // 62: raftlog.v1.Branch
+	(*Tail)(nil),                    // 63: raftlog.v1.Tail
+	(*QuarantineRecord)(nil),        // 64: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),              // 65: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),           // 66: raftlog.v1.EndQuarantine
+	(*Detach)(nil),                  // 67: raftlog.v1.Detach
+	(*SetRedisUsers)(nil),           // 68: raftlog.v1.SetRedisUsers
+	(*CommandRules)(nil),            // 69: raftlog.v1.CommandRules
+	(*RedisUser)(nil),               // 70: raftlog.v1.RedisUser
+	(*UserDeviation)(nil),           // 71: raftlog.v1.UserDeviation
+	(*RevertedRedisUsers)(nil),      // 72: raftlog.v1.RevertedRedisUsers
+	(*ReinstatedUser)(nil),          // 73: raftlog.v1.ReinstatedUser
+	(*RedisUsersRecord)(nil),        // 74: raftlog.v1.RedisUsersRecord
+	(*Guess)(nil),                   // 75: raftlog.v1.Guess
+	(*SyncSet)(nil),                 // 76: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),             // 77: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),        // 78: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil),   // 79: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),           // 80: raftlog.v1.Compatibility
+	(*Delivered)(nil),               // 81: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),          // 82: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                  // 83: raftlog.v1.Backup
+	(*RaftServer)(nil),              // 84: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),          // 85: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),         // 86: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),              // 87: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),         // 88: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),             // 89: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),              // 90: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),          // 91: raftlog.v1.InstanceRecord
+	(*RecordSafeRestart)(nil),       // 92: raftlog.v1.RecordSafeRestart
+	(*FailoverRecord)(nil),          // 93: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),             // 94: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),          // 95: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),            // 96: raftlog.v1.MasterRecord
+	(*RevertedPromotionRecord)(nil), // 97: raftlog.v1.RevertedPromotionRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	13,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
-	14,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
-	17,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
-	18,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
-	19,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	21,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	22,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	23,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	24,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	25,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	26,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	27,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	28,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	29,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	30,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	31,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	32,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	37,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	33,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	38,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	39,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	41,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	42,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	44,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	46,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	49,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	50,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	51,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	54,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	55,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	56,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	58,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	60,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	52,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	80,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	64,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	65,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	74,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	75,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
-	34,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
-	35,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
-	36,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
-	66,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
-	77,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
-	67,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
-	71,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
-	15,  // 46: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	15,  // 47: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	15,  // 48: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	15,  // 49: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	20,  // 50: raftlog.v1.RegisterNode.repair:type_name -> raftlog.v1.NodeRepair
-	16,  // 51: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	34,  // 52: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
-	15,  // 53: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	16,  // 54: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	15,  // 55: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	16,  // 56: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	15,  // 57: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	15,  // 58: raftlog.v1.Pause.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 59: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	15,  // 60: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	15,  // 61: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	16,  // 62: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	15,  // 63: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 64: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	40,  // 65: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	40,  // 66: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	15,  // 67: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	2,   // 68: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	43,  // 69: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	15,  // 70: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	61,  // 71: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	15,  // 72: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	45,  // 73: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	15,  // 74: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	15,  // 75: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	3,   // 76: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 77: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	15,  // 78: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	47,  // 79: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	15,  // 80: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	15,  // 81: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	48,  // 82: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	43,  // 83: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	61,  // 84: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	48,  // 85: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	5,   // 86: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	4,   // 87: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	53,  // 88: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	15,  // 89: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	61,  // 90: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
-	15,  // 91: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 92: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	53,  // 93: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	57,  // 94: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	15,  // 95: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	59,  // 96: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	15,  // 97: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	15,  // 98: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	15,  // 99: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	15,  // 100: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	62,  // 101: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
-	7,   // 102: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	15,  // 103: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	63,  // 104: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	15,  // 105: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 106: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	15,  // 107: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	69,  // 108: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
-	70,  // 109: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
-	68,  // 110: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
-	72,  // 111: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	15,  // 112: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
-	72,  // 113: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	15,  // 114: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
-	69,  // 115: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
-	70,  // 116: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
-	68,  // 117: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
-	72,  // 118: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	15,  // 119: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	76,  // 120: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	15,  // 121: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	15,  // 122: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	78,  // 123: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
-	15,  // 124: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
-	79,  // 125: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
-	9,   // 126: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
-	83,  // 127: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	88,  // 128: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	16,  // 129: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	80,  // 130: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	82,  // 131: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	38,  // 132: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	39,  // 133: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	34,  // 134: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	92,  // 135: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	39,  // 136: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
-	86,  // 137: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	94,  // 138: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	87,  // 139: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	88,  // 140: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	85,  // 141: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	19,  // 142: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	92,  // 143: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 144: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	15,  // 145: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	15,  // 146: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	15,  // 147: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	15,  // 148: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 149: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 150: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	15,  // 151: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 152: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	43,  // 153: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	92,  // 154: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 155: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	63,  // 156: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 157: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 158: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	79,  // 159: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	3,   // 160: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	15,  // 161: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	15,  // 162: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	89,  // 163: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	47,  // 164: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	48,  // 165: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 166: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	53,  // 167: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	57,  // 168: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 169: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	15,  // 170: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	15,  // 171: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	15,  // 172: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	16,  // 173: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	15,  // 174: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	90,  // 175: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	89,  // 176: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	91,  // 177: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	91,  // 178: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	92,  // 179: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	92,  // 180: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	93,  // 181: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	58,  // 182: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	59,  // 183: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	60,  // 184: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	61,  // 185: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	75,  // 186: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	92,  // 187: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	73,  // 188: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	95,  // 189: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
-	15,  // 190: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
-	191, // [191:191] is the sub-list for method output_type
-	191, // [191:191] is the sub-list for method input_type
-	191, // [191:191] is the sub-list for extension type_name
-	191, // [191:191] is the sub-list for extension extendee
-	0,   // [0:191] is the sub-list for field type_name
+	14,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
+	15,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
+	18,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
+	19,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
+	20,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
+	22,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	23,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	24,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	25,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	26,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	27,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	28,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	29,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	30,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	31,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	32,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	33,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	38,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	34,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	39,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	40,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	42,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	43,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	45,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	47,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	50,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	51,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	52,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	55,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	56,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	57,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	59,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	61,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	53,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	81,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	65,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	66,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	75,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	76,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	35,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
+	36,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
+	37,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
+	67,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
+	78,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
+	68,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
+	72,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
+	92,  // 46: raftlog.v1.Command.record_safe_restart:type_name -> raftlog.v1.RecordSafeRestart
+	16,  // 47: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	16,  // 48: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	16,  // 49: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	16,  // 50: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	21,  // 51: raftlog.v1.RegisterNode.repair:type_name -> raftlog.v1.NodeRepair
+	17,  // 52: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	35,  // 53: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
+	16,  // 54: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	17,  // 55: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	16,  // 56: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	17,  // 57: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	16,  // 58: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	16,  // 59: raftlog.v1.Pause.restore_instance:type_name -> raftlog.v1.Address
+	16,  // 60: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	16,  // 61: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	16,  // 62: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	17,  // 63: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	16,  // 64: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 65: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	41,  // 66: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	41,  // 67: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	16,  // 68: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	2,   // 69: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	44,  // 70: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	16,  // 71: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	62,  // 72: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	16,  // 73: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	46,  // 74: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	16,  // 75: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	16,  // 76: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 77: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	16,  // 78: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	16,  // 79: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	48,  // 80: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	16,  // 81: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	16,  // 82: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	49,  // 83: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	44,  // 84: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	62,  // 85: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	49,  // 86: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 87: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 88: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	54,  // 89: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	16,  // 90: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	62,  // 91: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
+	16,  // 92: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 93: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	54,  // 94: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	58,  // 95: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	16,  // 96: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	60,  // 97: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	16,  // 98: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	16,  // 99: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	16,  // 100: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	16,  // 101: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	63,  // 102: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
+	7,   // 103: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	16,  // 104: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	64,  // 105: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	16,  // 106: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 107: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	16,  // 108: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	70,  // 109: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
+	71,  // 110: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
+	69,  // 111: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
+	73,  // 112: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 113: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
+	73,  // 114: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 115: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
+	70,  // 116: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
+	71,  // 117: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
+	69,  // 118: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
+	73,  // 119: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 120: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	77,  // 121: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	16,  // 122: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	16,  // 123: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	79,  // 124: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	16,  // 125: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	80,  // 126: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 127: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	84,  // 128: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	89,  // 129: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	17,  // 130: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	81,  // 131: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	83,  // 132: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	39,  // 133: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	40,  // 134: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	35,  // 135: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	94,  // 136: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	40,  // 137: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
+	87,  // 138: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	96,  // 139: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	88,  // 140: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	89,  // 141: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	86,  // 142: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	20,  // 143: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	94,  // 144: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 145: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	16,  // 146: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	16,  // 147: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	16,  // 148: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	16,  // 149: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 150: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 151: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	16,  // 152: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 153: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	44,  // 154: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	94,  // 155: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 156: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	64,  // 157: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 158: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 159: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	80,  // 160: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	12,  // 161: raftlog.v1.InstanceRecord.safe_restart_setup:type_name -> raftlog.v1.SafeRestartSetup
+	16,  // 162: raftlog.v1.RecordSafeRestart.instance:type_name -> raftlog.v1.Address
+	3,   // 163: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	16,  // 164: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	16,  // 165: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	90,  // 166: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	48,  // 167: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	49,  // 168: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 169: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	54,  // 170: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	58,  // 171: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 172: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	16,  // 173: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	16,  // 174: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	16,  // 175: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	17,  // 176: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	16,  // 177: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	91,  // 178: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	90,  // 179: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	93,  // 180: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	93,  // 181: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	94,  // 182: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	94,  // 183: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	95,  // 184: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	59,  // 185: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	60,  // 186: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	61,  // 187: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	62,  // 188: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	76,  // 189: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	94,  // 190: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	74,  // 191: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	97,  // 192: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
+	16,  // 193: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
+	194, // [194:194] is the sub-list for method output_type
+	194, // [194:194] is the sub-list for method input_type
+	194, // [194:194] is the sub-list for extension type_name
+	194, // [194:194] is the sub-list for extension extendee
+	0,   // [0:194] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -10073,6 +10226,7 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_SetCompatibility)(nil),
 		(*Command_SetRedisUsers)(nil),
 		(*Command_RevertedRedisUsers)(nil),
+		(*Command_RecordSafeRestart)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
@@ -10087,14 +10241,14 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[79].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[80].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
-			NumEnums:      12,
-			NumMessages:   84,
+			NumEnums:      13,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -830,6 +830,129 @@ func (x *ForgetReplicaResponse) GetQuarantine() *Quarantine {
 	return nil
 }
 
+// RecordSafeRestartRequest names an instance of any master.
+type RecordSafeRestartRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Instance *Address               `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	// True if the instance's next start is a safe restart.
+	Enabled       bool `protobuf:"varint,2,opt,name=enabled,proto3" json:"enabled,omitempty"`
+	ValidateOnly  bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordSafeRestartRequest) Reset() {
+	*x = RecordSafeRestartRequest{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordSafeRestartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordSafeRestartRequest) ProtoMessage() {}
+
+func (x *RecordSafeRestartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordSafeRestartRequest.ProtoReflect.Descriptor instead.
+func (*RecordSafeRestartRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RecordSafeRestartRequest) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *RecordSafeRestartRequest) GetEnabled() bool {
+	if x != nil {
+		return x.Enabled
+	}
+	return false
+}
+
+func (x *RecordSafeRestartRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// RecordSafeRestartResponse reports whether the record has changed.
+type RecordSafeRestartResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordSafeRestartResponse) Reset() {
+	*x = RecordSafeRestartResponse{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordSafeRestartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordSafeRestartResponse) ProtoMessage() {}
+
+func (x *RecordSafeRestartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordSafeRestartResponse.ProtoReflect.Descriptor instead.
+func (*RecordSafeRestartResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RecordSafeRestartResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *RecordSafeRestartResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *RecordSafeRestartResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // FailoverMasterRequest requests a failover.
 type FailoverMasterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -849,7 +972,7 @@ type FailoverMasterRequest struct {
 
 func (x *FailoverMasterRequest) Reset() {
 	*x = FailoverMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +984,7 @@ func (x *FailoverMasterRequest) String() string {
 func (*FailoverMasterRequest) ProtoMessage() {}
 
 func (x *FailoverMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +997,7 @@ func (x *FailoverMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverMasterRequest.ProtoReflect.Descriptor instead.
 func (*FailoverMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FailoverMasterRequest) GetName() string {
@@ -935,7 +1058,7 @@ type FailoverMasterResponse struct {
 
 func (x *FailoverMasterResponse) Reset() {
 	*x = FailoverMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +1070,7 @@ func (x *FailoverMasterResponse) String() string {
 func (*FailoverMasterResponse) ProtoMessage() {}
 
 func (x *FailoverMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +1083,7 @@ func (x *FailoverMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverMasterResponse.ProtoReflect.Descriptor instead.
 func (*FailoverMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FailoverMasterResponse) GetClusterId() string {
@@ -1031,7 +1154,7 @@ type SwitchoverMasterRequest struct {
 
 func (x *SwitchoverMasterRequest) Reset() {
 	*x = SwitchoverMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1166,7 @@ func (x *SwitchoverMasterRequest) String() string {
 func (*SwitchoverMasterRequest) ProtoMessage() {}
 
 func (x *SwitchoverMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1179,7 @@ func (x *SwitchoverMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverMasterRequest.ProtoReflect.Descriptor instead.
 func (*SwitchoverMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SwitchoverMasterRequest) GetName() string {
@@ -1137,7 +1260,7 @@ type SwitchoverMasterResponse struct {
 
 func (x *SwitchoverMasterResponse) Reset() {
 	*x = SwitchoverMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1272,7 @@ func (x *SwitchoverMasterResponse) String() string {
 func (*SwitchoverMasterResponse) ProtoMessage() {}
 
 func (x *SwitchoverMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1285,7 @@ func (x *SwitchoverMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverMasterResponse.ProtoReflect.Descriptor instead.
 func (*SwitchoverMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SwitchoverMasterResponse) GetClusterId() string {
@@ -1231,7 +1354,7 @@ type WatchOperationRequest struct {
 
 func (x *WatchOperationRequest) Reset() {
 	*x = WatchOperationRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1366,7 @@ func (x *WatchOperationRequest) String() string {
 func (*WatchOperationRequest) ProtoMessage() {}
 
 func (x *WatchOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1379,7 @@ func (x *WatchOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOperationRequest.ProtoReflect.Descriptor instead.
 func (*WatchOperationRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchOperationRequest) GetOperationId() string {
@@ -1278,7 +1401,7 @@ type WatchOperationResponse struct {
 
 func (x *WatchOperationResponse) Reset() {
 	*x = WatchOperationResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1413,7 @@ func (x *WatchOperationResponse) String() string {
 func (*WatchOperationResponse) ProtoMessage() {}
 
 func (x *WatchOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1426,7 @@ func (x *WatchOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOperationResponse.ProtoReflect.Descriptor instead.
 func (*WatchOperationResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchOperationResponse) GetClusterId() string {
@@ -1346,7 +1469,7 @@ type StartMaintenanceRequest struct {
 
 func (x *StartMaintenanceRequest) Reset() {
 	*x = StartMaintenanceRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1358,7 +1481,7 @@ func (x *StartMaintenanceRequest) String() string {
 func (*StartMaintenanceRequest) ProtoMessage() {}
 
 func (x *StartMaintenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1371,7 +1494,7 @@ func (x *StartMaintenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMaintenanceRequest.ProtoReflect.Descriptor instead.
 func (*StartMaintenanceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StartMaintenanceRequest) GetInstance() *Address {
@@ -1429,7 +1552,7 @@ type StartMaintenanceResponse struct {
 
 func (x *StartMaintenanceResponse) Reset() {
 	*x = StartMaintenanceResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1564,7 @@ func (x *StartMaintenanceResponse) String() string {
 func (*StartMaintenanceResponse) ProtoMessage() {}
 
 func (x *StartMaintenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1577,7 @@ func (x *StartMaintenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMaintenanceResponse.ProtoReflect.Descriptor instead.
 func (*StartMaintenanceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StartMaintenanceResponse) GetClusterId() string {
@@ -1498,7 +1621,7 @@ type EndMaintenanceRequest struct {
 
 func (x *EndMaintenanceRequest) Reset() {
 	*x = EndMaintenanceRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1633,7 @@ func (x *EndMaintenanceRequest) String() string {
 func (*EndMaintenanceRequest) ProtoMessage() {}
 
 func (x *EndMaintenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1646,7 @@ func (x *EndMaintenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMaintenanceRequest.ProtoReflect.Descriptor instead.
 func (*EndMaintenanceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EndMaintenanceRequest) GetInstance() *Address {
@@ -1560,7 +1683,7 @@ type EndMaintenanceResponse struct {
 
 func (x *EndMaintenanceResponse) Reset() {
 	*x = EndMaintenanceResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1695,7 @@ func (x *EndMaintenanceResponse) String() string {
 func (*EndMaintenanceResponse) ProtoMessage() {}
 
 func (x *EndMaintenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1708,7 @@ func (x *EndMaintenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMaintenanceResponse.ProtoReflect.Descriptor instead.
 func (*EndMaintenanceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EndMaintenanceResponse) GetClusterId() string {
@@ -1631,7 +1754,7 @@ type DiscardQuarantineRequest struct {
 
 func (x *DiscardQuarantineRequest) Reset() {
 	*x = DiscardQuarantineRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1766,7 @@ func (x *DiscardQuarantineRequest) String() string {
 func (*DiscardQuarantineRequest) ProtoMessage() {}
 
 func (x *DiscardQuarantineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1779,7 @@ func (x *DiscardQuarantineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardQuarantineRequest.ProtoReflect.Descriptor instead.
 func (*DiscardQuarantineRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DiscardQuarantineRequest) GetName() string {
@@ -1700,7 +1823,7 @@ type DiscardQuarantineResponse struct {
 
 func (x *DiscardQuarantineResponse) Reset() {
 	*x = DiscardQuarantineResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1835,7 @@ func (x *DiscardQuarantineResponse) String() string {
 func (*DiscardQuarantineResponse) ProtoMessage() {}
 
 func (x *DiscardQuarantineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1848,7 @@ func (x *DiscardQuarantineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardQuarantineResponse.ProtoReflect.Descriptor instead.
 func (*DiscardQuarantineResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DiscardQuarantineResponse) GetClusterId() string {
@@ -1776,7 +1899,7 @@ type DrainHostRequest struct {
 
 func (x *DrainHostRequest) Reset() {
 	*x = DrainHostRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +1911,7 @@ func (x *DrainHostRequest) String() string {
 func (*DrainHostRequest) ProtoMessage() {}
 
 func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +1924,7 @@ func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostRequest.ProtoReflect.Descriptor instead.
 func (*DrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DrainHostRequest) GetHost() string {
@@ -1865,7 +1988,7 @@ type DrainHostResponse struct {
 
 func (x *DrainHostResponse) Reset() {
 	*x = DrainHostResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +2000,7 @@ func (x *DrainHostResponse) String() string {
 func (*DrainHostResponse) ProtoMessage() {}
 
 func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +2013,7 @@ func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostResponse.ProtoReflect.Descriptor instead.
 func (*DrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainHostResponse) GetClusterId() string {
@@ -1962,7 +2085,7 @@ type UndrainHostRequest struct {
 
 func (x *UndrainHostRequest) Reset() {
 	*x = UndrainHostRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2097,7 @@ func (x *UndrainHostRequest) String() string {
 func (*UndrainHostRequest) ProtoMessage() {}
 
 func (x *UndrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2110,7 @@ func (x *UndrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainHostRequest.ProtoReflect.Descriptor instead.
 func (*UndrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UndrainHostRequest) GetHost() string {
@@ -2024,7 +2147,7 @@ type UndrainHostResponse struct {
 
 func (x *UndrainHostResponse) Reset() {
 	*x = UndrainHostResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2159,7 @@ func (x *UndrainHostResponse) String() string {
 func (*UndrainHostResponse) ProtoMessage() {}
 
 func (x *UndrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2172,7 @@ func (x *UndrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainHostResponse.ProtoReflect.Descriptor instead.
 func (*UndrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UndrainHostResponse) GetClusterId() string {
@@ -2098,7 +2221,7 @@ type PauseMasterRequest struct {
 
 func (x *PauseMasterRequest) Reset() {
 	*x = PauseMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2110,7 +2233,7 @@ func (x *PauseMasterRequest) String() string {
 func (*PauseMasterRequest) ProtoMessage() {}
 
 func (x *PauseMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2123,7 +2246,7 @@ func (x *PauseMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMasterRequest.ProtoReflect.Descriptor instead.
 func (*PauseMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PauseMasterRequest) GetName() string {
@@ -2181,7 +2304,7 @@ type PauseMasterResponse struct {
 
 func (x *PauseMasterResponse) Reset() {
 	*x = PauseMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2316,7 @@ func (x *PauseMasterResponse) String() string {
 func (*PauseMasterResponse) ProtoMessage() {}
 
 func (x *PauseMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2329,7 @@ func (x *PauseMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMasterResponse.ProtoReflect.Descriptor instead.
 func (*PauseMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PauseMasterResponse) GetClusterId() string {
@@ -2261,7 +2384,7 @@ type ResumeMasterRequest struct {
 
 func (x *ResumeMasterRequest) Reset() {
 	*x = ResumeMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2396,7 @@ func (x *ResumeMasterRequest) String() string {
 func (*ResumeMasterRequest) ProtoMessage() {}
 
 func (x *ResumeMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2409,7 @@ func (x *ResumeMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMasterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResumeMasterRequest) GetName() string {
@@ -2364,7 +2487,7 @@ type ResumeMasterResponse struct {
 
 func (x *ResumeMasterResponse) Reset() {
 	*x = ResumeMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2499,7 @@ func (x *ResumeMasterResponse) String() string {
 func (*ResumeMasterResponse) ProtoMessage() {}
 
 func (x *ResumeMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2512,7 @@ func (x *ResumeMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMasterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResumeMasterResponse) GetClusterId() string {
@@ -2455,7 +2578,7 @@ type CheckQuorumRequest struct {
 
 func (x *CheckQuorumRequest) Reset() {
 	*x = CheckQuorumRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2467,7 +2590,7 @@ func (x *CheckQuorumRequest) String() string {
 func (*CheckQuorumRequest) ProtoMessage() {}
 
 func (x *CheckQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2480,7 +2603,7 @@ func (x *CheckQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQuorumRequest.ProtoReflect.Descriptor instead.
 func (*CheckQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CheckQuorumRequest) GetName() string {
@@ -2528,7 +2651,7 @@ type CheckQuorumResponse struct {
 
 func (x *CheckQuorumResponse) Reset() {
 	*x = CheckQuorumResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2663,7 @@ func (x *CheckQuorumResponse) String() string {
 func (*CheckQuorumResponse) ProtoMessage() {}
 
 func (x *CheckQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2676,7 @@ func (x *CheckQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQuorumResponse.ProtoReflect.Descriptor instead.
 func (*CheckQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CheckQuorumResponse) GetClusterId() string {
@@ -2645,7 +2768,7 @@ type CheckFailoversRequest struct {
 
 func (x *CheckFailoversRequest) Reset() {
 	*x = CheckFailoversRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2780,7 @@ func (x *CheckFailoversRequest) String() string {
 func (*CheckFailoversRequest) ProtoMessage() {}
 
 func (x *CheckFailoversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2793,7 @@ func (x *CheckFailoversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFailoversRequest.ProtoReflect.Descriptor instead.
 func (*CheckFailoversRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CheckFailoversRequest) GetNames() []string {
@@ -2703,7 +2826,7 @@ type CheckFailoversResponse struct {
 
 func (x *CheckFailoversResponse) Reset() {
 	*x = CheckFailoversResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2838,7 @@ func (x *CheckFailoversResponse) String() string {
 func (*CheckFailoversResponse) ProtoMessage() {}
 
 func (x *CheckFailoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2851,7 @@ func (x *CheckFailoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFailoversResponse.ProtoReflect.Descriptor instead.
 func (*CheckFailoversResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CheckFailoversResponse) GetClusterId() string {
@@ -2788,7 +2911,7 @@ type FailoverCheck struct {
 
 func (x *FailoverCheck) Reset() {
 	*x = FailoverCheck{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2923,7 @@ func (x *FailoverCheck) String() string {
 func (*FailoverCheck) ProtoMessage() {}
 
 func (x *FailoverCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2936,7 @@ func (x *FailoverCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverCheck.ProtoReflect.Descriptor instead.
 func (*FailoverCheck) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FailoverCheck) GetName() string {
@@ -2848,7 +2971,7 @@ type ExplainMasterRequest struct {
 
 func (x *ExplainMasterRequest) Reset() {
 	*x = ExplainMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2983,7 @@ func (x *ExplainMasterRequest) String() string {
 func (*ExplainMasterRequest) ProtoMessage() {}
 
 func (x *ExplainMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2996,7 @@ func (x *ExplainMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainMasterRequest.ProtoReflect.Descriptor instead.
 func (*ExplainMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainMasterRequest) GetName() string {
@@ -2939,7 +3062,7 @@ type ExplainMasterResponse struct {
 
 func (x *ExplainMasterResponse) Reset() {
 	*x = ExplainMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3074,7 @@ func (x *ExplainMasterResponse) String() string {
 func (*ExplainMasterResponse) ProtoMessage() {}
 
 func (x *ExplainMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3087,7 @@ func (x *ExplainMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainMasterResponse.ProtoReflect.Descriptor instead.
 func (*ExplainMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainMasterResponse) GetClusterId() string {
@@ -3136,7 +3259,7 @@ type Blocker struct {
 
 func (x *Blocker) Reset() {
 	*x = Blocker{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3271,7 @@ func (x *Blocker) String() string {
 func (*Blocker) ProtoMessage() {}
 
 func (x *Blocker) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3284,7 @@ func (x *Blocker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
 func (*Blocker) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Blocker) GetCode() string {
@@ -3195,7 +3318,7 @@ type ListFailoversRequest struct {
 
 func (x *ListFailoversRequest) Reset() {
 	*x = ListFailoversRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3330,7 @@ func (x *ListFailoversRequest) String() string {
 func (*ListFailoversRequest) ProtoMessage() {}
 
 func (x *ListFailoversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3343,7 @@ func (x *ListFailoversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailoversRequest.ProtoReflect.Descriptor instead.
 func (*ListFailoversRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListFailoversRequest) GetName() string {
@@ -3272,7 +3395,7 @@ type ListFailoversResponse struct {
 
 func (x *ListFailoversResponse) Reset() {
 	*x = ListFailoversResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3284,7 +3407,7 @@ func (x *ListFailoversResponse) String() string {
 func (*ListFailoversResponse) ProtoMessage() {}
 
 func (x *ListFailoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3297,7 +3420,7 @@ func (x *ListFailoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailoversResponse.ProtoReflect.Descriptor instead.
 func (*ListFailoversResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListFailoversResponse) GetClusterId() string {
@@ -3346,7 +3469,7 @@ type MarkDrillRequest struct {
 
 func (x *MarkDrillRequest) Reset() {
 	*x = MarkDrillRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +3481,7 @@ func (x *MarkDrillRequest) String() string {
 func (*MarkDrillRequest) ProtoMessage() {}
 
 func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3494,7 @@ func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrillRequest.ProtoReflect.Descriptor instead.
 func (*MarkDrillRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MarkDrillRequest) GetName() string {
@@ -3400,7 +3523,7 @@ type MarkDrillResponse struct {
 
 func (x *MarkDrillResponse) Reset() {
 	*x = MarkDrillResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3535,7 @@ func (x *MarkDrillResponse) String() string {
 func (*MarkDrillResponse) ProtoMessage() {}
 
 func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3548,7 @@ func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrillResponse.ProtoReflect.Descriptor instead.
 func (*MarkDrillResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MarkDrillResponse) GetClusterId() string {
@@ -3471,7 +3594,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3606,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3619,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Settings) GetResolveHostnames() bool {
@@ -3537,7 +3660,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3672,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3685,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetSettingsRequest) GetConsistency() Consistency {
@@ -3585,7 +3708,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3720,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3733,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetSettingsResponse) GetClusterId() string {
@@ -3652,7 +3775,7 @@ type UpdateSettingsRequest struct {
 
 func (x *UpdateSettingsRequest) Reset() {
 	*x = UpdateSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +3787,7 @@ func (x *UpdateSettingsRequest) String() string {
 func (*UpdateSettingsRequest) ProtoMessage() {}
 
 func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +3800,7 @@ func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UpdateSettingsRequest) GetSettings() *Settings {
@@ -3707,7 +3830,7 @@ type UpdateSettingsResponse struct {
 
 func (x *UpdateSettingsResponse) Reset() {
 	*x = UpdateSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3842,7 @@ func (x *UpdateSettingsResponse) String() string {
 func (*UpdateSettingsResponse) ProtoMessage() {}
 
 func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3855,7 @@ func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *UpdateSettingsResponse) GetClusterId() string {
@@ -3777,7 +3900,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3789,7 +3912,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3802,7 +3925,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *User) GetName() string {
@@ -3835,7 +3958,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +3970,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3860,7 +3983,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 // ListUsersResponse lists the users, sorted by name.
@@ -3875,7 +3998,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +4010,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +4023,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListUsersResponse) GetClusterId() string {
@@ -3937,7 +4060,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4072,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4085,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -3999,7 +4122,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4011,7 +4134,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4024,7 +4147,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetUserResponse) GetClusterId() string {
@@ -4066,7 +4189,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4201,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4214,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -4120,7 +4243,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4255,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4268,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RemoveUserResponse) GetClusterId() string {
@@ -4196,7 +4319,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4331,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4344,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Proxy) GetName() string {
@@ -4296,7 +4419,7 @@ type ListProxiesRequest struct {
 
 func (x *ListProxiesRequest) Reset() {
 	*x = ListProxiesRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4431,7 @@ func (x *ListProxiesRequest) String() string {
 func (*ListProxiesRequest) ProtoMessage() {}
 
 func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4444,7 @@ func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesRequest.ProtoReflect.Descriptor instead.
 func (*ListProxiesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 // ListProxiesResponse lists the proxies, sorted by name.
@@ -4340,7 +4463,7 @@ type ListProxiesResponse struct {
 
 func (x *ListProxiesResponse) Reset() {
 	*x = ListProxiesResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4475,7 @@ func (x *ListProxiesResponse) String() string {
 func (*ListProxiesResponse) ProtoMessage() {}
 
 func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4488,7 @@ func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesResponse.ProtoReflect.Descriptor instead.
 func (*ListProxiesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListProxiesResponse) GetClusterId() string {
@@ -4414,7 +4537,7 @@ type AddProxyRequest struct {
 
 func (x *AddProxyRequest) Reset() {
 	*x = AddProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4549,7 @@ func (x *AddProxyRequest) String() string {
 func (*AddProxyRequest) ProtoMessage() {}
 
 func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4562,7 @@ func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyRequest.ProtoReflect.Descriptor instead.
 func (*AddProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AddProxyRequest) GetProxy() *Proxy {
@@ -4470,7 +4593,7 @@ type AddProxyResponse struct {
 
 func (x *AddProxyResponse) Reset() {
 	*x = AddProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4482,7 +4605,7 @@ func (x *AddProxyResponse) String() string {
 func (*AddProxyResponse) ProtoMessage() {}
 
 func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4495,7 +4618,7 @@ func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyResponse.ProtoReflect.Descriptor instead.
 func (*AddProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AddProxyResponse) GetClusterId() string {
@@ -4538,7 +4661,7 @@ type RemoveProxyRequest struct {
 
 func (x *RemoveProxyRequest) Reset() {
 	*x = RemoveProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4673,7 @@ func (x *RemoveProxyRequest) String() string {
 func (*RemoveProxyRequest) ProtoMessage() {}
 
 func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4686,7 @@ func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyRequest.ProtoReflect.Descriptor instead.
 func (*RemoveProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RemoveProxyRequest) GetHost() string {
@@ -4601,7 +4724,7 @@ type RemoveProxyResponse struct {
 
 func (x *RemoveProxyResponse) Reset() {
 	*x = RemoveProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4736,7 @@ func (x *RemoveProxyResponse) String() string {
 func (*RemoveProxyResponse) ProtoMessage() {}
 
 func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4749,7 @@ func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyResponse.ProtoReflect.Descriptor instead.
 func (*RemoveProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RemoveProxyResponse) GetClusterId() string {
@@ -4732,7 +4855,16 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\x127\n" +
 	"\n" +
 	"quarantine\x18\x05 \x01(\v2\x17.sentinel.v1.QuarantineR\n" +
-	"quarantine\"\xd8\x01\n" +
+	"quarantine\"\x8b\x01\n" +
+	"\x18RecordSafeRestartRequest\x120\n" +
+	"\binstance\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12\x18\n" +
+	"\aenabled\x18\x02 \x01(\bR\aenabled\x12#\n" +
+	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"p\n" +
+	"\x19RecordSafeRestartResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"\xd8\x01\n" +
 	"\x15FailoverMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x02to\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x02to\x12\x14\n" +
@@ -5064,7 +5196,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xbb\x13\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\x9f\x14\n" +
 	"\fAdminService\x12V\n" +
 	"\rMonitorMaster\x12!.sentinel.v1.MonitorMasterRequest\x1a\".sentinel.v1.MonitorMasterResponse\x12S\n" +
 	"\fUpdateMaster\x12 .sentinel.v1.UpdateMasterRequest\x1a!.sentinel.v1.UpdateMasterResponse\x12S\n" +
@@ -5078,7 +5210,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x0eEndMaintenance\x12\".sentinel.v1.EndMaintenanceRequest\x1a#.sentinel.v1.EndMaintenanceResponse\x12b\n" +
 	"\x11DiscardQuarantine\x12%.sentinel.v1.DiscardQuarantineRequest\x1a&.sentinel.v1.DiscardQuarantineResponse\x12L\n" +
 	"\tDrainHost\x12\x1d.sentinel.v1.DrainHostRequest\x1a\x1e.sentinel.v1.DrainHostResponse0\x01\x12P\n" +
-	"\vUndrainHost\x12\x1f.sentinel.v1.UndrainHostRequest\x1a .sentinel.v1.UndrainHostResponse\x12P\n" +
+	"\vUndrainHost\x12\x1f.sentinel.v1.UndrainHostRequest\x1a .sentinel.v1.UndrainHostResponse\x12b\n" +
+	"\x11RecordSafeRestart\x12%.sentinel.v1.RecordSafeRestartRequest\x1a&.sentinel.v1.RecordSafeRestartResponse\x12P\n" +
 	"\vPauseMaster\x12\x1f.sentinel.v1.PauseMasterRequest\x1a .sentinel.v1.PauseMasterResponse\x12S\n" +
 	"\fResumeMaster\x12 .sentinel.v1.ResumeMasterRequest\x1a!.sentinel.v1.ResumeMasterResponse\x12P\n" +
 	"\vCheckQuorum\x12\x1f.sentinel.v1.CheckQuorumRequest\x1a .sentinel.v1.CheckQuorumResponse\x12V\n" +
@@ -5109,7 +5242,7 @@ func file_proto_sentinel_v1_admin_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_admin_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(*MonitorMasterRequest)(nil),      // 0: sentinel.v1.MonitorMasterRequest
 	(*MonitorMasterResponse)(nil),     // 1: sentinel.v1.MonitorMasterResponse
@@ -5121,193 +5254,198 @@ var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(*ResetMastersResponse)(nil),      // 7: sentinel.v1.ResetMastersResponse
 	(*ForgetReplicaRequest)(nil),      // 8: sentinel.v1.ForgetReplicaRequest
 	(*ForgetReplicaResponse)(nil),     // 9: sentinel.v1.ForgetReplicaResponse
-	(*FailoverMasterRequest)(nil),     // 10: sentinel.v1.FailoverMasterRequest
-	(*FailoverMasterResponse)(nil),    // 11: sentinel.v1.FailoverMasterResponse
-	(*SwitchoverMasterRequest)(nil),   // 12: sentinel.v1.SwitchoverMasterRequest
-	(*SwitchoverMasterResponse)(nil),  // 13: sentinel.v1.SwitchoverMasterResponse
-	(*WatchOperationRequest)(nil),     // 14: sentinel.v1.WatchOperationRequest
-	(*WatchOperationResponse)(nil),    // 15: sentinel.v1.WatchOperationResponse
-	(*StartMaintenanceRequest)(nil),   // 16: sentinel.v1.StartMaintenanceRequest
-	(*StartMaintenanceResponse)(nil),  // 17: sentinel.v1.StartMaintenanceResponse
-	(*EndMaintenanceRequest)(nil),     // 18: sentinel.v1.EndMaintenanceRequest
-	(*EndMaintenanceResponse)(nil),    // 19: sentinel.v1.EndMaintenanceResponse
-	(*DiscardQuarantineRequest)(nil),  // 20: sentinel.v1.DiscardQuarantineRequest
-	(*DiscardQuarantineResponse)(nil), // 21: sentinel.v1.DiscardQuarantineResponse
-	(*DrainHostRequest)(nil),          // 22: sentinel.v1.DrainHostRequest
-	(*DrainHostResponse)(nil),         // 23: sentinel.v1.DrainHostResponse
-	(*UndrainHostRequest)(nil),        // 24: sentinel.v1.UndrainHostRequest
-	(*UndrainHostResponse)(nil),       // 25: sentinel.v1.UndrainHostResponse
-	(*PauseMasterRequest)(nil),        // 26: sentinel.v1.PauseMasterRequest
-	(*PauseMasterResponse)(nil),       // 27: sentinel.v1.PauseMasterResponse
-	(*ResumeMasterRequest)(nil),       // 28: sentinel.v1.ResumeMasterRequest
-	(*ResumeMasterResponse)(nil),      // 29: sentinel.v1.ResumeMasterResponse
-	(*CheckQuorumRequest)(nil),        // 30: sentinel.v1.CheckQuorumRequest
-	(*CheckQuorumResponse)(nil),       // 31: sentinel.v1.CheckQuorumResponse
-	(*CheckFailoversRequest)(nil),     // 32: sentinel.v1.CheckFailoversRequest
-	(*CheckFailoversResponse)(nil),    // 33: sentinel.v1.CheckFailoversResponse
-	(*FailoverCheck)(nil),             // 34: sentinel.v1.FailoverCheck
-	(*ExplainMasterRequest)(nil),      // 35: sentinel.v1.ExplainMasterRequest
-	(*ExplainMasterResponse)(nil),     // 36: sentinel.v1.ExplainMasterResponse
-	(*Blocker)(nil),                   // 37: sentinel.v1.Blocker
-	(*ListFailoversRequest)(nil),      // 38: sentinel.v1.ListFailoversRequest
-	(*ListFailoversResponse)(nil),     // 39: sentinel.v1.ListFailoversResponse
-	(*MarkDrillRequest)(nil),          // 40: sentinel.v1.MarkDrillRequest
-	(*MarkDrillResponse)(nil),         // 41: sentinel.v1.MarkDrillResponse
-	(*Settings)(nil),                  // 42: sentinel.v1.Settings
-	(*GetSettingsRequest)(nil),        // 43: sentinel.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),       // 44: sentinel.v1.GetSettingsResponse
-	(*UpdateSettingsRequest)(nil),     // 45: sentinel.v1.UpdateSettingsRequest
-	(*UpdateSettingsResponse)(nil),    // 46: sentinel.v1.UpdateSettingsResponse
-	(*User)(nil),                      // 47: sentinel.v1.User
-	(*ListUsersRequest)(nil),          // 48: sentinel.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),         // 49: sentinel.v1.ListUsersResponse
-	(*SetUserRequest)(nil),            // 50: sentinel.v1.SetUserRequest
-	(*SetUserResponse)(nil),           // 51: sentinel.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),         // 52: sentinel.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),        // 53: sentinel.v1.RemoveUserResponse
-	(*Proxy)(nil),                     // 54: sentinel.v1.Proxy
-	(*ListProxiesRequest)(nil),        // 55: sentinel.v1.ListProxiesRequest
-	(*ListProxiesResponse)(nil),       // 56: sentinel.v1.ListProxiesResponse
-	(*AddProxyRequest)(nil),           // 57: sentinel.v1.AddProxyRequest
-	(*AddProxyResponse)(nil),          // 58: sentinel.v1.AddProxyResponse
-	(*RemoveProxyRequest)(nil),        // 59: sentinel.v1.RemoveProxyRequest
-	(*RemoveProxyResponse)(nil),       // 60: sentinel.v1.RemoveProxyResponse
-	(*Address)(nil),                   // 61: sentinel.v1.Address
-	(*MasterOptions)(nil),             // 62: sentinel.v1.MasterOptions
-	(*timestamppb.Timestamp)(nil),     // 63: google.protobuf.Timestamp
-	(*Master)(nil),                    // 64: sentinel.v1.Master
-	(*fieldmaskpb.FieldMask)(nil),     // 65: google.protobuf.FieldMask
-	(*Quarantine)(nil),                // 66: sentinel.v1.Quarantine
-	(*Failover)(nil),                  // 67: sentinel.v1.Failover
-	(Consistency)(0),                  // 68: sentinel.v1.Consistency
-	(*Candidate)(nil),                 // 69: sentinel.v1.Candidate
-	(LossKind)(0),                     // 70: sentinel.v1.LossKind
-	(*SyncSet)(nil),                   // 71: sentinel.v1.SyncSet
-	(*StandaloneProxy)(nil),           // 72: sentinel.v1.StandaloneProxy
-	(*ListInstancesRequest)(nil),      // 73: sentinel.v1.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 74: sentinel.v1.ListInstancesResponse
+	(*RecordSafeRestartRequest)(nil),  // 10: sentinel.v1.RecordSafeRestartRequest
+	(*RecordSafeRestartResponse)(nil), // 11: sentinel.v1.RecordSafeRestartResponse
+	(*FailoverMasterRequest)(nil),     // 12: sentinel.v1.FailoverMasterRequest
+	(*FailoverMasterResponse)(nil),    // 13: sentinel.v1.FailoverMasterResponse
+	(*SwitchoverMasterRequest)(nil),   // 14: sentinel.v1.SwitchoverMasterRequest
+	(*SwitchoverMasterResponse)(nil),  // 15: sentinel.v1.SwitchoverMasterResponse
+	(*WatchOperationRequest)(nil),     // 16: sentinel.v1.WatchOperationRequest
+	(*WatchOperationResponse)(nil),    // 17: sentinel.v1.WatchOperationResponse
+	(*StartMaintenanceRequest)(nil),   // 18: sentinel.v1.StartMaintenanceRequest
+	(*StartMaintenanceResponse)(nil),  // 19: sentinel.v1.StartMaintenanceResponse
+	(*EndMaintenanceRequest)(nil),     // 20: sentinel.v1.EndMaintenanceRequest
+	(*EndMaintenanceResponse)(nil),    // 21: sentinel.v1.EndMaintenanceResponse
+	(*DiscardQuarantineRequest)(nil),  // 22: sentinel.v1.DiscardQuarantineRequest
+	(*DiscardQuarantineResponse)(nil), // 23: sentinel.v1.DiscardQuarantineResponse
+	(*DrainHostRequest)(nil),          // 24: sentinel.v1.DrainHostRequest
+	(*DrainHostResponse)(nil),         // 25: sentinel.v1.DrainHostResponse
+	(*UndrainHostRequest)(nil),        // 26: sentinel.v1.UndrainHostRequest
+	(*UndrainHostResponse)(nil),       // 27: sentinel.v1.UndrainHostResponse
+	(*PauseMasterRequest)(nil),        // 28: sentinel.v1.PauseMasterRequest
+	(*PauseMasterResponse)(nil),       // 29: sentinel.v1.PauseMasterResponse
+	(*ResumeMasterRequest)(nil),       // 30: sentinel.v1.ResumeMasterRequest
+	(*ResumeMasterResponse)(nil),      // 31: sentinel.v1.ResumeMasterResponse
+	(*CheckQuorumRequest)(nil),        // 32: sentinel.v1.CheckQuorumRequest
+	(*CheckQuorumResponse)(nil),       // 33: sentinel.v1.CheckQuorumResponse
+	(*CheckFailoversRequest)(nil),     // 34: sentinel.v1.CheckFailoversRequest
+	(*CheckFailoversResponse)(nil),    // 35: sentinel.v1.CheckFailoversResponse
+	(*FailoverCheck)(nil),             // 36: sentinel.v1.FailoverCheck
+	(*ExplainMasterRequest)(nil),      // 37: sentinel.v1.ExplainMasterRequest
+	(*ExplainMasterResponse)(nil),     // 38: sentinel.v1.ExplainMasterResponse
+	(*Blocker)(nil),                   // 39: sentinel.v1.Blocker
+	(*ListFailoversRequest)(nil),      // 40: sentinel.v1.ListFailoversRequest
+	(*ListFailoversResponse)(nil),     // 41: sentinel.v1.ListFailoversResponse
+	(*MarkDrillRequest)(nil),          // 42: sentinel.v1.MarkDrillRequest
+	(*MarkDrillResponse)(nil),         // 43: sentinel.v1.MarkDrillResponse
+	(*Settings)(nil),                  // 44: sentinel.v1.Settings
+	(*GetSettingsRequest)(nil),        // 45: sentinel.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),       // 46: sentinel.v1.GetSettingsResponse
+	(*UpdateSettingsRequest)(nil),     // 47: sentinel.v1.UpdateSettingsRequest
+	(*UpdateSettingsResponse)(nil),    // 48: sentinel.v1.UpdateSettingsResponse
+	(*User)(nil),                      // 49: sentinel.v1.User
+	(*ListUsersRequest)(nil),          // 50: sentinel.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),         // 51: sentinel.v1.ListUsersResponse
+	(*SetUserRequest)(nil),            // 52: sentinel.v1.SetUserRequest
+	(*SetUserResponse)(nil),           // 53: sentinel.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),         // 54: sentinel.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),        // 55: sentinel.v1.RemoveUserResponse
+	(*Proxy)(nil),                     // 56: sentinel.v1.Proxy
+	(*ListProxiesRequest)(nil),        // 57: sentinel.v1.ListProxiesRequest
+	(*ListProxiesResponse)(nil),       // 58: sentinel.v1.ListProxiesResponse
+	(*AddProxyRequest)(nil),           // 59: sentinel.v1.AddProxyRequest
+	(*AddProxyResponse)(nil),          // 60: sentinel.v1.AddProxyResponse
+	(*RemoveProxyRequest)(nil),        // 61: sentinel.v1.RemoveProxyRequest
+	(*RemoveProxyResponse)(nil),       // 62: sentinel.v1.RemoveProxyResponse
+	(*Address)(nil),                   // 63: sentinel.v1.Address
+	(*MasterOptions)(nil),             // 64: sentinel.v1.MasterOptions
+	(*timestamppb.Timestamp)(nil),     // 65: google.protobuf.Timestamp
+	(*Master)(nil),                    // 66: sentinel.v1.Master
+	(*fieldmaskpb.FieldMask)(nil),     // 67: google.protobuf.FieldMask
+	(*Quarantine)(nil),                // 68: sentinel.v1.Quarantine
+	(*Failover)(nil),                  // 69: sentinel.v1.Failover
+	(Consistency)(0),                  // 70: sentinel.v1.Consistency
+	(*Candidate)(nil),                 // 71: sentinel.v1.Candidate
+	(LossKind)(0),                     // 72: sentinel.v1.LossKind
+	(*SyncSet)(nil),                   // 73: sentinel.v1.SyncSet
+	(*StandaloneProxy)(nil),           // 74: sentinel.v1.StandaloneProxy
+	(*ListInstancesRequest)(nil),      // 75: sentinel.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 76: sentinel.v1.ListInstancesResponse
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
-	61, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
-	62, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	61, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
-	63, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
-	64, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
-	62, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	65, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
-	64, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
-	61, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
-	64, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
-	66, // 10: sentinel.v1.ForgetReplicaResponse.quarantine:type_name -> sentinel.v1.Quarantine
-	61, // 11: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
-	67, // 12: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	61, // 13: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
-	67, // 14: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	67, // 15: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
-	61, // 16: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	64, // 17: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	61, // 18: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	64, // 19: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	61, // 20: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
-	64, // 21: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
-	61, // 22: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
-	67, // 23: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
-	61, // 24: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
-	61, // 25: sentinel.v1.PauseMasterRequest.restore_instance:type_name -> sentinel.v1.Address
-	64, // 26: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
-	61, // 27: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
-	64, // 28: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
-	68, // 29: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
-	37, // 30: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
-	68, // 31: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	34, // 32: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
-	37, // 33: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
-	37, // 34: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
-	68, // 35: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
-	61, // 36: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
-	69, // 37: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
-	37, // 38: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
-	37, // 39: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
-	70, // 40: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
-	61, // 41: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
-	69, // 42: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
-	37, // 43: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
-	61, // 44: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
-	71, // 45: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
-	68, // 46: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	67, // 47: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
-	68, // 48: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
-	42, // 49: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	42, // 50: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
-	42, // 51: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	47, // 52: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
-	47, // 53: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
-	54, // 54: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	72, // 55: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
-	54, // 56: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
-	0,  // 57: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
-	2,  // 58: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
-	4,  // 59: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
-	6,  // 60: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
-	8,  // 61: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
-	10, // 62: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
-	12, // 63: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
-	14, // 64: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
-	16, // 65: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
-	18, // 66: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
-	20, // 67: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
-	22, // 68: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
-	24, // 69: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
-	26, // 70: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
-	28, // 71: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
-	30, // 72: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
-	35, // 73: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
-	32, // 74: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
-	38, // 75: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	40, // 76: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
-	43, // 77: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	45, // 78: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	48, // 79: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	50, // 80: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	52, // 81: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	73, // 82: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
-	55, // 83: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	57, // 84: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	59, // 85: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 86: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 87: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 88: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 89: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 90: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	11, // 91: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	13, // 92: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	15, // 93: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	17, // 94: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	19, // 95: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	21, // 96: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
-	23, // 97: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	25, // 98: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	27, // 99: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	29, // 100: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	31, // 101: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	36, // 102: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	33, // 103: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	39, // 104: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	41, // 105: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	44, // 106: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	46, // 107: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	49, // 108: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	51, // 109: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	53, // 110: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	74, // 111: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
-	56, // 112: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	58, // 113: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	60, // 114: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	86, // [86:115] is the sub-list for method output_type
-	57, // [57:86] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	63, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
+	64, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	63, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
+	65, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
+	66, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
+	64, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	67, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
+	66, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
+	63, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
+	66, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
+	68, // 10: sentinel.v1.ForgetReplicaResponse.quarantine:type_name -> sentinel.v1.Quarantine
+	63, // 11: sentinel.v1.RecordSafeRestartRequest.instance:type_name -> sentinel.v1.Address
+	63, // 12: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
+	69, // 13: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	63, // 14: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
+	69, // 15: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	69, // 16: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
+	63, // 17: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	66, // 18: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	63, // 19: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	66, // 20: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	63, // 21: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
+	66, // 22: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
+	63, // 23: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
+	69, // 24: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
+	63, // 25: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
+	63, // 26: sentinel.v1.PauseMasterRequest.restore_instance:type_name -> sentinel.v1.Address
+	66, // 27: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
+	63, // 28: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
+	66, // 29: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
+	70, // 30: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
+	39, // 31: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
+	70, // 32: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	36, // 33: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
+	39, // 34: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
+	39, // 35: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
+	70, // 36: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
+	63, // 37: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
+	71, // 38: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
+	39, // 39: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
+	39, // 40: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
+	72, // 41: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
+	63, // 42: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
+	71, // 43: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
+	39, // 44: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
+	63, // 45: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
+	73, // 46: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
+	70, // 47: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	69, // 48: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
+	70, // 49: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
+	44, // 50: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	44, // 51: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
+	44, // 52: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	49, // 53: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
+	49, // 54: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
+	56, // 55: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
+	74, // 56: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
+	56, // 57: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	0,  // 58: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
+	2,  // 59: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
+	4,  // 60: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
+	6,  // 61: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
+	8,  // 62: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
+	12, // 63: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
+	14, // 64: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
+	16, // 65: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
+	18, // 66: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
+	20, // 67: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
+	22, // 68: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
+	24, // 69: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
+	26, // 70: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
+	10, // 71: sentinel.v1.AdminService.RecordSafeRestart:input_type -> sentinel.v1.RecordSafeRestartRequest
+	28, // 72: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
+	30, // 73: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
+	32, // 74: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
+	37, // 75: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
+	34, // 76: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
+	40, // 77: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
+	42, // 78: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	45, // 79: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	47, // 80: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	50, // 81: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	52, // 82: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	54, // 83: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	75, // 84: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
+	57, // 85: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	59, // 86: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	61, // 87: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 88: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 89: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 90: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 91: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 92: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	13, // 93: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	15, // 94: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	17, // 95: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	19, // 96: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	21, // 97: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	23, // 98: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	25, // 99: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	27, // 100: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	11, // 101: sentinel.v1.AdminService.RecordSafeRestart:output_type -> sentinel.v1.RecordSafeRestartResponse
+	29, // 102: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	31, // 103: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	33, // 104: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	38, // 105: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	35, // 106: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	41, // 107: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	43, // 108: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	46, // 109: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	48, // 110: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	51, // 111: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	53, // 112: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	55, // 113: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	76, // 114: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
+	58, // 115: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	60, // 116: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	62, // 117: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	88, // [88:118] is the sub-list for method output_type
+	58, // [58:88] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_admin_proto_init() }
@@ -5319,18 +5457,18 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_instances_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
-	file_proto_sentinel_v1_admin_proto_msgTypes[13].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[36].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[42].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[15].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[20].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[38].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[44].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_admin_proto_rawDesc), len(file_proto_sentinel_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

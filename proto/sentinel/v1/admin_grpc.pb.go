@@ -32,6 +32,7 @@ const (
 	AdminService_DiscardQuarantine_FullMethodName = "/sentinel.v1.AdminService/DiscardQuarantine"
 	AdminService_DrainHost_FullMethodName         = "/sentinel.v1.AdminService/DrainHost"
 	AdminService_UndrainHost_FullMethodName       = "/sentinel.v1.AdminService/UndrainHost"
+	AdminService_RecordSafeRestart_FullMethodName = "/sentinel.v1.AdminService/RecordSafeRestart"
 	AdminService_PauseMaster_FullMethodName       = "/sentinel.v1.AdminService/PauseMaster"
 	AdminService_ResumeMaster_FullMethodName      = "/sentinel.v1.AdminService/ResumeMaster"
 	AdminService_CheckQuorum_FullMethodName       = "/sentinel.v1.AdminService/CheckQuorum"
@@ -90,6 +91,10 @@ type AdminServiceClient interface {
 	DrainHost(ctx context.Context, in *DrainHostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainHostResponse], error)
 	// UndrainHost takes the instances on a host out of maintenance mode.
 	UndrainHost(ctx context.Context, in *UndrainHostRequest, opts ...grpc.CallOption) (*UndrainHostResponse, error)
+	// RecordSafeRestart records whether an instance is set up to start as a replica of the unused address 127.0.0.1:1.
+	// It does not change the instance. Enabling is refused while Redis Sentinels monitor the group. It needs feature
+	// level 15.
+	RecordSafeRestart(ctx context.Context, in *RecordSafeRestartRequest, opts ...grpc.CallOption) (*RecordSafeRestartResponse, error)
 	// PauseMaster pauses a master: the cluster keeps monitoring it, but takes no automatic action.
 	PauseMaster(ctx context.Context, in *PauseMasterRequest, opts ...grpc.CallOption) (*PauseMasterResponse, error)
 	// ResumeMaster resumes a paused master, or resolves a held master.
@@ -286,6 +291,16 @@ func (c *adminServiceClient) UndrainHost(ctx context.Context, in *UndrainHostReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UndrainHostResponse)
 	err := c.cc.Invoke(ctx, AdminService_UndrainHost_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) RecordSafeRestart(ctx context.Context, in *RecordSafeRestartRequest, opts ...grpc.CallOption) (*RecordSafeRestartResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordSafeRestartResponse)
+	err := c.cc.Invoke(ctx, AdminService_RecordSafeRestart_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -492,6 +507,10 @@ type AdminServiceServer interface {
 	DrainHost(*DrainHostRequest, grpc.ServerStreamingServer[DrainHostResponse]) error
 	// UndrainHost takes the instances on a host out of maintenance mode.
 	UndrainHost(context.Context, *UndrainHostRequest) (*UndrainHostResponse, error)
+	// RecordSafeRestart records whether an instance is set up to start as a replica of the unused address 127.0.0.1:1.
+	// It does not change the instance. Enabling is refused while Redis Sentinels monitor the group. It needs feature
+	// level 15.
+	RecordSafeRestart(context.Context, *RecordSafeRestartRequest) (*RecordSafeRestartResponse, error)
 	// PauseMaster pauses a master: the cluster keeps monitoring it, but takes no automatic action.
 	PauseMaster(context.Context, *PauseMasterRequest) (*PauseMasterResponse, error)
 	// ResumeMaster resumes a paused master, or resolves a held master.
@@ -575,6 +594,9 @@ func (UnimplementedAdminServiceServer) DrainHost(*DrainHostRequest, grpc.ServerS
 }
 func (UnimplementedAdminServiceServer) UndrainHost(context.Context, *UndrainHostRequest) (*UndrainHostResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UndrainHost not implemented")
+}
+func (UnimplementedAdminServiceServer) RecordSafeRestart(context.Context, *RecordSafeRestartRequest) (*RecordSafeRestartResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordSafeRestart not implemented")
 }
 func (UnimplementedAdminServiceServer) PauseMaster(context.Context, *PauseMasterRequest) (*PauseMasterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseMaster not implemented")
@@ -854,6 +876,24 @@ func _AdminService_UndrainHost_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).UndrainHost(ctx, req.(*UndrainHostRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_RecordSafeRestart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordSafeRestartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).RecordSafeRestart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_RecordSafeRestart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).RecordSafeRestart(ctx, req.(*RecordSafeRestartRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1192,6 +1232,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UndrainHost",
 			Handler:    _AdminService_UndrainHost_Handler,
+		},
+		{
+			MethodName: "RecordSafeRestart",
+			Handler:    _AdminService_RecordSafeRestart_Handler,
 		},
 		{
 			MethodName: "PauseMaster",
