@@ -1,5 +1,13 @@
 package doctor
 
+// These texts are the fix for every finding about an instance without safe restarts.
+const (
+	enableSafeRestartsAdvice = "run this command on the host of each of these instances; it restarts nothing. " +
+		"Without systemd, add --replicaof 127.0.0.1 1 to the arguments of Redis, and restart the instances with " +
+		"sentinelctl roll. See docs/guides/safe-restarts.md"
+	enableSafeRestartsCommand = "sudo sentinelctl safe-restart enable"
+)
+
 // settingsEntries describes the findings about Redis settings and versions.
 var settingsEntries = map[string]Entry{
 	"module_missing": {
@@ -89,14 +97,40 @@ var settingsEntries = map[string]Entry{
 	"start_role_unsafe": {
 		Severity: Warning,
 		Effect:   effectNone,
-		Condition: "A master has [`config-rewrite no`](../guides/config-rewrite.md), and the nodes have not seen " +
-			"the running process of an instance start as a replica of the unused address 127.0.0.1:1. A start from " +
-			"before the option was set does not count. Pods of the Helm chart are exempt.",
+		Condition: "A master has [`config-rewrite no`](../guides/config-rewrite.md). `sentinelctl safe-restart " +
+			"enable` has not set up one of its instances, and the nodes have not seen the running process start as " +
+			"a replica of the unused address 127.0.0.1:1. A start from before the option was set does not count. " +
+			"Pods of the Helm chart are exempt.",
 		Why: "a promoted master that still has a replicaof line can resync after a crash and lose its data, even " +
 			"in synchronous mode. An old master without any replicaof line restarts as a second master",
-		Advice: "on each of these instances, make replicaof 127.0.0.1 1 the only replicaof line of the " +
-			"configuration. Then restart them one at a time with sentinelctl roll, so that the nodes see the " +
-			"change. docs/guides/config-rewrite.md has the commands",
+		Advice:   enableSafeRestartsAdvice,
+		Commands: run(enableSafeRestartsCommand),
+	},
+	"safe_restarts_missing": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "A group has keys and replicas. `sentinelctl safe-restart enable` has not set up one of its " +
+			"instances, and the nodes have not seen that instance start as a replica of the unused address " +
+			"127.0.0.1:1. A cache (`quarantine no`) and the pods of the Helm chart are exempt. Only `sentinelctl " +
+			"doctor` reports this finding.",
+		Why: "if the master restarts without its data or from an old file, its replicas can resync from it and " +
+			"lose their data before sentineld has promoted one of them",
+		Advice:   enableSafeRestartsAdvice,
+		Commands: run(enableSafeRestartsCommand),
+	},
+	"save_rules_damaged": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "An instance with a configuration file has only one `save` rule. That rule is `60 10000`, which " +
+			"is the last default rule, or it is the last of several rules on another instance. If the group seems " +
+			"to use an `include` for safe restarts, any single rule that needs more than one change is reported.",
+		Why: "after an include line, Redis 7 and later and Valkey keep only the last save line. An instance with " +
+			"few writes may then never save an RDB file, and a crash loses all writes since the last one",
+		Advice: "if redis.conf includes safe-restart.conf, run sudo sentinelctl safe-restart enable on that host, " +
+			"and delete the include line. Any other include line before the save lines has the same effect. " +
+			"Then restore the rules. The command has those of another instance, or else the defaults of " +
+			"Redis{persist-setting}",
+		Commands: run("{redis-cli} CONFIG SET save {value}", configRewriteCommand),
 	},
 	"restart_unsafe": {
 		Severity: Warning,

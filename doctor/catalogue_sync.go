@@ -150,15 +150,14 @@ var syncEntries = map[string]Entry{
 	"sync_restart_unsafe": {
 		Severity: Warning,
 		Effect:   effectNone,
-		Condition: "A master is in synchronous mode, and the nodes have not seen one of its instances start as a " +
-			"replica of the unused address 127.0.0.1:1. The finding returns if that instance later starts as a " +
-			"master. Pods of the Helm chart are exempt. See [Safe restarts](../guides/safe-restarts.md).",
+		Condition: "A master is in synchronous mode. `sentinelctl safe-restart enable` has not set up one of its " +
+			"instances, and the nodes have not seen that instance start as a replica of the unused address " +
+			"127.0.0.1:1. The finding returns if the instance later starts as a master. Pods of the Helm chart are " +
+			"exempt. See [Safe restarts](../guides/safe-restarts.md).",
 		Why: "if the master restarts as a master, the members can resync from it and lose acknowledged writes " +
 			"before one of them is promoted. That is most likely while the cluster has no leader, or on Redis 6",
-		Advice: "on each of these instances, make the first line of redis.conf include a file that contains " +
-			"replicaof 127.0.0.1 1. Then restart them one at a time, and delete the replicaof line from redis.conf " +
-			"before each restart, so that the nodes see the included one. Switch the master over before you restart " +
-			"it. docs/guides/safe-restarts.md has the commands",
+		Advice:   enableSafeRestartsAdvice,
+		Commands: run(enableSafeRestartsCommand),
 	},
 }
 

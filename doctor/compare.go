@@ -73,6 +73,10 @@ func Compare(g Group, cli string) Comparison {
 			c.addNote("the ACL users of %s are not compared, because sentineld's user needs +acl|list: %s", in.Addr,
 				cmp.Or(in.Setup.UsersUnknown, "INFO is denied"))
 		}
+		if _, damaged := g.intendedSaveRules(in); damaged {
+			c.addNote("an include line has probably damaged the save rules of %s, so do not copy them; "+
+				"sentinelctl doctor shows the fix", in.Addr)
+		}
 		if roles := in.Setup.Roles; len(roles) > 0 {
 			c.addNote("the ACL roles of %s are not compared, because roles are not supported: %s", in.Addr,
 				raftfsm.JoinUserNames(roles))
@@ -261,6 +265,7 @@ func normalizedSettings(in Instance) map[string]string {
 // the step or the note that fixes it. It skips settings that are unknown on either instance.
 func (c *comparer) compareSettings(in Instance) {
 	own, masters := normalizedSettings(in), normalizedSettings(c.master)
+	_, saveDamaged := c.group.intendedSaveRules(c.master)
 	for _, s := range comparedSettings {
 		has, known := own[s.name]
 		wants, knownToo := masters[s.name]
@@ -269,6 +274,7 @@ func (c *comparer) compareSettings(in Instance) {
 		}
 		c.addDifference(in, s.name, has, wants)
 		switch {
+		case s.name == "save" && saveDamaged: // Compare has added a note.
 		case s.when == nil:
 			c.addNote("change %s in the configuration file of %s; it takes effect after a restart", s.name, in.Addr)
 		case s.when(has, wants):

@@ -218,12 +218,14 @@ func describeValueGroups(by []valueGroup) string {
 
 // FindingsToRemember returns the findings of an examination that the leader should remember. It
 // omits passed checks, instances that were not visited, and the findings that every status request
-// determines again.
+// determines again. It also omits safe_restarts_missing, which reports a lack of evidence instead of a
+// fault, and should therefore not raise an alert.
 func FindingsToRemember(found []Finding) (out []Finding) {
 	for _, f := range found {
 		if f.Severity != OK &&
 			!slices.Contains([]string{
 				"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited",
+				"safe_restarts_missing",
 			}, f.Code) {
 			out = append(out, f)
 		}

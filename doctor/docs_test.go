@@ -53,6 +53,7 @@ var placeholders = map[string][]string{
 	"ZONE":          {"zone_majority", "zone_no_replica", "zone_strict_no_member", "zone_drained"},
 	"BYTES":         {"maxmemory_smaller", "master_full"},
 	"MASTER PORT":   {"replica_through_proxy"},
+	"SAVE_RULES":    {"save_rules_damaged"},
 	"SETTING VALUE": {"persistence_missing"},
 	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown", "lost_writes_denied"},
 }
@@ -88,8 +89,11 @@ var guides = map[string][]string{
 	"[Failure detection](../concepts/failure-detection.md)": {
 		"master_down", "failovers_repeat", "verdicts_withheld",
 	},
-	"[Replica selection](../concepts/replica-selection.md)":               {"no_promotable"},
-	"[Restart without data](../concepts/restart-without-data.md)":         {"restart_unsafe"},
+	"[Replica selection](../concepts/replica-selection.md)":       {"no_promotable"},
+	"[Restart without data](../concepts/restart-without-data.md)": {"restart_unsafe"},
+	"[Safe restarts](../guides/safe-restarts.md)": {
+		"safe_restarts_missing", "save_rules_damaged",
+	},
 	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {"sentinels_active", "no_sentinel_port"},
 	"[Configuration drift](../guides/config-drift.md)": {
 		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing", "users_missing",

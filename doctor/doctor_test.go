@@ -331,6 +331,15 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"persistence_differs", "master m", `r3:6379 has appendonly no and save "3600 1"`, func(f *Facts) {
 			f.Groups[0].Instances[2].Settings["appendonly"] = "no"
 		}},
+		{"save_rules_damaged", "master m", `r3:6379 has only the save rule "60 10000"`, func(f *Facts) {
+			f.Groups[0].Instances[2].Settings["save"] = "60 10000"
+		}},
+		{"safe_restarts_missing", "master m", "are set up on r1:6379, r2:6379, r3:6379", func(f *Facts) {
+			f.Groups[0].Master.Options.Quarantine = true
+			for i := range f.Groups[0].Instances {
+				f.Groups[0].Instances[i].Keys = 1
+			}
+		}},
 		{"restart_unsafe", "master m", "r1:6379 has no persistence, and uses repl-diskless-sync no and repl-diskless-sync-delay 5", func(f *Facts) {
 			for _, in := range f.Groups[0].Instances {
 				in.Settings["appendonly"], in.Settings["save"] = "no", ""

@@ -47,3 +47,44 @@ func TestSafeStartsAreClaimedOnlyOnEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupWithDataNeedsEvidenceOfSafeRestarts(t *testing.T) {
+	for _, c := range []struct {
+		what           string
+		keys           int64
+		cache, noWrite bool
+		record         raftfsm.Instance
+		want           string
+	}{
+		{what: "no evidence", keys: 1, want: "safe_restarts_missing"},
+		{what: "no data"},
+		{what: "a cache", keys: 1, cache: true},
+		{what: "an observed start", keys: 1, record: raftfsm.Instance{SafeStartRunID: "run"}, want: "restarts"},
+		{
+			what: "the command, with config-rewrite no", keys: 1, noWrite: true, want: "restarts",
+			record: raftfsm.Instance{SafeRestartSetup: raftfsm.SafeRestartEnabled},
+		},
+		{
+			what: "a removal after an observed start", keys: 1, want: "safe_restarts_missing",
+			record: raftfsm.Instance{SafeStartRunID: "run", SafeRestartSetup: raftfsm.SafeRestartDisabled},
+		},
+	} {
+		g := identicalGroup()
+		g.Master.Options.Quarantine, g.Master.Options.ConfigRewrite = !c.cache, !c.noWrite
+		for i, in := range g.Instances {
+			g.Instances[i].Keys, c.record.Addr, c.record.RunID = c.keys, in.Addr, "run"
+			g.Master.Instances = append(g.Master.Instances, c.record)
+		}
+		var r report
+		checkGroup(&r, healthyFacts(), g)
+		got := ""
+		for _, f := range r.findings {
+			if f.Code == "restarts" || f.Code == "safe_restarts_missing" {
+				got = f.Code
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
+		}
+	}
+}

@@ -30,6 +30,7 @@ func checkSettings(rep *reporter, g Group) {
 			rep.addForInstance(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
 		}
 		checkMinReplicas(rep, g, in)
+		checkSaveRules(rep, g, in)
 		if in.Addr == g.Master.Address {
 			checkRestartSafety(rep, g, in)
 			checkSmallerMaster(rep, g, in)
@@ -42,7 +43,7 @@ func checkSettings(rep *reporter, g Group) {
 		}
 		checkWritableReplica(rep, master, in)
 		if master.inspected() {
-			checkReplicaAgainstMaster(rep, master, in)
+			checkReplicaAgainstMaster(rep, g, in)
 		}
 	}
 }
@@ -188,7 +189,7 @@ func CheckCandidates(g Group) []Finding {
 	rep.noConfigFile = g.noConfigFile
 	for _, in := range g.Instances {
 		if g.Master.MayEverPromote(in.Addr, in.Priority) && !g.Master.Quarantined(in.Addr) {
-			checkReplicaAgainstMaster(rep, g.master(), in)
+			checkReplicaAgainstMaster(rep, g, in)
 		}
 	}
 	return slices.DeleteFunc(rep.report.findings, func(f Finding) bool { return f.Severity != Problem })
@@ -196,7 +197,8 @@ func CheckCandidates(g Group) []Finding {
 
 // checkReplicaAgainstMaster reports differences between a replica and its master in version, memory
 // limit, eviction policy, persistence and keyspace notifications.
-func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
+func checkReplicaAgainstMaster(rep *reporter, g Group, in Instance) {
+	master := g.master()
 	checkRelease(rep, master, in)
 	had, has, known := settingOfBoth(master, in, "maxmemory")
 	if most, limit := intOrZero(had), intOrZero(has); known && most != limit {
@@ -214,7 +216,7 @@ func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 		}
 		rep.addForInstance(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
 	}
-	checkPersistence(rep, master, in)
+	checkPersistence(rep, g, in)
 	checkKeyspaceEvents(rep, master, in)
 }
 
@@ -237,7 +239,8 @@ func checkRelease(rep *reporter, master, in Instance) {
 
 // checkPersistence reports a replica that differs from its master in whether it writes an AOF or
 // RDB files.
-func checkPersistence(rep *reporter, master, in Instance) {
+func checkPersistence(rep *reporter, g Group, in Instance) {
+	master := g.master()
 	hadLog, hasLog, logKnown := settingOfBoth(master, in, "appendonly")
 	hadSave, hasSave, saveKnown := settingOfBoth(master, in, "save")
 	if !logKnown || !saveKnown || hadLog == hasLog && (hadSave == "") == (hasSave == "") {
@@ -248,6 +251,9 @@ func checkPersistence(rep *reporter, master, in Instance) {
 		code = "persistence_missing"
 	}
 	setting := []string{"save", hadSave}
+	if intended, damaged := g.intendedSaveRules(master); damaged {
+		setting = []string{"save", intended}
+	}
 	if hadLog == "yes" {
 		setting = []string{"appendonly", "yes"}
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
@@ -171,4 +173,32 @@ func TestDoctorRecognizesSafeRestarts(t *testing.T) {
 	s.editRedisConf(master, func(text string) string { return strings.Replace(text, includeLine(master), "", 1) })
 	s.must(master.Restart(t.Context()))
 	s.waitDoctorFinding(code, "have not seen "+master.Addr()+" start")
+}
+
+// TestDoctorGuidesFromTheIncludeToTheArgument restarts one instance with an include before its save lines, of which
+// Redis 7 and later then keep only the last. It then records the setup of "sentinelctl safe-restart enable".
+func TestDoctorGuidesFromTheIncludeToTheArgument(t *testing.T) {
+	tier.Extended(t)
+	const missing = "safe_restarts_missing"
+	rules := []string{"save 3600 1", "save 300 100", "save 60 10000"}
+	s := &syncGroup{group: newLab(t).newGroup("m", groupOptions{config: rules})}
+	master, replica := s.Servers[0], s.Servers[1]
+	s.must(master.Client.Set(t.Context(), "k", "v", 0).Err())
+	s.waitDoctorFinding(missing, master.Addr())
+	s.checkNotFound("save_rules_damaged")
+
+	s.must(os.WriteFile(includedFile(replica), []byte("replicaof 127.0.0.1 1\n"), 0o600))
+	s.editRedisConf(replica, func(text string) string { return includeLine(replica) + text })
+	s.must(replica.Restart(t.Context()))
+	s.waitSettled(master)
+	if replica.Client.ConfigGet(t.Context(), "save").Val()["save"] == "60 10000" {
+		s.waitDoctorFinding("save_rules_damaged", replica.Addr())
+	}
+
+	for _, v := range s.Servers {
+		_, err := s.Nodes[0].Admin.RecordSafeRestart(t.Context(),
+			&sentinelv1.RecordSafeRestartRequest{Instance: lab.Address(v.At), Enabled: true})
+		s.must(err)
+	}
+	s.checkNotFound(missing)
 }
