@@ -170,4 +170,8 @@ func purge(t *testing.T, l *lab) {
 	sh(t, leader, "sentinelctl", "status", "--wait", "healthy")
 	l.logf(t, "%s: purged; two nodes are healthy", gone.name)
 	l.checkNoFailover(t, leader, before)
+
+	// The drop-in for safe restarts does not depend on the package.
+	sh(t, gone, "test", "-e", safeRestartDropIn)
+	sh(t, gone, "systemctl", "restart", redisUnit)
 }

@@ -60,7 +60,7 @@ func quickstart(t *testing.T, l *lab) {
 	l.checkDoctorIsClean(t, check[0])
 	checkInstalledFiles(t, first)
 
-	// The stopped master returns as a replica, which shows that Redis can read the safe-restart file.
+	// The stopped master returns as a replica, which shows that Redis starts with the drop-in.
 	sh(t, master, "systemctl", "stop", redisUnit)
 	next := l.awaitNewMaster(t, master, l.hosts...)
 	sh(t, master, "systemctl", "start", redisUnit)
@@ -106,7 +106,7 @@ func checkInstalledFiles(t *testing.T, h *host) {
 		"/etc/sentineld/app-password":     "600 sentineld sentineld",
 		"/etc/sentineld/access.conf":      "600 sentineld sentineld",
 		"/etc/sentineld/sentinelctl.conf": "644 root root",
-		"/etc/redis/safe-restart.conf":    "644 root root",
+		safeRestartDropIn:                 "644 root root",
 	} {
 		if got := sh(t, h, "stat", "--format=%a %U %G", path); got != want {
 			t.Errorf("%s has the mode and owner %s; want %s", path, got, want)

@@ -90,7 +90,7 @@ func (a *app) newRootCommand() *cobra.Command {
 	addGroup(root, "failover", "Failover and switchover",
 		switchoverCmd(a), failoverCmd(a), explainCmd(a), drillCmd(a), historyCmd(a), failbackCmd(a))
 	addGroup(root, "maintenance", "Maintenance",
-		pauseCmd(a), resumeCmd(a), maintenanceCmd(a), hostCmd(a), rollCmd(a), podCmd(a))
+		pauseCmd(a), resumeCmd(a), maintenanceCmd(a), hostCmd(a), rollCmd(a), safeRestartCmd(a), podCmd(a))
 	addGroup(root, "recovery", "Backup and data recovery",
 		dataCmd(a), backupCmd(a), restoreCmd(a), lostWritesCmd(a), quarantineCmd(a))
 	addGroup(root, "cluster", "Cluster administration and security",

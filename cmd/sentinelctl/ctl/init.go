@@ -24,7 +24,6 @@ The command connects to nothing, never overwrites a file, and prints no secret.
   password           The password of the administrator, the user sentinelctl.
   app-password       The password of the default user, which may only look up and subscribe.
   sentinelctl.conf   The nodes' addresses and the credentials for sentinelctl.
-  safe-restart.conf  The file that redis.conf includes for safe restarts.
 
 With --tls, the command also creates the files of "sentinelctl tls init". Every port then needs TLS,
 and Sentinel clients connect to port 26380. To renew the certificates, pass the same --dir to
@@ -40,10 +39,10 @@ file has "acl-pubsub-default resetchannels".
 To add a host later, run the command again with that host and the same --dir. The host gets the
 secrets and settings in --dir, so first update any secret that you have rotated.
 
-With --install, the command copies the files of one host to /etc/sentineld, and safe-restart.conf to
-/etc/redis or /etc/valkey. It sets the owners and modes, and keeps each replaced file as FILE.bak.N.
-If the configuration is invalid, it restores the previous files. It needs root, and is refused if
-the node is running or belongs to a cluster. It starts no service, and does not change redis.conf.`,
+With --install, the command copies the files of one host to /etc/sentineld. It sets the owners and
+modes, and keeps each replaced file as FILE.bak.N. If the configuration is invalid, it restores the
+previous files. It needs root, and is refused if the node is running or belongs to a cluster. It
+starts no service, and does not change redis.conf.`,
 		Example: `  sentinelctl init 10.0.0.1 10.0.0.2 10.0.0.3
 
   # On each host, install the directory that you have copied there

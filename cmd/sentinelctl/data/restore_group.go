@@ -136,7 +136,7 @@ func (r *Restorer) completeSwitch(ctx context.Context, p *RestorePlan, replID st
 			"check its data, and see sentinelctl status", p.target)
 	} else if !p.group.GetOptions().GetConfigRewrite() {
 		r.Console.Noticef("warning: config-rewrite is no, so the new role of %s is not saved in its configuration "+
-			"file. Make sure that its only replicaof line is replicaof 127.0.0.1 1", p.target)
+			"file. Make sure that it starts with --replicaof 127.0.0.1 1", p.target)
 	} else if seen.fields["config_file"] != "" {
 		if _, err := p.target.do(ctx, "CONFIG", "REWRITE"); err != nil {
 			r.Console.Noticef("warning: the new role is not saved in the configuration file: %v", err)

@@ -21,11 +21,10 @@ const (
 
 // The files in a host's directory.
 const (
-	nodeConf        = "sentineld.conf"
-	accessConf      = "access.conf"
-	ctlConf         = "sentinelctl.conf"
-	secretFile      = "secret"
-	safeRestartConf = "safe-restart.conf"
+	nodeConf   = "sentineld.conf"
+	accessConf = "access.conf"
+	ctlConf    = "sentinelctl.conf"
+	secretFile = "secret"
 	// passwordFile has the password of adminUser, and appPasswordFile that of the default user. A migration and the
 	// directories of v0.16.0 have no appPasswordFile.
 	passwordFile    = "password"
@@ -37,9 +36,6 @@ const (
 	nodeCert      = "node.crt"
 	nodeKey       = "node.key"
 )
-
-// redisConfigDirs are the directories in which packages put the configuration of Redis and Valkey.
-var redisConfigDirs = []string{"/etc/redis", "/etc/valkey"}
 
 // hostFile describes a file in a host's directory.
 type hostFile struct {
@@ -59,7 +55,6 @@ var hostFiles = []hostFile{
 	{name: appPasswordFile, secret: true},
 	{name: accessConf, secret: true, required: true},
 	{name: ctlConf, required: true},
-	{name: safeRestartConf},
 	{name: portsConf},
 	{name: nextPortsConf},
 	{name: caCert, certificate: true},
@@ -75,7 +70,7 @@ func (f hostFile) mode() fs.FileMode {
 	return 0o644
 }
 
-// installedPath returns the path of the file on its host. It does not apply to safeRestartConf.
+// installedPath returns the path of the file on its host.
 func (f hostFile) installedPath() string {
 	if f.certificate {
 		return path.Join(configDir, "tls", f.name)

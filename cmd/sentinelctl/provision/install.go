@@ -50,10 +50,6 @@ func Install(ctx context.Context, out *console.Console, m *Machine, dir string) 
 	for line := range strings.Lines(warnings) {
 		out.Noticef("%s", strings.TrimSpace(line))
 	}
-	if set.has(safeRestartConf) && len(m.redisConfigDirs()) == 0 {
-		out.Noticef("%s was not installed, because this host has neither %s; if it runs Redis, copy the file next "+
-			"to redis.conf", safeRestartConf, strings.Join(redisConfigDirs, " nor "))
-	}
 	return installed{change.files}.print(out, dir)
 }
 
@@ -116,10 +112,8 @@ func (m *Machine) place(ctx context.Context, change *replacement, set fileSet) (
 			continue
 		}
 		owner, mode := m.ownership(f)
-		for _, target := range m.targets(f) {
-			if err := change.put(m.path(target), set[f.name], owner, mode); err != nil {
-				return "", err
-			}
+		if err := change.put(m.path(f.installedPath()), set[f.name], owner, mode); err != nil {
+			return "", err
 		}
 	}
 	return m.CheckConfig(ctx, path.Join(configDir, nodeConf))
@@ -135,22 +129,6 @@ func (m *Machine) ownership(f hostFile) (Account, fs.FileMode) {
 		return Account{UID: m.Admin.UID, GID: m.Service.GID}, 0o640
 	}
 	return m.Admin, f.mode()
-}
-
-// targets returns the paths at which a file is installed. The safe-restart file is outside configDir, because
-// Redis could not start after a purge of the package had deleted it.
-func (m *Machine) targets(f hostFile) (paths []string) {
-	if f.name != safeRestartConf {
-		return []string{f.installedPath()}
-	}
-	for _, dir := range m.redisConfigDirs() {
-		paths = append(paths, path.Join(dir, f.name))
-	}
-	return paths
-}
-
-func (m *Machine) redisConfigDirs() []string {
-	return slices.DeleteFunc(slices.Clone(redisConfigDirs), func(dir string) bool { return !exists(m.path(dir)) })
 }
 
 func (r installed) print(out *console.Console, dir string) error {

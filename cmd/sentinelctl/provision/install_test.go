@@ -55,7 +55,6 @@ func TestInstallKeepsEveryReplacedFile(t *testing.T) {
 		"/etc/sentineld/sentineld.conf.bak.1": packagedConf,
 		"/etc/sentineld/sentineld.conf.bak.2": "# An edit.\n",
 		"/etc/sentineld/tls/node.key":         set[nodeKey],
-		"/etc/redis/safe-restart.conf":        set[safeRestartConf],
 		"/etc/redis/redis.conf":               "port 6379\n",
 	} {
 		if got[m.path(path)] != want {

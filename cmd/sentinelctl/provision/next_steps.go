@@ -14,8 +14,7 @@ import (
 // redisPort is the usual port of Redis. init does not know the instances.
 const redisPort = 6379
 
-// safeRestartCommand makes the first line of a Debian redis.conf include the safe-restart file.
-const safeRestartCommand = "sudo sed -i '1i include /etc/redis/safe-restart.conf' /etc/redis/redis.conf"
+const safeRestartCommand = "sudo sentinelctl safe-restart enable"
 
 const startCommand = "sudo systemctl enable --now sentineld"
 

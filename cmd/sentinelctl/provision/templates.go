@@ -78,11 +78,6 @@ cert /etc/sentineld/tls/node.crt
 key /etc/sentineld/tls/node.key
 `
 
-const safeRestartTemplate = `# Safe restarts. If the first line of redis.conf includes this file, a master restarts as a replica of an unused
-# address, and waits for sentineld to assign its role. Do not include it while Redis Sentinel monitors the instance.
-replicaof 127.0.0.1 1
-`
-
 // adminUser is the administrator, as which sentinelctl authenticates.
 const adminUser = "sentinelctl"
 
@@ -105,7 +100,7 @@ func newFileSet(useTLS bool) fileSet {
 func baseFileSet(access string) fileSet {
 	password := rand.Text()
 	return fileSet{
-		nodeConf: nodeTemplate, ctlConf: ctlTemplate, safeRestartConf: safeRestartTemplate,
+		nodeConf: nodeTemplate, ctlConf: ctlTemplate,
 		secretFile: rand.Text() + rand.Text() + "\n", passwordFile: password + "\n",
 		accessConf: fmt.Sprintf("%s\n\n# The administrator. Its password is in the file %q.\nuser %s on #%s &* +@all\n",
 			access, passwordFile, adminUser, acl.Hash(password)),
