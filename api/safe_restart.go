@@ -9,7 +9,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/change"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // RecordSafeRestart records whether an instance is set up for safe restarts. sentinelctl validates the request
@@ -32,20 +31,23 @@ func (s *adminService) RecordSafeRestart(
 			return nil, apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
 				"%s is not an instance of any master", addr)
 		}
-		out, err := s.committer.Commit(ctx, base, change.Request{
-			Command: &raftlogv1.Command{Op: &raftlogv1.Command_RecordSafeRestart{
-				RecordSafeRestart: &raftlogv1.RecordSafeRestart{
-					Master: m.Name, Instance: addr.Proto(), Enabled: req.GetEnabled(),
-				},
-			}},
-			Master: m.Name, ValidateOnly: req.GetValidateOnly(),
-			Preflight: func(ctx context.Context, _ *raftfsm.State) error {
-				if !req.GetEnabled() {
-					return nil
-				}
-				return s.checker.CheckSafeRestart(ctx, m)
+		command := &raftlogv1.Command{Op: &raftlogv1.Command_RecordSafeRestart{
+			RecordSafeRestart: &raftlogv1.RecordSafeRestart{
+				Master: m.Name, Instance: addr.Proto(), Enabled: req.GetEnabled(),
 			},
-		})
+		}}
+		// The caller changes a unit after a validation, even if the record is up to date. Commit would skip these
+		// checks then.
+		if err := base.CheckLevel(command); err != nil {
+			return nil, s.committer.errs.readError(err)
+		}
+		if req.GetEnabled() {
+			if err := s.checker.CheckSafeRestart(ctx, m); err != nil {
+				return nil, err
+			}
+		}
+		out, err := s.committer.Commit(ctx, base,
+			change.Request{Command: command, Master: m.Name, ValidateOnly: req.GetValidateOnly()})
 		if err != nil {
 			return nil, err
 		}
