@@ -35,7 +35,9 @@ type contender struct {
 	lineage.Data
 	missingWrites time.Duration // 0 if it is within ToleratedLag
 	failures      int
-	votes         int
+	// votes counts the down votes, which are below the quorum. They rank after the offset, so that one node's broken
+	// link costs no writes. plannedVotes ranks before it, and is only set in a switchover, which loses nothing.
+	votes, plannedVotes int
 	// disconnected is how long the replica has been disconnected: its period of missing writes if
 	// that is known, and otherwise the downtime of its link. It is 0 for a connected replica.
 	disconnected time.Duration
@@ -43,7 +45,7 @@ type contender struct {
 	// the difference is within detector.LinkSlack.
 	extraDisconnected time.Duration
 	// longDisconnected is set if that difference is so large that it outweighs failed promotions
-	// and down votes of the other contenders.
+	// of the other contenders.
 	longDisconnected bool
 	keys             int64 // only set if nothing else shows how recent its data is
 
@@ -85,11 +87,11 @@ type contender struct {
 //   - whether it is in sync
 //   - whether it has rejected a replicated command since its last full resync
 //   - missing modules
-//   - down votes against it
 //   - how much earlier its link broke
 //   - its key count, if nothing else shows how recent its data is
 //   - replica-priority, lowest first
 //   - the highest offset within one history
+//   - down votes against it
 //   - whether its release has all commands of the master's
 //   - the zone: the home zone, then the master's, then any other, then a drained one
 //   - the run ID, and finally the address
@@ -230,6 +232,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	out.ranksAsMember = out.syncMember
 	if planned {
 		out.plannedZone, out.harms, out.saving = out.zone, Harms(v, in.Addr), SavingReason(v, in.Addr)
+		out.plannedVotes = out.votes
 	}
 	return out
 }
@@ -291,13 +294,14 @@ func compareContenders(a, b contender) int {
 		compareBool(b.upToDate, a.upToDate),
 		compareBool(a.rejectedCommands, b.rejectedCommands),
 		cmp.Compare(len(a.missingModules), len(b.missingModules)),
-		cmp.Compare(a.votes, b.votes),
+		cmp.Compare(a.plannedVotes, b.plannedVotes),
 		cmp.Compare(a.extraDisconnected, b.extraDisconnected),
 		cmp.Compare(b.keys, a.keys),
 		cmp.Compare(a.Priority, b.Priority),
 		cmp.Compare(a.plannedZone, b.plannedZone),
 		compareBool(a.saving != "", b.saving != ""),
 		compareOffsets(a, b),
+		cmp.Compare(a.votes, b.votes),
 		compareBool(a.olderRelease != "", b.olderRelease != ""),
 		cmp.Compare(a.zone, b.zone),
 		cmp.Compare(a.RunID, b.RunID),
@@ -353,8 +357,8 @@ func outrankedReason(best, c contender) string {
 		return "it may be missing writes, because it has rejected replicated commands"
 	case len(c.missingModules) != len(best.missingModules):
 		return "it is missing modules that the master has loaded: " + text.JoinFirstFew(c.missingModules, ", ")
-	case c.votes != best.votes:
-		return fmt.Sprintf("it is considered down by %s; %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
+	case c.plannedVotes != best.plannedVotes:
+		return votesReason(best, c)
 	case c.extraDisconnected != best.extraDisconnected:
 		return fmt.Sprintf("it was disconnected from the master before %s", best.Addr)
 	case c.keys != best.keys:
@@ -368,6 +372,8 @@ func outrankedReason(best, c contender) string {
 		return c.saving
 	case compareOffsets(best, c) != 0:
 		return offsetReason(best, c)
+	case c.votes != best.votes:
+		return votesReason(best, c)
 	case c.olderRelease != "" && best.olderRelease == "":
 		return c.olderRelease
 	case c.zone != best.zone:
@@ -376,6 +382,11 @@ func outrankedReason(best, c contender) string {
 		return fmt.Sprintf("it ties with %s, which has the lower run ID", best.Addr)
 	}
 	return fmt.Sprintf("it ties with %s, which has the lower address", best.Addr)
+}
+
+// votesReason explains that c has more down votes than best.
+func votesReason(best, c contender) string {
+	return fmt.Sprintf("it is considered down by %s; %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
 }
 
 // offsetReason explains why [compareOffsets] puts best before c.
