@@ -89,6 +89,9 @@ type Observation struct {
 	// SavesNothing is true if, at this node's last check, RDB saving was disabled. The instance
 	// then writes no RDB file even on a clean shutdown.
 	SavesNothing bool
+	// SettingsPending is true until this node has tried to read the settings of the current process. SavesNothing is
+	// false until then.
+	SettingsPending bool
 	// Modules are the sorted names of the loaded modules, as this node last read them. The slice is
 	// nil if they are unknown, and empty if there are none.
 	Modules []string

@@ -166,7 +166,7 @@ func adviseOnSDown(f *Finding, rep *reporter, w MasterView) {
 	}
 }
 
-// awaitsIndefinitely reports whether max-failover-loss-milliseconds makes the failover wait for the master.
+// awaitsIndefinitely reports whether the failover waits for the master until an operator intervenes.
 func (w MasterView) awaitsIndefinitely() bool {
 	return w.Master.Await != nil && w.Master.Await.UntilMs == 0
 }

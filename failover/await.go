@@ -16,6 +16,16 @@ func awaitBetterData(v observed.View, sel candidates.Selection, lostRunID string
 	if step := transferForBetterCandidate(v, sel); step != nil {
 		return step
 	}
+	// The deadline of an uncertain-data wait must not hide that only an operator may promote the replica.
+	if lostRunID == "" && candidates.OutdatedReason(v, sel.Best) != "" {
+		return awaitMaster(v, sel.Best)
+	}
+	if lostRunID == "" && candidates.MayHaveOnlyLeftoverFile(v, sel.Best) {
+		return steps.Measure{
+			Instances: v.ReplicaAddrs(), For: v.ProbePeriod(),
+			Reason: sel.Best.String() + " has restarted, and its persistence settings have not been read yet",
+		}
+	}
 	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {
 		return measureUntil(v, until, why)
 	}

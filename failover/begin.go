@@ -91,13 +91,7 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 				Reason:  "it was already promoted from a replica to master, and no other replica can be promoted",
 			}
 		}
-		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && lineage.SyncAllowsAdoption(v, only) &&
-			!adoptionNeedsOperator(v, only) && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
-			return steps.Adopt{
-				Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
-			}
-		}
-		return transferOrRemeasure(v, sel)
+		return firstOf(adoptOnlyOtherMaster(v, due), transferOrRemeasure(v, sel))
 	}
 	if step := adoptAbortedCandidate(v, sel); step != nil {
 		return step
@@ -115,6 +109,24 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		b.NoData, b.Reason = true, reason+"; no instance is known to have any data"
 	}
 	return b
+}
+
+// adoptOnlyOtherMaster returns the step that adopts the only other master with data, once a failover without a
+// candidate has been due for failover-timeout. If that instance has only a leftover RDB file, the step waits for the
+// failed master instead. Otherwise the result is nil.
+func adoptOnlyOtherMaster(v observed.View, due time.Time) steps.Step {
+	only, ok := lineage.OnlyOtherMasterWithData(v)
+	switch {
+	case !ok, !lineage.SyncAllowsAdoption(v, only), adoptionNeedsOperator(v, only):
+		return nil
+	case candidates.HasOnlyLeftoverFile(v, only):
+		return awaitMaster(v, only)
+	case v.Now.Sub(due) < observed.FailoverTimeout(v.Master.Options), candidates.MayHaveOnlyLeftoverFile(v, only):
+		return nil
+	}
+	return steps.Adopt{
+		Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted",
+	}
 }
 
 // awaitExpectedInfo returns a Measure if the selection has skipped a replica only because this node was too busy to

@@ -186,6 +186,7 @@ func (c *cluster) observeAll() {
 		c.state(c.leader) // commit what was read in the previous round
 	}
 	c.replicate()
+	c.recordService()
 	c.replaceIsolatedLeader()
 	c.v.Renewed, c.v.Reachable, c.v.NotProbing, c.v.UnawareOfSwitch = map[string]bool{}, []string{}, nil, nil
 	for _, n := range c.nodes {

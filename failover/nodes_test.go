@@ -90,7 +90,9 @@ func (n *node) probe(r *redis, c *cluster) {
 		n.obs[r.addr] = o
 		return
 	}
-	o.AuthRejected, o.FormerLogin, o.Denied, o.SavesNothing = false, r.oldLogin, r.denied, !r.saves
+	o.AuthRejected, o.FormerLogin, o.Denied = false, r.oldLogin, r.denied
+	o.SettingsPending = c.now.Before(r.settingsReadAt)
+	o.SavesNothing = !r.saves && !o.SettingsPending
 	o.Modules = append([]string{}, r.modules...)
 	if !r.loads(c.now) {
 		o.LastPong = c.now

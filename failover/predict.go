@@ -108,6 +108,21 @@ func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 	return nil
 }
 
+// outdatedBlockers returns a blocker if the predicted step waits for an operator because the data of the best replica
+// is outdated. That is normal until a restarted replica has resynced, and [replicaFault] reports a lasting cause.
+func outdatedBlockers(v observed.View, next steps.Step) []Blocker {
+	if dataWaitReason(next) == "" {
+		return nil
+	}
+	down := viewWithMasterDown(v)
+	why := candidates.OutdatedReason(down, candidates.Select(down, raftfsm.Addr{}).Best)
+	if why == "" {
+		return nil
+	}
+	return []Blocker{{BlockWaiting, "replica " + why + "; if the master failed now and could return with its data, " +
+		"only a forced failover would promote the replica, and would lose the newer writes"}}
+}
+
 // waitBlocker returns the blocker for a failover that would not promote the best replica
 // immediately. Either the failover would wait for an instance that may have more data, or the
 // replica lags by more than max-failover-loss-milliseconds and only an operator can promote it.

@@ -172,6 +172,7 @@ func Ready(v observed.View) Readiness {
 	r.Blockers, r.Warnings = append(r.Blockers, without...),
 		slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v),
 			writeRejectionWarnings(v), suspendedMinimumWarnings(v), slow)
+	outdated := outdatedBlockers(v, r.next)
 	switch why := dataWaitReason(r.next); {
 	case replacesMaster(r.next): // a hold that does not prevent the failover is only a warning
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {
@@ -179,13 +180,16 @@ func Ready(v observed.View) Readiness {
 		}
 	case why != "" && v.Master.IsODown():
 		r.Blockers = append(r.Blockers, Blocker{BlockWaiting, why})
+	case len(outdated) > 0:
+		r.Blockers = append(r.Blockers, outdated...)
 	case len(r.Blockers) == 0 && !v.Master.IsODown():
 		r.Blockers = predictedBlockers(v, r.next)
 	}
 	if slices.ContainsFunc(without, func(b Blocker) bool { return b.Code == BlockReplication }) {
 		if best := candidates.Select(v, raftfsm.Addr{}).Best; !best.IsZero() {
 			missingWrites, known := candidates.MissingWrites(v, best)
-			r.LossTolerable = known && missingWrites <= candidates.MaxImmediateLoss(v.Master.Options)
+			r.LossTolerable = known && len(outdated) == 0 &&
+				missingWrites <= candidates.MaxImmediateLoss(v.Master.Options)
 			r.lossy = known && dataWaitReason(r.next) == ""
 		}
 	}

@@ -74,6 +74,11 @@ type redis struct {
 	noPosition bool
 	// unread is set until the leader has read the present process.
 	unread bool
+	// servedAt is when a node last reached it as the committed master. upToDateAt is when it last was that master,
+	// or replicated from it. Both survive a restart.
+	servedAt, upToDateAt time.Time
+	// settingsReadAt is when the nodes first read the settings of the process.
+	settingsReadAt time.Time
 	// overwritten is the data that a full resync has just replaced, until the cluster has checked it.
 	overwritten *data
 

@@ -236,6 +236,9 @@ var events = []event{
 	{form("I frees its replication backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
 	{form("I receives FLUSHALL"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
 	{form("I publishes a message"), func(_ *cluster, w eventArgs) { w.redis(0).offset += 37 }},
+	{form("the settings of I cannot be read for T"), func(c *cluster, w eventArgs) {
+		w.redis(0).settingsReadAt = c.now.Add(w.duration(1))
+	}},
 	{form("I saves an RDB file"), func(_ *cluster, w eventArgs) { w.redis(0).save() }},
 	{form("I cannot save"), func(_ *cluster, w eventArgs) { w.redis(0).cannotSave = true }},
 	{form("I can save again"), func(_ *cluster, w eventArgs) { w.redis(0).cannotSave = false }},

@@ -16,7 +16,8 @@ import (
 func adoptableSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	successor, ok := lineage.PromotedSuccessor(v)
 	return successor, ok && !v.DownByQuorum(successor) &&
-		lineage.SyncAllowsAdoption(v, successor) && !isUnadoptableAfterRestart(v, successor)
+		lineage.SyncAllowsAdoption(v, successor) && !isUnadoptableAfterRestart(v, successor) &&
+		!candidates.HasOnlyLeftoverFile(v, successor) && !candidates.MayHaveOnlyLeftoverFile(v, successor)
 }
 
 // adoptionNeedsOperator reports whether cross-zone-failover, replica-priority or a data restore forbids adopting the

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
@@ -35,6 +36,7 @@ var operatorWaits = []operatorWait{
 		[]string{"master_down", "failover_stuck", "failover_blocked", "sync_master_restarted"},
 		permitPromotion,
 	},
+	{"outdated replica", []string{"master_down"}, acceptOutdatedReplica},
 	{
 		"promotion needs an operator",
 		[]string{"master_down", "failover_blocked", "sync_master_restarted"},
@@ -211,6 +213,56 @@ func permitPromotion(c *cluster) string {
 	return c.server(f.To).name + " accepts REPLICAOF NO ONE again"
 }
 
+// acceptOutdatedReplica applies if the master has failed, and every promotable replica is outdated.
+func acceptOutdatedReplica(c *cluster) string {
+	if slices.ContainsFunc(c.promotable(), func(r *redis) bool { return !c.isOutdated(r) }) {
+		return ""
+	}
+	return c.forceBest(c.promotable())
+}
+
+// isOutdated reports whether a replica must wait for a failed master because of a long disconnection or a leftover
+// RDB file. That never applies to a group that accepts lost writes, or in synchronous mode.
+func (c *cluster) isOutdated(r *redis) bool {
+	m := c.master()
+	head, o := c.server(m.Address), m.Options
+	if c.majorityReaches(head) || !o.Quarantine || o.KeepLostWrites == raftfsm.KeepLostWritesOff || o.Synchronous() {
+		return false
+	}
+	// A leader that has started since the failure cannot know that the master has no persistence.
+	mayPersist := head.aof || head.saves || c.leader.began.After(head.servedAt)
+	if mayPersist && r.hasOnlyLeftoverFile() {
+		return true
+	}
+	hasExited := !head.up && c.reachesHost(c.leader, head)
+	// Offsets of different histories cannot show that no write is missing.
+	mayMissWrites := len(head.writesUnknownTo(&r.data)) > 0 || r.id != head.id
+	limit := max(10*o.DownAfter, 30*time.Second)
+	return o.MaxFailoverLoss == 0 && (mayPersist || !hasExited) && mayMissWrites &&
+		head.servedAt.Sub(r.upToDateAt) >= limit-detector.LinkSlack
+}
+
+// hasOnlyLeftoverFile reports whether a process without persistence has loaded an RDB file, and has not synced since.
+func (r *redis) hasOnlyLeftoverFile() bool {
+	return !r.aof && !r.saves && !r.empty && !r.upToDateAt.After(r.started)
+}
+
+// recordService updates when the committed master last served a node, and when each instance last had its writes.
+func (c *cluster) recordService() {
+	head := c.server(c.master().Address)
+	if head == nil || !head.responds() || head.role != raftfsm.RoleMaster || head.loads(c.now) {
+		return
+	}
+	if slices.ContainsFunc(c.nodes, func(n *node) bool { return n.up && c.reaches(n, head) }) {
+		head.servedAt = c.now
+	}
+	for _, r := range c.servers {
+		if r == head || c.replicates(r, head) {
+			r.upToDateAt = c.now
+		}
+	}
+}
+
 // forceFailover applies if the master has failed, and an option forbids the automatic promotion of every
 // replica: cross-zone-failover, fence, sync-replication or max-failover-loss-milliseconds. It also applies
 // if the replicas have resynced from a process of the master that no node has read, or if several of them
@@ -287,7 +339,7 @@ func (c *cluster) canPromoteAutomatically() bool {
 			return false
 		case r == head:
 			return !needsMember
-		case c.maySkipWrites(r), c.hasAbandonedFile(r), c.hasMissedRestart(r):
+		case c.maySkipWrites(r), c.hasAbandonedFile(r), c.hasMissedRestart(r), c.isOutdated(r):
 			return false
 		case manual && (m.Zone() == "" || m.ZoneOf(r.addr) != m.Zone()):
 			return false

@@ -19,7 +19,7 @@ type Await struct {
 	// of the leader that made the decision.
 	SinceMs, UntilMs int64
 	// LacksMs is the replica's lag: the time between the first write that it missed and the
-	// master's last response.
+	// master's last response. It is 0 if the age of the replica's data is unknown.
 	LacksMs int64
 }
 
@@ -51,6 +51,9 @@ func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
 // of its promotion or that only a manual failover can promote it.
 func (d *draft) awaitDetail(a *Await) string {
 	lacks := time.Duration(a.LacksMs) * time.Millisecond
+	if a.UntilMs == 0 && a.LacksMs == 0 && d.s.level >= lostWritesLevel {
+		return fmt.Sprintf("%s has data of unknown age; only a manual failover can promote it", a.Replica)
+	}
 	if a.UntilMs == 0 {
 		format := d.textForLevel(frozen.AwaitCommand,
 			"%s is missing the last %v of writes; only a manual failover can promote it")

@@ -56,6 +56,17 @@ func TestAwaitIsRecordedOnceAndClearedWhenAMasterServes(t *testing.T) {
 	}
 }
 
+func TestAwaitEventReportsNoLagIfTheAgeIsUnknown(t *testing.T) {
+	l := groupAtLevel(t, 15)
+	since, c := l.index, l.await("m", 2, 0)
+	c.GetAwait().LacksMs = 0
+	l.ok(c)
+	const want = "10.0.0.1:2 has data of unknown age; only a manual failover can promote it"
+	if got := l.eventDetails(since, raftfsm.EventAwait); len(got) != 1 || !strings.HasSuffix(got[0], want) {
+		t.Errorf("got %q; want %q", got, want)
+	}
+}
+
 // All versions must compute the same state, so the wording of the event depends on the feature
 // level.
 func TestAwaitEventWordingDependsOnFeatureLevel(t *testing.T) {

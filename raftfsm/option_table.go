@@ -120,7 +120,8 @@ var optionTable = []Option{
 		Help: "Maximum replication lag that a replica can have and still be promoted automatically, in milliseconds. " +
 			"The lag is the time between the first write that the replica missed and the master's last response. " +
 			"If even the best replica exceeds this limit, no replica is promoted. " +
-			"There is then no master until the failed master comes back or an operator forces a failover. The limit does not apply while the lag is unknown. 0 disables the limit.",
+			"There is then no master until the failed master comes back or an operator forces a failover. The limit does not apply while the lag is unknown. " +
+			"With 0, the default limit applies: a replica is not promoted automatically if it was disconnected for ten times down-after-milliseconds, and at least 30 s, while the master may still have the missing writes.",
 	},
 	{
 		Name:        "fence",

@@ -103,7 +103,7 @@ func (pr *prober) updateSnapshot() {
 		known = *pr.inspection
 	}
 	o.Denied, o.FormerLogin, o.SavesNothing = known.denied, known.formerLogin, known.savesNothing
-	o.MemoryLimit, o.Modules = known.memoryLimit, known.modules
+	o.MemoryLimit, o.Modules, o.SettingsPending = known.memoryLimit, known.modules, pr.inspection == nil
 }
 
 // logDownState logs that the instance has become SDOWN or has recovered. The caller holds mu.

@@ -14,7 +14,8 @@ import (
 
 // A replica that was disconnected is missing the writes made since. If the master has those writes
 // on disk, waiting for its restart loses nothing, while a failover loses all of them. The failover
-// therefore waits for the master, for as long as the period of writes that is at stake.
+// therefore waits for the master, for as long as the period of writes that is at stake. The wait has no
+// deadline if the replica's data is outdated: see [OutdatedReason].
 
 // ToleratedLag is the longest period of writes that a replica may be missing and still be promoted
 // immediately. See [MissingWrites].
@@ -133,7 +134,8 @@ func survivesRestart(o detector.Observation) bool {
 
 // PlanAwait returns how long the failover waits for an objectively down master before it promotes
 // the best replica, or nil if it does not wait. UntilMs may already be in the past. An UntilMs of 0
-// means indefinitely, because the loss would exceed max-failover-loss-milliseconds.
+// means indefinitely, because the loss would exceed max-failover-loss-milliseconds, or because of the
+// [OutdatedReason].
 func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	m := v.Master
 	i, _ := v.Info(best)
@@ -152,10 +154,14 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 		missing = time.Duration(m.Await.LacksMs) * time.Millisecond
 	}
 	out.LacksMs = missing.Milliseconds()
-	switch {
-	case isAboveLossLimit(m.Options, missing):
+	hasDeadline := known && m.Await.UntilMs != 0
+	switch disconnection := longDisconnection(v, best); {
+	case disconnection > 0:
+		out.LacksMs = disconnection.Milliseconds()
 		return &out
-	case missing <= ToleratedLag || !known && persistedCopyHolder(v, i).IsZero():
+	case isAboveLossLimit(m.Options, missing), HasOnlyLeftoverFile(v, best):
+		return &out
+	case missing <= ToleratedLag || !hasDeadline && persistedCopyHolder(v, i).IsZero():
 		return nil
 	}
 	out.UntilMs = out.SinceMs + min(missing, observed.FailoverTimeout(m.Options)).Milliseconds()
@@ -171,8 +177,8 @@ func isAboveLossLimit(o raftfsm.Options, missing time.Duration) bool {
 	return o.MaxFailoverLoss > 0 && missing > o.MaxFailoverLoss
 }
 
-// ExceedsLossLimit reports whether max-failover-loss-milliseconds prevents an automatic failover from an
-// objectively down master to a replica.
+// ExceedsLossLimit reports whether max-failover-loss-milliseconds or the [OutdatedReason] prevents an automatic
+// failover from an objectively down master to a replica.
 func ExceedsLossLimit(v observed.View, replica raftfsm.Addr) bool {
 	a := PlanAwait(v, replica)
 	return a != nil && a.UntilMs == 0
@@ -182,6 +188,11 @@ func ExceedsLossLimit(v observed.View, replica raftfsm.Addr) bool {
 // the wait.
 func AwaitReason(v observed.View, a *raftfsm.Await) string {
 	m := v.Master
+	force := "sentinelctl failover " + text.Args(m.Name, "--force", "--to", a.Replica.String())
+	if why := OutdatedReason(v, a.Replica); why != "" {
+		return fmt.Sprintf("%s; the failover waits indefinitely for %s, which may have newer data; "+
+			"to fail over now and lose the newer writes, run: %s", why, m.Address, force)
+	}
 	until := "until " + time.UnixMilli(a.UntilMs).UTC().Format(observed.TimeFormat)
 	if a.UntilMs == 0 {
 		until = "indefinitely because of max-failover-loss-milliseconds"
@@ -191,12 +202,12 @@ func AwaitReason(v observed.View, a *raftfsm.Await) string {
 		has = cmp.Or(persistedCopyHolder(v, i), has)
 	}
 	return fmt.Sprintf(
-		"%s is missing the last %v of writes, which %s may have on disk; the failover waits %s; to fail over now and lose them, run: sentinelctl failover %s",
+		"%s is missing the last %v of writes, which %s may have on disk; the failover waits %s; to fail over now and lose them, run: %s",
 		a.Replica,
 		(time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second),
 		has,
 		until,
-		text.Args(m.Name, "--force", "--to", a.Replica.String()),
+		force,
 	)
 }
 

@@ -51,6 +51,8 @@ type contender struct {
 
 	// aboveLossLimit is set if the master is down, and only an operator may promote the replica because of its lag.
 	aboveLossLimit bool
+	// leftoverFile is the result of [HasOnlyLeftoverFile].
+	leftoverFile bool
 
 	// rejectedCommands is the result of [hasRejectedCommands], and olderRelease that of [olderReleaseReason].
 	rejectedCommands bool
@@ -79,10 +81,11 @@ type contender struct {
 //
 // The ranking is a total order, so the order of the instances does not matter. Its keys are:
 //   - membership of the in-sync set
+//   - whether it has only a leftover RDB file, if the master is down
 //   - the period of missing writes, if it exceeds [ToleratedLag]
 //   - the relation of the replica's data to the master's
 //   - whether its link broke long before the links of the others
-//   - whether it exceeds max-failover-loss-milliseconds, if the master is down
+//   - whether it exceeds max-failover-loss-milliseconds or the default limit of a disconnection, if the master is down
 //   - failed promotions
 //   - whether it is in sync
 //   - whether it has rejected a replicated command since its last full resync
@@ -214,7 +217,8 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 	if planned && usesZones(v.Master) {
 		cut = 0 // The link is up, and writes in transit must not outrank the zone.
 	}
-	aboveLossLimit := v.Master.IsODown() && isAboveLossLimit(v.Master.Options, missing)
+	aboveLossLimit := v.Master.IsODown() && isAboveLossLimit(v.Master.Options, missing) ||
+		longDisconnection(v, in.Addr) > 0
 	if missing <= ToleratedLag {
 		missing = 0
 	}
@@ -225,6 +229,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
 		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr), aboveLossLimit: aboveLossLimit,
 		rejectedCommands: hasRejectedCommands(v, o), olderRelease: olderReleaseReason(v, o),
+		leftoverFile: HasOnlyLeftoverFile(v, in.Addr),
 	}
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
@@ -286,6 +291,7 @@ func compareContenders(a, b contender) int {
 	return cmp.Or(
 		compareBool(len(a.harms) > 0, len(b.harms) > 0),
 		compareBool(b.ranksAsMember, a.ranksAsMember),
+		compareBool(a.leftoverFile, b.leftoverFile),
 		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.longDisconnected, b.longDisconnected),
@@ -341,6 +347,8 @@ func outrankedReason(best, c contender) string {
 		return zoneReason(best, c)
 	case c.ranksAsMember != best.ranksAsMember:
 		return fmt.Sprintf("it is not a member of the in-sync set, but %s is", best.Addr)
+	case c.leftoverFile != best.leftoverFile:
+		return "it has restarted without persistence, and has only an RDB file of unknown age"
 	case c.missingWrites != best.missingWrites:
 		return fmt.Sprintf("it is missing the last %v of writes", c.missingWrites)
 	case c.Relation != best.Relation:
@@ -348,7 +356,7 @@ func outrankedReason(best, c contender) string {
 	case c.longDisconnected != best.longDisconnected:
 		return fmt.Sprintf("it was disconnected from the master long before %s", best.Addr)
 	case c.aboveLossLimit != best.aboveLossLimit:
-		return "it lags by more than max-failover-loss-milliseconds"
+		return "it lags too far for an automatic failover"
 	case c.failures != best.failures:
 		return fmt.Sprintf("promoting it has failed %s", text.Count(c.failures, "time"))
 	case c.upToDate != best.upToDate:

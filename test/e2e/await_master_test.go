@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -91,6 +92,7 @@ func TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk(t *testing.T) {
 		}},
 		{"replica with an old RDB file restarts first", 1, withPersistence, func(s *group, master, replica *server) {
 			s.must(replica.Client.ConfigSet(s.t.Context(), "appendonly", "no").Err())
+			s.configure(replica, "save", "3600 1")
 			s.must(replica.Client.ConfigRewrite(s.t.Context()).Err())
 			s.save(replica)
 			s.writeForDisconnectDuration(master)
@@ -119,6 +121,8 @@ func TestFailoverToLaggingReplicaWaitsOnlyIfDataIsAtRisk(t *testing.T) {
 			s.restartAwaitedMaster(master)
 		}},
 		{"aborted full resync, master never returns", 1, withPersistence, func(s *group, master, replica *server) {
+			// The disconnection may reach 30 s, after which a group that keeps its writes waits for an operator.
+			s.start("set", s.Name, "keep-lost-writes=off").expectExit(exit.OK)
 			s.must(master.Client.ConfigSet(s.t.Context(), "rdb-key-save-delay", "10000000").Err())
 			s.makeReplicaLag(master, replica)
 			s.startFullResync(master, replica, "master_sync_in_progress:1")
