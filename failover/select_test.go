@@ -151,10 +151,19 @@ func TestSelectRanksEligibleReplicas(t *testing.T) {
 			both(same, linkDown(10*time.Second))(s)
 			s.down(addr(2), "b")
 		}, addr(2)},
-		{"votes before link", func(s *scene) {
+		{"link before votes", func(s *scene) {
 			both(linkDown(5*time.Second), linkDown(10*time.Second))(s)
 			s.down(addr(2), "b")
+		}, addr(2)},
+		{"offset before votes", func(s *scene) {
+			both(same, func(i *detector.Info) { i.Offset++ })(s)
+			s.down(addr(3), "b")
 		}, addr(3)},
+		{"priority before votes", func(s *scene) {
+			both(same, func(i *detector.Info) { i.Priority = 1 })(s)
+			s.down(addr(3), "b")
+		}, addr(3)},
+		{"votes before run ID", func(s *scene) { s.down(addr(2), "b") }, addr(3)},
 		{"failures before votes", func(s *scene) {
 			s.down(addr(3), "b")
 			s.v.Memory.Attempts.Failed = map[raftfsm.Addr]int{addr(2): 1}
