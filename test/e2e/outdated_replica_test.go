@@ -13,6 +13,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
+// longDisconnection clearly exceeds the limit of 30 s, although INFO reports the downtime of a link in whole seconds.
+const longDisconnection = 33 * time.Second
+
 // TestLongDisconnectedReplicaNeedsAnOperator breaks replication for more than 30 s in two groups. One master then
 // crashes with an AOF, and the other one freezes without persistence.
 func TestLongDisconnectedReplicaNeedsAnOperator(t *testing.T) {
@@ -25,6 +28,7 @@ func TestLongDisconnectedReplicaNeedsAnOperator(t *testing.T) {
 		s.breakReplication(s.Servers[1])
 		s.must(s.Servers[0].Client.Set(t.Context(), "last", "", 0).Err())
 	}
+	l.sleep(longDisconnection)
 	crashed.waitExplained("only a forced failover would promote the replica")
 	frozen.waitExplained("only a forced failover would promote the replica")
 
