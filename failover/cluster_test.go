@@ -184,6 +184,7 @@ func (c *cluster) observeAll() {
 	}
 	if c.hasLeader() {
 		c.state(c.leader) // commit what was read in the previous round
+		c.reportRestartAsFollower()
 	}
 	c.replicate()
 	c.recordService()

@@ -238,6 +238,20 @@ func (c *cluster) expire(n *node) {
 	}
 }
 
+// reportRestartAsFollower lets a follower commit a restart of the master that the leader cannot see.
+func (c *cluster) reportRestartAsFollower() {
+	m := c.master()
+	master := c.server(m.Address)
+	for _, n := range c.peersOf(c.leader) {
+		i := n.obs[m.Address].Info
+		if !c.reaches(c.leader, master) && c.reaches(n, master) && i != nil &&
+			i.Restarted(m.InstanceRef(m.Address).RunID) {
+			c.state(n)
+			return
+		}
+	}
+}
+
 // state commits the facts about the instances that the node can reach.
 func (c *cluster) state(n *node) {
 	m := c.master()

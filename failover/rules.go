@@ -3,6 +3,7 @@ package failover
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/fence"
@@ -44,7 +45,7 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 
 // IsSettled reports whether a group is healthy and has nothing pending, given its next step. Neither
 // the passage of time nor a routine INFO can then change that step or the leader's memory. Only a
-// change of the state or of a down status, an unresponsive master, or an INFO that
+// change of the state or of a down status, a master that is unresponsive or [IsOverdue], or an INFO that
 // [detector.Info.Differs] can.
 func IsSettled(v observed.View, next steps.Step) bool {
 	m := v.Master
@@ -55,7 +56,8 @@ func IsSettled(v observed.View, next steps.Step) bool {
 		_, limitsToRestore := m.OriginalLimits(in.Addr)
 		return in.Maintenance != nil || in.Isolated() || limitsToRestore
 	})
-	if hasException || m.PausedOrHeld() || DependsOnObservations(m) {
+	master, _ := v.Observe(m.Address)
+	if hasException || m.PausedOrHeld() || DependsOnObservations(m) || IsOverdue(master, v.Now) {
 		return false
 	}
 	// A replica that waits for a retry or for its turn causes no step yet.
@@ -177,6 +179,9 @@ func prepareFailover(v observed.View) steps.Step {
 	if v.Master.IsODown() { // only the confirmation of the votes is missing
 		step.For = votePollInterval(v)
 	}
+	if left := timeToGuardCheck(v); left > 0 {
+		step.For = min(step.For, left)
+	}
 	return step
 }
 
@@ -242,7 +247,7 @@ func rememberFollow(v observed.View) observed.Follow {
 // idleStep returns the step for a group on which no rule acts. It is a Measure while a failover is
 // open, while replicas are still connecting, or when a fenced master is due for a reading.
 // Otherwise it is a Rest, which ends no later than the next expiry of a pause or a maintenance, and
-// no later than [timeToTransferCheck].
+// no later than [timeToTransferCheck] and [timeToGuardCheck].
 func idleStep(v observed.View) steps.Step {
 	m, plan := v.Master, topology.Reconcile(v)
 	ask := plan.Stale
@@ -254,8 +259,10 @@ func idleStep(v observed.View) steps.Step {
 			steps.Measure{Instances: ask, Reason: "replicas are still connecting or syncing", For: v.ProbePeriod()})
 	}
 	rest := steps.Rest{Reason: plan.WaitReason, For: timeToNextExpiry(v)}
-	if left := timeToTransferCheck(v); left > 0 && (rest.For == 0 || left < rest.For) {
-		rest.For = left
+	for _, left := range []time.Duration{timeToTransferCheck(v), timeToGuardCheck(v)} {
+		if left > 0 && (rest.For == 0 || left < rest.For) {
+			rest.For = left
+		}
 	}
 	return watchHomeZone(v, fence.WatchLinks(v, rest))
 }

@@ -41,8 +41,8 @@ func (c *cluster) checkSettled(v observed.View, next steps.Step) {
 // executorIsNotified reports whether the executor would have evaluated the group since it was settled.
 func (c *cluster) executorIsNotified(v observed.View, was *settledGroup) bool {
 	m := c.master()
-	// The scan does not skip a group whose master is unresponsive.
-	if m.Revision != was.revision || v.Unresponsive(m.Address) {
+	// The executor does not skip a group whose master is unresponsive, or whose master's reply is overdue.
+	if m.Revision != was.revision || v.Unresponsive(m.Address) || failover.IsOverdue(c.obs[m.Address], v.Now) {
 		return true
 	}
 	for a, now := range c.obs {

@@ -32,7 +32,10 @@ func transferIfCutOff(v observed.View) steps.Step {
 	if m.IsODown() {
 		return nil
 	}
-	if step := transferBeforeVote(v); step != nil || transferredRecently(v) {
+	if step := transferBeforeVote(v); step != nil {
+		return step
+	}
+	if step := transferForGuard(v); step != nil || transferredRecently(v) {
 		return step
 	}
 	if v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {

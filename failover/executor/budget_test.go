@@ -11,7 +11,7 @@ import (
 // visits the groups without evaluating them.
 var (
 	idleEvaluations  = budget.Budget{Max: 1.1, Unit: "evaluations per idle group and minute"}
-	idleObservations = budget.Budget{Max: 17, Unit: "observations read per idle group and minute"}
+	idleObservations = budget.Budget{Max: 80, Unit: "observations read per idle group and minute"}
 )
 
 func TestBudgetOfIdleGroups(t *testing.T) {

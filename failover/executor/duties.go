@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -68,6 +69,8 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	d.workers.Go(func() { d.runResolver(ctx) })
 	tick := time.NewTicker(scanInterval)
 	defer tick.Stop()
+	overdue := time.NewTicker(overdueInterval)
+	defer overdue.Stop()
 	d.markAllDue(e.o.Cluster.State())
 	for {
 		e.loop.Step()
@@ -90,6 +93,8 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 		case <-timer.C:
 		case <-tick.C:
 			d.scan()
+		case <-overdue.C:
+			d.markOverdue()
 		}
 		timer.Stop()
 	}
@@ -138,6 +143,21 @@ func (d *duties) scan() {
 func (d *duties) masterUnresponsive(st *raftfsm.State, name string) bool {
 	m, ok := st.Master(name)
 	return ok && observed.View{Master: m, Observe: d.e.o.Fleet.Observe, Now: time.Now()}.Unresponsive(m.Address)
+}
+
+// markOverdue queues the settled groups whose master's reply is overdue. The leader's own link may have broken, and
+// the restart guard cannot wait for the next scan.
+func (d *duties) markOverdue() {
+	st, now := d.e.o.Cluster.State(), time.Now()
+	for name, s := range d.groups {
+		m, ok := st.Master(name)
+		if !ok || s.busy || !s.settled {
+			continue
+		}
+		if o, _ := d.e.o.Fleet.Observe(m.Address); failover.IsOverdue(o, now) {
+			d.markDue(st, name)
+		}
+	}
 }
 
 // markObserved queues the groups whose observations have changed. It consumes the fleet's list of

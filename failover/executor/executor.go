@@ -102,6 +102,8 @@ const (
 	// safeguard, and one in scansPerSettledScan is enough.
 	scanInterval        = 5 * time.Second
 	scansPerSettledScan = 12
+	// overdueInterval is how often the masters of settled groups are checked for an overdue reply.
+	overdueInterval = time.Second
 	// transferRetryDelay is how long a voter that failed to take over leadership is not offered it
 	// again. Each attempt interrupts all of the leader's work.
 	transferRetryDelay = time.Minute

@@ -42,9 +42,9 @@ type RestartLoss struct {
 func FindRestartLoss(v observed.View) RestartLoss { return withSyncRestart(v, findGuardedLoss(v)) }
 
 // findGuardedLoss is [FindRestartLoss] by the evidence of the restart guard. The result is zero if
-// the guard is disabled or [inGuardWindow] is false for another reason.
+// the guard is disabled or [InGuardWindow] is false for another reason.
 func findGuardedLoss(v observed.View) RestartLoss {
-	if !inGuardWindow(v) {
+	if !InGuardWindow(v) {
 		return RestartLoss{}
 	}
 	m := v.Master
@@ -98,11 +98,11 @@ func GuardEnabled(v observed.View) bool {
 	return m.Options.RestartGuard && !m.Restored && !m.InMaintenance(m.Address)
 }
 
-// inGuardWindow reports whether the restart guard is enabled and may act now. It may act for
+// InGuardWindow reports whether the restart guard is enabled and may act now. It may act for
 // [GuardWindow] after a restarted master has loaded its data. There is no time limit while the
 // guard's failover is open, or if the master came back empty and accepts no writes: it is a disconnected
 // replica, or has too few replicas for min-replicas-to-write, which a quarantine would make permanent.
-func inGuardWindow(v observed.View) bool {
+func InGuardWindow(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
 	switch {
@@ -331,7 +331,7 @@ func InSync(v observed.View, a raftfsm.Addr) bool {
 	switch {
 	case master.Outage.Ongoing:
 		return o.InSyncUntil(master.Outage.Since)
-	case inGuardWindow(v):
+	case InGuardWindow(v):
 		return o.InSyncUntil(master.Start.Exited)
 	}
 	return o.InSyncUntil(v.Now)
