@@ -163,6 +163,20 @@ var masterEntries = map[string]Entry{
 			"The command lists it among the replicas",
 		Commands: run("{redis-cli} CLIENT LIST TYPE replica"),
 	},
+	"address_reused": {
+		Severity: Problem,
+		Effect:   effectNone,
+		Condition: "A different Redis process runs at the address of a replica, as when a pod IP is reused. It is a " +
+			"master with keys that did not come from the group, or it replicates from a master outside the group. " +
+			"The cluster has put the address into maintenance mode.",
+		Why: "the group has lost a replica. The new server may belong to another application, so it is not " +
+			"reconfigured, promoted or offered to clients",
+		Advice: "check which Redis server runs at this address, and then run only one of the two commands. If the " +
+			"server is unrelated, run the first command. It removes the address from the group, and deletes no " +
+			"data. If the server should be a replica of this master, run the second command. It deletes all keys " +
+			"on that server, and replaces them with the master's data",
+		Commands: run("sentinelctl forget {instance}", "{redis-cli} REPLICAOF {value}"),
+	},
 	"replica_taken": {
 		Severity:  Problem,
 		Effect:    effectNone,

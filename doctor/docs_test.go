@@ -52,7 +52,7 @@ var placeholders = map[string][]string{
 	"FLAGS":         {"keyspace_events_missing"},
 	"ZONE":          {"zone_majority", "zone_no_replica", "zone_strict_no_member", "zone_drained"},
 	"BYTES":         {"maxmemory_smaller", "master_full"},
-	"MASTER PORT":   {"replica_through_proxy"},
+	"MASTER PORT":   {"replica_through_proxy", "address_reused"},
 	"SAVE_RULES":    {"save_rules_damaged"},
 	"SETTING VALUE": {"persistence_missing"},
 	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown", "lost_writes_denied"},

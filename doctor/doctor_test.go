@@ -224,6 +224,10 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"replica_foreign", "master m", "r3:6379 is ignored by the cluster: the master lists it", func(f *Facts) {
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "the master lists it"}
 		}},
+		{"address_reused", "master m", "r3:6379 is ignored by the cluster: a different Redis process", func(f *Facts) {
+			in := &f.Groups[0].Master.Instances[2]
+			in.Member, in.Replaced, in.Maintenance = true, true, &raftfsm.Pause{Reason: "a different Redis process"}
+		}},
 		{"replica_taken", "master m", "r3:6379 is ignored by the cluster: another cluster", func(f *Facts) {
 			f.Groups[0].Master.Instances[2].Member = true
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "another cluster repoints it too"}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,6 +39,9 @@ func checkGroup(r *report, f Facts, g Group) {
 				checkReachable(rep, f, m, in)
 			}
 		})
+	// No advice may change the settings of an unrelated server.
+	listed := g
+	g.Instances = slices.DeleteFunc(slices.Clone(g.Instances), func(in Instance) bool { return isReused(m, in.Addr) })
 	check("clients", "no instance is blocking writes or rejecting connections", func(rep *reporter) {
 		rep.skipped = !g.master().inspected()
 		rep.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading")
@@ -60,7 +64,7 @@ func checkGroup(r *report, f Facts, g Group) {
 		}
 	})
 	check("replicas", "at least one replica is eligible for promotion", func(rep *reporter) {
-		checkPromotableReplica(rep, g)
+		checkPromotableReplica(rep, listed)
 	})
 	check("failover", "a failover would succeed now", func(rep *reporter) {
 		rep.skipped = f.Leader == "" || f.failoverUnconfirmed || allReplicasQuarantined(m)
@@ -200,9 +204,18 @@ func checkForeignReplica(rep *reporter, m *raftfsm.Master, in Instance) {
 	case !m.IsMember(in.Addr) && in.Role == raftfsm.RoleMaster:
 		rep.addForInstance(in.Addr, "replica_foreign",
 			"is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
+	case isReused(m, in.Addr):
+		rep.withValue(m.Address.Host, strconv.Itoa(int(m.Address.Port))).
+			addForInstance(in.Addr, "address_reused", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	case autoMaintenance:
 		rep.addForInstance(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	}
+}
+
+// isReused reports whether the cluster ignores the address a, because an unrelated process has replaced the replica.
+func isReused(m *raftfsm.Master, a raftfsm.Addr) bool {
+	in, _ := m.Instance(a)
+	return in.Replaced && in.Maintenance != nil && in.Maintenance.Actor == ""
 }
 
 // noReason is shown in place of an empty reason.

@@ -115,6 +115,8 @@ var rules = []func(observed.View) steps.Step{
 	// An instance that is back from maintenance counts in all later rules.
 	endMaintenance,
 	topology.EndForeignMaintenance,
+	// Clients must not be sent to an unrelated server, whatever the later rules wait for.
+	topology.SetAsideUnrelatedMaster,
 	// This applies even during a pause, because the cluster itself demoted the master.
 	undoStepDown,
 	// The evidence that a replica has skipped writes must outlast this leader and the replica's process.

@@ -199,6 +199,13 @@ var events = []event{
 	{form("I restarts as a master"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now)
 	}},
+	{form("an unrelated master with N keys starts at the address of I"), func(c *cluster, w eventArgs) {
+		r := w.redis(1).lose().configure(raftfsm.RoleMaster, raftfsm.Addr{})
+		r.record("unrelated data", []batch{{write: "unrelated data", keys: w.number(0)}})
+		r.role, r.backlog = raftfsm.RoleMaster, false
+		r.save()
+		r.start(c.now)
+	}},
 	{form("I restarts as a replica of an unused address"), func(c *cluster, w eventArgs) {
 		w.redis(0).configure(raftfsm.RoleReplica, unusedAddr).start(c.now)
 	}},

@@ -72,7 +72,7 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
 	case i == nil || HasGroupHistory(v, i), NeverLinked(v, in, i), HasFirstSync(v, in, i):
 		return false
-	case MaintainedByCluster(in), AddressReused(v, in, i):
+	case MaintainedByCluster(in), AddressReused(v, in, i), IsUnrelatedMaster(v, in, i):
 		return true
 	case IsUnassigned(v, i):
 		return false

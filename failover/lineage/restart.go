@@ -73,7 +73,8 @@ func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info)
 		return false
 	}
 	for _, in := range v.Instances() {
-		if o, _ := v.Info(in.Addr); in.Addr != a && o != nil && o.Keys > 0 && v.Master.IsMember(in.Addr) {
+		o, _ := v.Info(in.Addr)
+		if in.Addr != a && o != nil && o.Keys > 0 && v.Master.IsMember(in.Addr) && !IsUnrelatedMaster(v, in, o) {
 			return true
 		}
 	}

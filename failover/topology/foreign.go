@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -38,6 +39,27 @@ func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 		)
 	}
 	return steps.BeginMaintenance{Instance: in.Addr, Revision: v.Master.Revision, Reason: reason}
+}
+
+// SetAsideUnrelatedMaster returns the step that puts an unrelated master at a replica's address into maintenance
+// mode, or nil if there is none. The step does not touch the server, and keeps clients away from it. It therefore
+// also applies while the group is paused or its master is down.
+func SetAsideUnrelatedMaster(v observed.View) steps.Step {
+	for _, in := range v.Replicas() {
+		i, _ := v.Info(in.Addr)
+		if in.Maintenance != nil || !lineage.IsUnrelatedMaster(v, in, i) {
+			continue
+		}
+		return steps.BeginMaintenance{
+			Instance: in.Addr,
+			Revision: v.Master.Revision,
+			Reason: fmt.Sprintf(
+				"a different Redis process now runs at its address as a master, with %s that did not come from group %s",
+				text.Count(i.Keys, "key"), v.Master.Name,
+			),
+		}
+	}
+	return nil
 }
 
 // retakeWindow is the period in which the cluster reclaims a replica from an outside master only
