@@ -94,13 +94,18 @@ func mayResyncSoon(v observed.View, in raftfsm.Instance) bool {
 }
 
 // transferAfterRestart returns the next step toward a transfer to a node that reaches both the master and the instance
-// at a. Data is at stake, so it neither waits for this node to reconnect nor observes [transferInterval].
+// at a. Data is at stake, so neither [reconnectTime] nor [transferInterval] applies.
 func transferAfterRestart(v observed.View, a raftfsm.Addr) steps.Step {
 	if v.Now.Sub(v.TransferredAt) < MinTransferInterval {
 		return nil
 	}
+	// A replica that has closed the connection may have restarted too, and this node may only be the last to reconnect.
+	var wait time.Duration
+	if o, _ := v.Observe(a); a != v.Master.Address && !o.Connected && o.CurrentCause() != raftfsm.CauseTimeout {
+		wait = observed.ReachTTL
+	}
 	v.Memory.UnreachedAt = nil
-	return transferIfBothReached(v, a, v.Master.Address, 0, func(id string) bool { return mayTakeOverFor(v, id, a) })
+	return transferIfBothReached(v, a, v.Master.Address, wait, func(id string) bool { return mayTakeOverFor(v, id, a) })
 }
 
 // transferBeforeRestart returns the next step toward a transfer if this node has lost the master, while a majority
