@@ -30,9 +30,11 @@ func isMaster(c *cluster, w eventArgs) bool {
 
 func hasNoReplica(c *cluster, w eventArgs) bool {
 	r := w.redis(0)
-	return isMaster(c, w) && r.backlog && !slices.ContainsFunc(c.servers, func(o *redis) bool {
-		return o.of == r.addr && (o.link || !o.resyncUntil.IsZero())
-	})
+	isReplica := func(o *redis) bool {
+		return o.of == r.addr && (o.link || !o.resyncUntil.IsZero()) && !r.cut
+	}
+	return r.up && !r.hangs && !r.loads(c.now) && r.role == raftfsm.RoleMaster && r.backlog &&
+		!slices.ContainsFunc(c.servers, isReplica)
 }
 
 func isQuarantined(c *cluster, w eventArgs) bool { return c.master().Quarantined(w.redis(0).addr) }
@@ -90,6 +92,8 @@ var chances = withPatterns([]chance{
 	{2, "I receives a large value", isMaster, nil},
 	{2, "I receives a function library", supportsFunctions, nil},
 	{3, "I receives N updates to existing keys", isMaster, nil},
+	{2, "I receives N updates every second for 12s", isUp, nil},
+	{1, "I denies the nodes the ACL permission for PSYNC", always, nil},
 	{2, "I deletes most keys", isMaster, nil},
 	{2, "I frees its replication backlog", hasNoReplica, nil},
 	{6, "I crashes", isUp, nil},

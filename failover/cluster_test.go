@@ -58,7 +58,7 @@ type cluster struct {
 	// proxies holds the proxies by name, and acknowledged the writes that they have acknowledged.
 	proxies      map[string]*syncProxy
 	acknowledged []string
-	// overruled is set once an operator has overruled synchronous mode in a random schedule.
+	// overruled is set if an operator has overruled synchronous mode in a random schedule, until its promise restarts.
 	overruled bool
 	// lastMembers are the members that the in-sync set of a strict master had most recently.
 	lastMembers []raftfsm.SyncReplica
@@ -77,7 +77,7 @@ const warmUp = 15 * time.Second
 // newCluster returns a healthy cluster whose master is the first of the servers.
 func newCluster(t testing.TB, nodes int, servers []*redis, kv ...string) *cluster {
 	c := &cluster{scene: newNodes(t, nodes), servers: servers, proxies: map[string]*syncProxy{}}
-	c.events, c.nodeZones = allEvents, map[string]string{}
+	c.events, c.nodeZones, c.ledger = allEvents, map[string]string{}, newLedger()
 	for _, r := range servers {
 		r.exiting = c.excuseUnseenErrors
 		if r.zone != "" {
@@ -133,7 +133,13 @@ func (c *cluster) set(kv ...string) {
 	for i := 0; i < len(kv); i += 2 {
 		set.Options = append(set.Options, &raftlogv1.OptionValue{Name: kv[i], Value: kv[i+1]})
 	}
+	was := c.master()
 	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}})
+	for _, r := range c.servers {
+		if was.Quarantined(r.addr) && !c.master().Options.Quarantine {
+			c.recordDiscard(r)
+		}
+	}
 	if c.master().Sync == nil {
 		c.restartPromise()
 	}

@@ -172,13 +172,18 @@ func (c *controlConn) Attach(_ context.Context, a raftfsm.Addr) error {
 
 func (c *controlConn) replicaOf(a raftfsm.Addr, disconnect bool) {
 	c.checkTerm()
-	if to := c.l.c.server(a); to != nil && !c.isOvertaken(to) {
+	to := c.l.c.server(a)
+	decided := to != nil && !c.isOvertaken(to)
+	if decided {
 		c.l.c.checkRepoint(c.r, to)
 	}
 	if c.r.pingReply() == detector.ReplyMisconf && a != unusedAddr {
 		c.l.c.t.Fatalf("%s is made to replicate although it cannot save", c.r.addr)
 	}
 	c.r.follow(a)
+	if decided {
+		c.l.c.ledger.repoints[c.r] = c.l.c.evidenceFor(c.r, to)
+	}
 	if disconnect {
 		c.disconnectOthers()
 	}

@@ -60,6 +60,7 @@ func (c *cluster) interrupt(isDue func(interruption) bool) {
 		if isDue(x) && c.can(x.event) {
 			c.logf("%s", x.event)
 			c.play(x.event)
+			c.ledger.interruptedAt = c.now
 		}
 	}
 }

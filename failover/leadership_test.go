@@ -166,6 +166,9 @@ func (l *leadership) commit(command *raftlogv1.Command) raftfsm.Result {
 	}
 	c.checkProposal(command)
 	c.st, l.index = next, l.index+1
+	if m := c.master(); was.Quarantined(m.Address) && m.Failover != nil && m.Failover.Kind != raftfsm.KindAutomatic {
+		c.recordChosenMaster() // An operator has promoted a quarantined instance.
+	}
 	c.narrate(l.step, command, was)
 	c.checkPromise(was)
 	c.rememberMembers(was)

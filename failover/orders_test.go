@@ -79,11 +79,28 @@ func (c *cluster) pause(d time.Duration) {
 }
 
 func (c *cluster) resume(enforce bool) {
-	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Enforce: enforce}}})
+	c.submitResume(&raftlogv1.Resume{Name: "m", Enforce: enforce})
 }
 
 func (c *cluster) adopt(a raftfsm.Addr) {
-	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: a.Proto()}}})
+	c.submitResume(&raftlogv1.Resume{Name: "m", Adopt: a.Proto()})
+}
+
+// submitResume resumes the group. If that ends a hold or changes the master, the operator has chosen the master.
+func (c *cluster) submitResume(resume *raftlogv1.Resume) {
+	was := c.master()
+	accepted := c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: resume}})
+	if accepted && (was.Hold != nil || was.Address != c.master().Address) {
+		c.recordChosenMaster()
+	}
+}
+
+// discard gives up the data of a quarantined instance.
+func (c *cluster) discard(r *redis) {
+	if quarantined := c.master().Quarantined(r.addr); c.submit(c.endQuarantine(r.addr, raftfsm.EndDiscarded)) &&
+		quarantined {
+		c.recordDiscard(r)
+	}
 }
 
 func (c *cluster) reset() {
@@ -119,15 +136,19 @@ func (c *cluster) monitorAgain(r *redis) {
 		kv = append(kv, "unverified", "")
 	}
 	c.monitor(r.addr, kv...)
+	c.ledger.replaceKnowledge(knowledge{})
 	for _, n := range c.nodes {
 		n.forget(c.now)
 	}
 	c.leads(c.leader)
 }
 
+func (c *cluster) takeBackup() { c.backup, c.ledger.knownInBackup = c.st, c.ledger.known }
+
 // recover restores the state from the backup.
 func (c *cluster) recover() {
 	c.st = raftfsm.Recover(c.backup, c.st.Index()+1, "another", c.st.Servers(), c.now.UnixMilli())
+	c.ledger.replaceKnowledge(c.ledger.knownInBackup)
 	c.leads(c.leader)
 }
 

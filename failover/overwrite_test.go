@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -14,172 +13,188 @@ import (
 // The checks in this file compare each full resync and each quarantine with what really happened to the
 // data. They never ask package discard, whose mistakes they are meant to find.
 
-// longestTail is how long before its master's failure a write may have been made, if a failover is to
-// discard it. It is 10 s, plus the interval at which the nodes read a master.
-const longestTail = 20 * time.Second
+// exception is a reason why a resync may overwrite the last copy of a write. [TestSchedules] counts them.
+type exception string
 
-// ledger records the origin of every write, and the changes of the master.
-type ledger struct {
-	writes map[string]origin
-	// master is the committed master, and servedAt is when its process runID last served a majority.
-	master       *redis
-	runID        string
-	servedAt     time.Time
-	replacements []replacement
-	// exposures has an entry for each replica that a leader could isolate now.
-	exposures map[*redis]exposure
-	// saved lists the writes that keep-lost-writes has saved to files.
-	saved []string
-	// restores lists the data restores that have begun.
-	restores []restoreRecord
-	// ordinary is set if no quarantine is allowed.
-	ordinary bool
+const noException exception = ""
+
+// An operator has accepted these losses.
+const (
+	discardedByOperator exception = "operator: discarded the data"
+	chosenByOperator    exception = "operator: chose the master"
+	acceptedForCache    exception = "operator: set quarantine to no"
+	acceptedByOption    exception = "operator: set keep-lost-writes to off"
+	acceptedByForce     exception = "operator: forced the failover"
+	replacedByImport    exception = "operator: imported other data"
+	replacedByFile      exception = "operator: restored a file"
+)
+
+// These losses are inherent in asynchronous replication, or affect no data that a client could read.
+const (
+	shortTail         exception = "tail: at most 10 s of writes"
+	limitedTail       exception = "tail: limited by min-replicas-to-write or the fence"
+	neverAcknowledged exception = "synchronous mode: no proxy acknowledged the writes"
+	reportedLoss      exception = "synchronous mode: the promise had ended with a report or an operator's command"
+	noLiveData        exception = "obsolete: all keys have expired or were deleted"
+	obsoleteFile      exception = "obsolete: an old RDB file of an instance without persistence"
+)
+
+// In these cases, the cluster cannot see the loss.
+const (
+	restartedAsMaster exception = "no evidence: writes to an instance that had restarted as a master"
+	offsetsLost       exception = "no evidence: the data has passed through a file without offsets"
+	unknownHistory    exception = "no evidence: no leader has read the replication history"
+	promotedTwice     exception = "no evidence: the master was promoted twice"
+)
+
+// In these cases, the cluster cannot prevent the resync. They are failures if all restarts were safe.
+const (
+	followsOtherServer exception = "unpreventable: the instance replicates from another server than the master"
+	groupSuspended     exception = "unpreventable: the group is paused, or its master is unverified"
+	noStableLeader     exception = "unpreventable: there is no stable leader"
+	unreachable        exception = "unpreventable: the leader cannot read the instance or the master"
+	notIsolatable      exception = "unpreventable: the instance is no known member, or is being promoted"
+	resyncedFirst      exception = "unpreventable: the resync finished within two probes"
+)
+
+// verdict is the judgment of a resync. It is zero if no last copy is overwritten.
+type verdict struct {
+	exception exception
+	// fault describes the loss if no exception applies.
+	fault string
 }
 
-// origin is where and when a write was made.
-type origin struct {
-	by *redis
-	at time.Time
-	// announced is set if the instance was the committed master.
-	announced bool
-	// unseen is set if the instance had restarted, and the leader had not read it since.
-	unseen bool
-}
-
-// replacement is a failover or an adoption.
-type replacement struct {
-	of           *redis
-	failedAt, at time.Time
-	// toMember is set if a member of the in-sync set took over, so that only unacknowledged writes are missing.
-	toMember bool
-}
-
-// exposure is a period in which one leader could read a replica and its master, and neither of them changed.
-type exposure struct {
-	leader     *node
-	generation uint64
-	turns      [2]int
-	// keptCopies counts the quarantined instances with data. The replica may resync while one has its writes.
-	keptCopies int
-	since      time.Time
-}
-
-// updateLedger records what has happened since the last round of replication.
-func (c *cluster) updateLedger() {
-	c.recordUndoneRestore()
-	l, m := &c.ledger, c.master()
-	head := c.server(m.Address)
-	if l.master != nil && l.master != head {
-		toMember := m.Failover != nil && m.Failover.InSync
-		l.replacements = append(l.replacements, replacement{l.master, l.servedAt, c.now, toMember})
-	}
-	// A master that the restart guard replaces has failed when its previous process did.
-	onProbation := head.runID != l.runID && c.now.Sub(head.started) <= lineage.GuardWindow
-	if l.master != head || head.role == raftfsm.RoleMaster && c.majorityReaches(head) && !onProbation {
-		l.master, l.runID, l.servedAt = head, head.runID, c.now
-	}
-	if l.writes == nil {
-		l.writes, l.exposures = map[string]origin{}, map[*redis]exposure{}
-	}
-	kept := c.countKeptCopies()
-	for _, r := range c.servers {
-		for _, w := range slices.Backward(r.writes) {
-			if _, known := l.writes[w]; known {
-				break
-			}
-			l.writes[w] = origin{by: r, at: c.now, announced: r == head, unseen: r.unread && r.starts > 1}
-			if c.hasReplacedData(r) {
-				c.restoreInEffect().replaced[w] = l.writes[w]
-			}
-		}
-		if i := c.obs[r.addr].Info; i != nil && i.RunID == r.runID && !i.Loading {
-			r.unread = false
-		}
-		was, is := l.exposures[r], exposure{c.leader, m.Generation, [2]int{r.turns, head.turns}, kept, c.now}
-		switch {
-		case !c.couldIsolate(r, head):
-			delete(l.exposures, r)
-		case was.leader != is.leader || was.generation != is.generation || was.turns != is.turns, kept < was.keptCopies:
-			l.exposures[r] = is
-		case kept > was.keptCopies:
-			was.keptCopies = kept
-			l.exposures[r] = was
-		}
-	}
-}
-
-func (c *cluster) countKeptCopies() (n int) {
-	for _, in := range c.master().Instances {
-		if in.Quarantine == nil {
-			continue
-		}
-		if r := c.server(in.Addr); r.keys > 0 && (r.up || r.aof) {
-			n++
-		}
-	}
-	return n
-}
-
-// couldIsolate reports whether the leader can read a replica of the committed master and that master, and
-// may send commands to the replica.
-func (c *cluster) couldIsolate(r, head *redis) bool {
+// obstacleToIsolation returns why the leader cannot stop r from resyncing from the committed master head, if there is
+// such a reason.
+func (c *cluster) obstacleToIsolation(r, head *redis) exception {
 	m := c.master()
 	in, _ := m.Instance(r.addr)
 	readable := func(r *redis) bool { return c.reaches(c.leader, r) && !r.loads(c.now) }
-	suspended := m.Pause != nil
-	isCandidate := m.Failover != nil && !m.Failover.Switched && m.Failover.To == r.addr
-	return r.role == raftfsm.RoleReplica && r.of == head.addr && !isCandidate && c.isKnownMember(in) && c.hasLeader() &&
-		!c.churning && !suspended && !m.Unverified && readable(r) && readable(head)
+	switch {
+	case r.role != raftfsm.RoleReplica || r.of != head.addr:
+		return followsOtherServer
+	case m.Pause != nil || m.Unverified:
+		return groupSuspended
+	case !c.hasLeader() || c.churning:
+		return noStableLeader
+	case !readable(r) || !readable(head):
+		return unreachable
+	case !c.isKnownMember(in) || m.Failover != nil && !m.Failover.Switched && m.Failover.To == r.addr:
+		return notIsolatable
+	}
+	return noException
 }
 
-// checkResyncs checks the full resyncs that have just finished, if the leader could have prevented them.
+// checkResyncs checks the full resyncs that have just finished, and counts those that have overwritten a last copy.
 func (c *cluster) checkResyncs() {
 	for _, r := range c.servers {
 		had := r.overwritten
+		if had == nil {
+			continue
+		}
 		r.overwritten = nil
-		e, exposed := c.ledger.exposures[r]
-		if had != nil && exposed && c.now.Sub(e.since) > 2*detector.ProbePeriod(c.master().Options.DownAfter) {
-			c.checkOverwrite(r, had, c.server(r.of))
+		if x := c.checkResync(r, had); x != noException {
+			c.ledger.exceptions[x]++
 		}
 	}
 }
 
-// checkOverwrite fails unless one of the documented reasons allows the instance r to lose the data had in a
-// resync from master.
-func (c *cluster) checkOverwrite(r *redis, had *data, master *redis) {
-	in, _ := c.master().Instance(r.addr)
-	waived := in.Waiver != raftfsm.WaiverNone && !c.isWaivedInVain(in, master)
-	if waived || !c.master().Options.Quarantine {
-		return
+// checkResync fails if r has lost the last copy of a write in had, unless it can return an exception.
+func (c *cluster) checkResync(r *redis, had *data) exception {
+	master := c.server(r.of)
+	if master == nil { // The listener of a restore has sent its file.
+		if len(c.onlyCopies(r, had, r)) == 0 {
+			return noException
+		}
+		return replacedByFile
 	}
+	v := c.judgeOverwrite(r, had, master)
+	if v.fault == "" {
+		return v.exception
+	}
+	obstacle := c.obstacleToIsolation(r, c.server(c.master().Address))
+	if obstacle == noException {
+		e, exposed := c.ledger.exposures[r]
+		if exposed && c.now.Sub(e.since) > 2*detector.ProbePeriod(c.master().Options.DownAfter) {
+			c.t.Fatalf("%s resyncs from %s, although %s", r.addr, master.addr, v.fault)
+		}
+		obstacle = resyncedFirst
+	}
+	if !c.ledger.unsafe {
+		c.t.Fatalf("all restarts were safe, but %s resyncs from %s, although %s (%s)", r.addr, master.addr, v.fault,
+			string(obstacle))
+	}
+	return obstacle
+}
+
+// checkOverwrite fails unless r may lose its data in a resync from master.
+func (c *cluster) checkOverwrite(r, master *redis) exception {
+	v := c.judgeOverwrite(r, &r.data, master)
+	if v.fault != "" {
+		c.t.Fatalf("%s is made to resync from %s, although %s", r.addr, master.addr, v.fault)
+	}
+	return v.exception
+}
+
+// judgeOverwrite judges the loss of had, the data of r, in a resync from master.
+func (c *cluster) judgeOverwrite(r *redis, had *data, master *redis) verdict {
 	lost := c.onlyCopies(r, had, master)
-	isObsoleteFile := had.volatile != nil && c.isTail(had.volatile.writesUnknownTo(&master.data))
-	if len(lost) == 0 || !had.hasLiveData(c.now) || isObsoleteFile {
-		return
+	w, waived := c.waiverOf(r)
+	switch {
+	case len(lost) == 0:
+		return verdict{}
+	case waived && w.discarded:
+		return verdict{exception: discardedByOperator}
+	case waived:
+		return verdict{exception: chosenByOperator}
+	case !c.master().Options.Quarantine:
+		return verdict{exception: acceptedForCache}
+	case !had.hasLiveData(c.now):
+		return verdict{exception: noLiveData}
+	case had.volatile != nil && c.wasReplaced(had.volatile.writesUnknownTo(&master.data)):
+		return verdict{exception: obsoleteFile}
 	}
-	first := c.ledger.writes[lost[0]]
 	baseline := max(master.keys, master.began)
 	surplus := min(had.keysUnknownTo(&master.data, c.now)-c.obsoleteKeys(had, master), had.keys-baseline)
 	switch {
 	case surplus >= 100 && 10*surplus >= baseline:
-		c.t.Fatalf(
-			"%s has the last copy of %d keys that %s never had, but resyncs from it",
-			r.addr,
-			surplus,
-			master.addr,
-		)
-	case c.isTail(lost):
-	case master.emptyAt.After(first.at):
-		c.t.Fatalf("%s has the last copy of some writes, but resyncs from %s, which started empty", r.addr, master.addr)
-	case had.libraries > master.libraries && master.unplacedAt.After(first.at):
-		c.t.Fatalf("%s has the last copy of a function library, but resyncs from %s", r.addr, master.addr)
-	case had.liveSize(c.now) > 1<<20 && had.liveSize(c.now) >= 10*max(master.size(), master.beganSize):
-		c.t.Fatalf("%s has the last copy of a large value, but resyncs from %s", r.addr, master.addr)
-	case c.isImported(&master.data):
-	case !c.isPlaced(had, first.at) || !c.isPlaced(&master.data, first.at) || c.wasPromotedTwice(master):
-	default:
-		c.t.Fatalf("offsets show that only %s has some writes, but it resyncs from %s", r.addr, master.addr)
+		return verdict{fault: "it has the last copy of many keys"}
+	case c.wasReplaced(lost):
+		return c.judgeTail(r, had, master, lost)
 	}
+	return c.judgeOlderWrites(had, master, c.ledger.writes[lost[0]].at)
+}
+
+// judgeOlderWrites judges the loss of writes that no failover explains. The first of them was made at the given time.
+func (c *cluster) judgeOlderWrites(had *data, master *redis, since time.Time) verdict {
+	switch {
+	case master.emptyAt.After(since):
+		return verdict{fault: "it has the last copy of some writes, and the master started empty"}
+	case had.libraries > master.libraries && master.unplacedAt.After(since):
+		return verdict{fault: "it has the last copy of a function library"}
+	case had.liveSize(c.now) > 1<<20 && had.liveSize(c.now) >= 10*max(master.size(), master.beganSize):
+		return verdict{fault: "it has the last copy of a large value"}
+	}
+	if x := c.missingEvidence(had, master, since); x != noException {
+		return verdict{exception: x}
+	}
+	return verdict{fault: "offsets show that no other instance has some of its writes"}
+}
+
+// missingEvidence returns why offsets cannot show the writes in had that were made since the given time, if there is
+// such a reason.
+func (c *cluster) missingEvidence(had *data, master *redis, since time.Time) exception {
+	switch {
+	case c.isImported(&master.data):
+		return replacedByImport
+	case !had.unplacedAt.Before(since) || !master.unplacedAt.Before(since):
+		return offsetsLost
+	case !c.hasKnownHistory(had) || !c.hasKnownHistory(&master.data):
+		return unknownHistory
+	case c.wasPromotedTwice(master):
+		return promotedTwice
+	}
+	return noException
 }
 
 // onlyCopies returns the writes in had, the data of r, that no other instance and no lost-writes file has.
@@ -195,36 +210,21 @@ func (c *cluster) onlyCopies(r *redis, had *data, master *redis) []string {
 	})
 }
 
-// isTail reports whether each write was made on an instance that was not the committed master, or on a
-// master that failed soon afterwards and was replaced.
-func (c *cluster) isTail(writes []string) bool {
-	return !slices.ContainsFunc(writes, func(w string) bool {
-		o := c.ledger.writes[w]
-		return o.announced && !slices.ContainsFunc(c.ledger.replacements, func(x replacement) bool {
-			return x.of == o.by && !x.at.Before(o.at) && (x.toMember || x.failedAt.Sub(o.at) <= longestTail)
-		})
-	})
-}
-
 // isImported reports whether an operator has brought the data from a server outside the group.
 func (c *cluster) isImported(d *data) bool {
 	return len(d.writes) > 0 && !c.ledger.writes[d.writes[0]].announced &&
 		c.master().InstanceRef(c.ledger.writes[d.writes[0]].by.addr) == nil
 }
 
-// isPlaced reports whether the data has kept its offsets since the given time, and the state knows its
-// replication history.
-func (c *cluster) isPlaced(d *data, since time.Time) bool {
-	return d.unplacedAt.Before(since) && slices.ContainsFunc(c.master().Lineage, func(b raftfsm.Branch) bool {
-		return b.ReplID == d.id || b.ReplID == d.former
-	})
+// hasKnownHistory reports whether the data is in one of the master's recorded histories, or continues one.
+func (c *cluster) hasKnownHistory(d *data) bool {
+	return slices.Contains(c.ledger.known.histories, d.id) || slices.Contains(c.ledger.known.histories, d.former)
 }
 
 // wasPromotedTwice reports whether a master came from a history that it had begun itself, without ever being the
 // committed master. Redis remembers only one earlier history, so nothing shows where it left the group's.
 func (c *cluster) wasPromotedTwice(master *redis) bool {
-	return strings.HasPrefix(master.former, master.name) &&
-		!slices.ContainsFunc(c.master().Lineage, func(b raftfsm.Branch) bool { return b.ReplID == master.former })
+	return strings.HasPrefix(master.former, master.name) && !slices.Contains(c.ledger.known.histories, master.former)
 }
 
 // backUpData copies an RDB file of an instance.
@@ -236,13 +236,15 @@ func (c *cluster) backUpData(r *redis) {
 
 // checkRepoint fails if r would lose data as a replica of master, unless an operator asked for that.
 func (c *cluster) checkRepoint(r, master *redis) {
-	in, _ := c.master().Instance(r.addr)
-	c.checkOverwrite(r, &r.data, master)
+	if c.checkOverwrite(r, master) == shortTail {
+		c.checkTailIsUnsavable(r, master)
+	}
 	if c.looksLikeOldFile(r, master) {
 		return
 	}
+	w, waived := c.waiverOf(r)
 	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen &&
-		in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) && !c.hasOnlyObsoleteWrites(r, master) {
+		!(waived && w.discarded) && !c.hasQuarantinedCopy(r) && !c.hasOnlyObsoleteOrSavedWrites(r, master) {
 		c.t.Fatalf("%s has %d keys, but is repointed to %s, which is empty", r.addr, r.keys, master.addr)
 	}
 }
@@ -285,15 +287,25 @@ func (c *cluster) checkPromotion(r *redis) {
 
 // checkProposal checks a command that adopts a master, or begins or ends a quarantine, before it is applied.
 func (c *cluster) checkProposal(command *raftlogv1.Command) {
-	if q := command.GetQuarantine(); q != nil && c.ledger.ordinary {
-		c.t.Fatalf("%s is quarantined, although nothing unusual has happened", raftfsm.AddrOf(q.GetInstance()))
+	if q := command.GetQuarantine(); q != nil {
+		c.checkQuarantine(c.server(raftfsm.AddrOf(q.GetInstance())))
 	}
 	if adopt := command.GetAdopt(); adopt != nil {
 		c.checkRestoreStays(c.server(raftfsm.AddrOf(adopt.GetAddress())))
 	}
 	end := command.GetEndQuarantine()
 	if end.GetReason() == raftfsm.EndKeysExpired || end.GetReason() == raftfsm.EndWritesSaved {
-		r := c.server(raftfsm.AddrOf(end.GetInstance()))
-		c.checkOverwrite(r, &r.data, c.server(c.master().Address))
+		c.checkOverwrite(c.server(raftfsm.AddrOf(end.GetInstance())), c.server(c.master().Address))
+	}
+}
+
+// checkQuarantine fails if the quarantine of r is needless, or contradicts a repoint. A real replica would usually
+// have resynced in between.
+func (c *cluster) checkQuarantine(r *redis) {
+	if c.ledger.ordinary {
+		c.t.Fatalf("%s is quarantined, although nothing unusual has happened", r.addr)
+	}
+	if was, repointed := c.ledger.repoints[r]; repointed && was == c.evidenceFor(r, c.server(c.master().Address)) {
+		c.t.Fatalf("%s is quarantined, although a leader has just repointed it to the master", r.addr)
 	}
 }

@@ -105,7 +105,10 @@ func (c *cluster) writeThrough(name string) {
 		}
 	}
 	c.logf("proxy %s acknowledges the write to %s", name, r.addr)
-	c.acknowledged = append(c.acknowledged, r.writes[len(r.writes)-1])
+	write := r.writes[len(r.writes)-1]
+	o := c.ledger.writes[write]
+	o.acknowledged = true
+	c.ledger.writes[write], c.acknowledged = o, append(c.acknowledged, write)
 	c.checkAcknowledgedWrites()
 }
 
@@ -145,7 +148,7 @@ func (c *cluster) checkPromise(was *raftfsm.Master) {
 
 // restartPromise starts the promise again, for the proxies that learn of the current master.
 func (c *cluster) restartPromise() {
-	c.acknowledged = nil
+	c.acknowledged, c.overruled = nil, false
 	for _, p := range c.proxies {
 		p.master = nil
 	}

@@ -35,6 +35,10 @@ type redis struct {
 	beganSize      int64     // its size at that time
 	backlog        bool      // without one, an RDB file has no replication id
 	commands       int       // numbers its writes
+	// writeSizes has the size in bytes of each write that it has accepted.
+	writeSizes map[string]int64
+	// startedWithRole is set if it has restarted as anything but a replica of [unusedAddr].
+	startedWithRole bool
 
 	role        raftfsm.Role
 	of          raftfsm.Addr // the master of a replica
@@ -166,6 +170,7 @@ func (r *redis) start(now time.Time) {
 	r.up, r.hangs, r.started, r.written, r.empty = true, false, now, 0, !r.aof && r.rdb == nil
 	r.role, r.of, r.link, r.lost, r.lastIO, r.resyncUntil = r.config.role, r.config.of, false, time.Time{},
 		time.Time{}, time.Time{}
+	r.startedWithRole = r.starts > 1 && r.of != unusedAddr
 	had := r.data
 	r.volatile, r.unread, r.expired, r.errorReplies = nil, true, 0, 0
 	switch {
@@ -224,6 +229,10 @@ func (r *redis) command(bytes int64, keys func(write string) []batch) {
 	r.commands++
 	write := fmt.Sprint(r.name, r.commands)
 	r.record(write, keys(write))
+	if r.writeSizes == nil {
+		r.writeSizes = map[string]int64{}
+	}
+	r.writeSizes[write] = bytes
 	r.offset, r.written, r.bytes = r.offset+bytes, r.written+bytes, r.bytes+bytes
 	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) { // INFO no longer shows what it has loaded
 		r.emptyAt, r.unplacedAt, r.began = time.Time{}, r.started, max(r.began, r.keys)
@@ -314,12 +323,16 @@ func (r *redis) refuses(all []*redis, now time.Time) bool {
 	return r.limits.MaxLag > 0 && good < r.limits.ToWrite
 }
 
+// savableBytes is how much of the replication stream PSYNC can return to a leader.
+const savableBytes = 1 << 20
+
 // writesInBacklog returns the writes that PSYNC would send from a position on.
 func (r *redis) writesInBacklog(p redisconn.StreamPosition) (writes []string, err error) {
 	if r.deniesPSYNC && p.Offset <= r.offset {
 		return nil, redisconn.ReplyError{Text: "NOPERM this user has no permissions to run the 'psync' command"}
 	}
-	if p.ReplID != r.id || p.Offset <= r.offset && (!r.backlog || p.Offset <= r.backlogStart) {
+	dropped := max(r.backlogStart, r.offset-savableBytes)
+	if p.ReplID != r.id || p.Offset <= r.offset && (!r.backlog || p.Offset <= dropped) {
 		return nil, errors.New("the backlog does not have the position")
 	}
 	for d := &r.data; d.previous != nil && d.previous.offset >= p.Offset-1; d = d.previous {

@@ -12,8 +12,8 @@ type restoreRecord struct {
 	// old is the replica's data at the beginning, and file is the write that stands for the restored data.
 	old  data
 	file string
-	// finishedEpoch is the epoch that the restore has begun, or 0.
-	finishedEpoch uint64
+	// finished is set once the replica with the restored data has become the master.
+	finished bool
 	// replaced has the writes that were made before the restore finished, and those made on top of them since.
 	replaced map[string]origin
 	// undone is set once a master has served the replaced data, because an operator chose it or the master loaded it.
@@ -23,26 +23,21 @@ type restoreRecord struct {
 // recordFinishedRestore makes the checks protect the restored data of the new master in place of the old data.
 func (c *cluster) recordFinishedRestore(master *redis) {
 	last := &c.ledger.restores[len(c.ledger.restores)-1]
-	last.finishedEpoch, last.replaced = c.master().Epoch, maps.Clone(c.ledger.writes)
+	last.finished, last.replaced = true, maps.Clone(c.ledger.writes)
+	c.ledger.known.restore = len(c.ledger.restores)
 	c.ledger.writes[last.file] = origin{by: master, at: c.now, announced: true}
 	c.lastMembers = nil
 	c.restartPromise()
 }
 
-// restoreInEffect returns the last finished restore, or nil if there is none or it has been undone.
+// restoreInEffect returns the last finished restore, or nil if there is none or it has been undone. The removal of
+// the group ends it too, and so does the recovery from an older backup.
 func (c *cluster) restoreInEffect() *restoreRecord {
-	if c.master().LastRestore == (raftfsm.DataRestore{}) { // The group may have been removed.
+	n := c.ledger.known.restore
+	if n == 0 || c.ledger.restores[n-1].undone {
 		return nil
 	}
-	for i, x := range slices.Backward(c.ledger.restores) {
-		if x.undone {
-			break
-		}
-		if x.finishedEpoch != 0 {
-			return &c.ledger.restores[i]
-		}
-	}
-	return nil
+	return &c.ledger.restores[n-1]
 }
 
 // hasReplacedData reports whether the data of r began before the restore that is in effect.
@@ -100,7 +95,7 @@ func acceptReplacedData(c *cluster) string {
 // of an unfinished restore while the master has the old data.
 func (c *cluster) isObsoleteAfterRestore(write string, master *redis) bool {
 	return slices.ContainsFunc(c.ledger.restores, func(x restoreRecord) bool {
-		if x.finishedEpoch == 0 {
+		if !x.finished {
 			return write == x.file && x.hasOldOrRestored(&master.data)
 		}
 		_, replaced := x.replaced[write]
@@ -108,8 +103,10 @@ func (c *cluster) isObsoleteAfterRestore(write string, master *redis) bool {
 	})
 }
 
-func (c *cluster) hasOnlyObsoleteWrites(r, master *redis) bool {
-	matters := func(write string) bool { return !c.isObsoleteAfterRestore(write, master) }
+func (c *cluster) hasOnlyObsoleteOrSavedWrites(r, master *redis) bool {
+	matters := func(write string) bool {
+		return !c.isObsoleteAfterRestore(write, master) && !slices.Contains(c.ledger.saved, write)
+	}
 	return !slices.ContainsFunc(r.writesUnknownTo(&master.data), matters)
 }
 
@@ -128,21 +125,12 @@ func (c *cluster) checkUndo(r *redis, master raftfsm.Addr, masterData *data) {
 	}
 }
 
-// isWaivedInVain reports whether a restore has permitted the resync of an instance, but its master does not
-// have the restored data. The operator has not accepted that loss.
-func (c *cluster) isWaivedInVain(in raftfsm.Instance, master *redis) bool {
-	return in.Waiver == raftfsm.WaiverMasterChosen && !c.overruled &&
-		slices.ContainsFunc(c.ledger.restores, func(x restoreRecord) bool {
-			return x.finishedEpoch == c.master().Epoch && !slices.Contains(master.writes, x.file)
-		})
-}
-
 // checkUndisturbedRestore checks the last restore, which met no fault. Every instance must have the restored
 // data if the restore has finished, and the old data otherwise.
 func (c *cluster) checkUndisturbedRestore() {
 	last := c.ledger.restores[len(c.ledger.restores)-1]
 	for _, r := range c.servers {
-		if !last.hasOldOrRestored(&r.data) || slices.Contains(r.writes, last.file) != (last.finishedEpoch != 0) {
+		if !last.hasOldOrRestored(&r.data) || slices.Contains(r.writes, last.file) != last.finished {
 			c.t.Fatalf("%s has the wrong data after a restore without faults", r.addr)
 		}
 	}
@@ -152,7 +140,7 @@ func (c *cluster) checkUndisturbedRestore() {
 func (c *cluster) hasAbandonedFile(r *redis) bool {
 	head := c.server(c.master().Address)
 	return slices.ContainsFunc(c.ledger.restores, func(x restoreRecord) bool {
-		return x.finishedEpoch == 0 && slices.Contains(r.writes, x.file) && !slices.Contains(head.writes, x.file)
+		return !x.finished && slices.Contains(r.writes, x.file) && !slices.Contains(head.writes, x.file)
 	})
 }
 

@@ -225,10 +225,7 @@ var events = []event{
 	}},
 	{form("I receives N updates to existing keys"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
 	{form("I receives N updates every second for T"), func(c *cluster, w eventArgs) {
-		for range w.duration(2) / time.Second {
-			w.redis(0).update(w.number(1))
-			c.pass(time.Second)
-		}
+		c.writeSteadily(w.redis(0), w.number(1), w.duration(2))
 	}},
 	{form("I denies the nodes the ACL permission for PSYNC"), func(_ *cluster, w eventArgs) {
 		w.redis(0).deniesPSYNC = true
@@ -402,7 +399,7 @@ var events = []event{
 		c.maintain(w.redis(0).addr, 0, true)
 	}},
 	{form("an operator discards the data of I"), func(c *cluster, w eventArgs) {
-		c.submit(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded))
+		c.discard(w.redis(0))
 	}},
 	{form("an operator sets W to W"), func(c *cluster, w eventArgs) { c.set(w.text...) }},
 	{form("an operator resets the group"), func(c *cluster, _ eventArgs) { c.reset() }},
@@ -429,7 +426,7 @@ var events = []event{
 	{form("a rolling restart suspends the failback for T"), func(c *cluster, w eventArgs) {
 		c.suspendFailback(&raftlogv1.SuspendFailback{Reason: "roll", UntilMs: c.now.Add(w.duration(0)).UnixMilli()})
 	}},
-	{form("an operator takes a backup"), func(c *cluster, _ eventArgs) { c.backup = c.st }},
+	{form("an operator takes a backup"), func(c *cluster, _ eventArgs) { c.takeBackup() }},
 	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ eventArgs) { c.recover() }},
 }
 
@@ -474,11 +471,15 @@ func form(s string) *regexp.Regexp {
 	}) + "$")
 }
 
+// changesRoleInRedis matches the events in which an operator bypasses the cluster.
+var changesRoleInRedis = regexp.MustCompile(`^\w+ (is manually|runs FAILOVER) `)
+
 // play applies one event.
 func (c *cluster) play(line string) {
 	for _, e := range c.events {
 		if m := e.form.FindStringSubmatch(line); m != nil {
 			c.idleRounds = 0
+			c.ledger.unsafe = c.ledger.unsafe || changesRoleInRedis.MatchString(line)
 			e.do(c, eventArgs{c, m[1:]})
 			c.replicate()
 			return

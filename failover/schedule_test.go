@@ -3,6 +3,7 @@ package failover_test
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"regexp"
 	"runtime/debug"
 	"slices"
@@ -21,17 +22,23 @@ var (
 	schedules = flag.Int("schedules", tier.PickOfThree(50, 300, 2000), "how many random schedules are played")
 	restores  = flag.Int("restores", 25, "the percentage of schedules with a data restore; it must be below 100")
 	seed      = flag.Uint64("seed", 1, "the seed of the first schedule; it is incremented for each further one")
+
+	fixedOption = flag.String("option", "", "an option that every schedule begins with, as NAME=VALUE")
+	shorten     = flag.Bool("shorten", true, "minimize a schedule that fails")
 )
 
 // TestSchedules plays random schedules of scenario events. Safety is checked in [cluster.checkRepoint],
 // [cluster.checkPromotion] and [cluster.checkPromise], progress in [cluster.checkProgress], and the recovery
 // in [cluster.converge], [cluster.rescue] and [cluster.predict]. A schedule that violates an invariant
-// is minimized, and printed as a scenario for testdata. To play more schedules, run
+// is minimized, and printed as a scenario for testdata. With -v, the test also prints how often each [exception]
+// has applied. To play more schedules, run
 // `go test ./failover -run TestSchedules -schedules 10000`.
 func TestSchedules(t *testing.T) {
 	var next atomic.Uint64
 	var mu sync.Mutex
 	flaws := map[string][]uint64{} // the seeds of each kind
+	exceptions := map[exception]int{}
+	failFast := flag.Lookup("test.failfast").Value.String() == "true"
 	for range 2 {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
@@ -45,16 +52,29 @@ func TestSchedules(t *testing.T) {
 				s = withFaultAfterRestore(s, *seed+n)
 				s = withConfigRewrite(s, *seed+n)
 				s = withRevocations(s, *seed+n)
-				_, f := s.play()
+				s = withLongPartition(s, *seed+n)
+				if name, _, given := strings.Cut(*fixedOption, "="); given {
+					s = s.withoutOptions(name)
+					s.options = append(s.options, *fixedOption)
+				}
+				c, f := s.play()
 				if f == nil {
+					mu.Lock()
+					for x, count := range c.ledger.exceptions {
+						exceptions[x] += count
+					}
+					mu.Unlock()
 					continue
 				}
 				mu.Lock()
 				flaws[f.kind] = append(flaws[f.kind], *seed+n)
 				first := len(flaws[f.kind]) == 1
 				mu.Unlock()
+				if failFast {
+					next.Store(uint64(*schedules))
+				}
 				if first {
-					if f.kind != panicked { // A shorter schedule can panic for another reason.
+					if f.kind != panicked && *shorten { // A shorter schedule can panic for another reason.
 						s = s.shorten(f.kind)
 					}
 					c, f := s.play()
@@ -65,6 +85,9 @@ func TestSchedules(t *testing.T) {
 		})
 	}
 	t.Cleanup(func() {
+		for _, x := range slices.Sorted(maps.Keys(exceptions)) {
+			t.Logf("%5d last copies overwritten; %s", exceptions[x], x)
+		}
 		for kind, seeds := range flaws {
 			t.Logf("seeds %v: %s", seeds, kind)
 		}
