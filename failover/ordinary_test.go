@@ -22,8 +22,8 @@ var ordinaryEvents = []string{
 	"M crashes; T later; M starts",
 	"M hangs; T later; M stops hanging",
 	"M receives N updates every second for 25s; M crashes; T later; M starts",
-	"M denies the nodes the ACL permission for PSYNC; M receives N updates every second for 25s; M hangs; T later; " +
-		"M stops hanging",
+	"M denies the nodes the ACL permission for PSYNC; M receives 200 updates every second for 25s; M hangs; " +
+		"40s later; M stops hanging; M receives 1000 updates to existing keys",
 	"M hangs; 1m later; M crashes; M starts",
 	"R crashes; M receives N writes; T later; R starts",
 	"R hangs; M receives FLUSHALL; T later; R stops hanging",

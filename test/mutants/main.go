@@ -36,13 +36,14 @@ func run(ctx context.Context, out io.Writer, only string) error {
 	if len(chosen) == 0 {
 		return fmt.Errorf("no mutant has %q in its fault or file", only)
 	}
-	var packages []string
+	var suites []suite
 	for _, m := range chosen {
-		packages = append(packages, m.testPackage())
+		if !slices.Contains(suites, m.suite()) {
+			suites = append(suites, m.suite())
+		}
 	}
-	slices.Sort(packages)
-	for _, pkg := range slices.Compact(packages) {
-		if err := checkBaseline(ctx, ".", pkg); err != nil {
+	for _, s := range suites {
+		if err := checkBaseline(ctx, ".", s); err != nil {
 			return err
 		}
 	}

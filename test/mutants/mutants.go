@@ -1,5 +1,7 @@
 package main
 
+import "slices"
+
 // mutant is a deliberate fault, made by replacing a piece of text in one source file.
 type mutant struct {
 	fault, file string
@@ -8,7 +10,31 @@ type mutant struct {
 }
 
 // mutants are plausible mistakes, each of which breaks a guarantee.
-var mutants = []mutant{
+var mutants = slices.Concat(packageMutants, scheduleMutants)
+
+// scheduleMutants must be caught by the random schedules alone. That shows that their checks do not depend on the
+// records and limits of the product.
+var scheduleMutants = []mutant{
+	{
+		"a data restore is forgotten", "raftfsm/apply_master.go",
+		"d.recordDataRestore(e)", "",
+	},
+	{
+		"the lineage is never recorded", "raftfsm/lineage.go",
+		"m.Lineage = slices.Concat(kept, Lineage{b})", "_ = slices.Concat(kept, Lineage{b})",
+	},
+	{
+		"a failover may discard 60 s of writes", "failover/discard/discard.go",
+		"const LongestTail = 10 * time.Second", "const LongestTail = 60 * time.Second",
+	},
+	{
+		"the writes of a long partition count as a short tail", "failover/lineage/evidence.go",
+		"hasLongTail(v, in, i)", "false",
+	},
+}
+
+// packageMutants may be caught by any test of their package.
+var packageMutants = []mutant{
 	{
 		"a master becomes ODOWN with one vote less than the quorum", "raftfsm/apply_reports.go",
 		"down := votes >= m.Options.Quorum", "down := votes > 0 && votes >= m.Options.Quorum-1",

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -32,19 +33,32 @@ func (m mutant) mutatedSource(root string) (string, error) {
 	return strings.Replace(string(data), m.text, m.replacement, 1), nil
 }
 
-// testPackage returns the package whose tests must catch m. That is m's own package, except that
-// the tests of failover also cover the packages below it that the scenarios run.
-func (m mutant) testPackage() string {
-	dir := path.Dir(m.file)
-	if strings.HasPrefix(dir, "failover/") && dir != "failover/executor" {
-		return "failover"
-	}
-	return dir
+// suite is a selection of tests.
+type suite struct {
+	pkg string
+	// flags are further flags for go test, separated by spaces.
+	flags string
 }
 
-// checkBaseline returns an error unless the tests of a package pass without a fault.
-func checkBaseline(ctx context.Context, root, pkg string) error {
-	test, err := firstFailure(ctx, root, pkg)
+// randomSchedules is the suite that must catch the [scheduleMutants].
+var randomSchedules = suite{"failover", "-run ^TestSchedules$ -schedules 300 -shorten=false"}
+
+// suite returns the tests that must catch m. They are usually those of m's own package. The tests of failover also
+// cover the packages below it that the scenarios run.
+func (m mutant) suite() suite {
+	switch dir := path.Dir(m.file); {
+	case slices.Contains(scheduleMutants, m):
+		return randomSchedules
+	case strings.HasPrefix(dir, "failover/") && dir != "failover/executor":
+		return suite{pkg: "failover"}
+	default:
+		return suite{pkg: dir}
+	}
+}
+
+// checkBaseline returns an error unless a suite passes without a fault.
+func checkBaseline(ctx context.Context, root string, s suite) error {
+	test, err := firstFailure(ctx, root, s)
 	if test != "" {
 		return fmt.Errorf("%s fails without a fault", test)
 	}
@@ -69,18 +83,18 @@ func (m mutant) try(ctx context.Context, root string) (string, error) {
 		os.WriteFile(overlay, replace, 0o600)); err != nil {
 		return "", err
 	}
-	test, err := firstFailure(ctx, root, m.testPackage(), "-overlay", overlay)
+	test, err := firstFailure(ctx, root, m.suite(), "-overlay", overlay)
 	if test == "" && err == nil {
 		return "", errSurvived
 	}
 	return test, err
 }
 
-// firstFailure returns the first failing test of a package, or "" if all tests pass. It returns an
+// firstFailure returns the first failing test of a suite, or "" if all tests pass. It returns an
 // error if the package fails without a failed test, as after a compile error or a timeout.
-func firstFailure(ctx context.Context, root, pkg string, flags ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "go",
-		append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", skippedTest}, flags...)...)
+func firstFailure(ctx context.Context, root string, s suite, flags ...string) (string, error) {
+	common := []string{"test", "./" + s.pkg, "-json", "-failfast", "-count", "1", "-skip", skippedTest}
+	cmd := exec.CommandContext(ctx, "go", slices.Concat(common, flags, strings.Fields(s.flags))...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	// Use a process group, so that an interrupt also stops the test binary.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -93,7 +107,7 @@ func firstFailure(ctx context.Context, root, pkg string, flags ...string) (strin
 	for events := json.NewDecoder(bytes.NewReader(out)); ; {
 		var e struct{ Action, Test, Output string }
 		if events.Decode(&e) != nil {
-			return "", fmt.Errorf("go test ./%s: %w\n%s", pkg, err, output.String())
+			return "", fmt.Errorf("go test ./%s: %w\n%s", s.pkg, err, output.String())
 		}
 		if e.Action == "fail" && e.Test != "" {
 			return e.Test, nil

@@ -39,11 +39,11 @@ func TestMutantIsCaughtOnlyByAFailedTest(t *testing.T) {
 			t.Errorf("%s for %s: got %q, %v; want %q, %s", c.replacement, c.text, test, err, c.test, c.err)
 		}
 	}
-	if err := checkBaseline(t.Context(), root, "."); err != nil {
+	if err := checkBaseline(t.Context(), root, suite{pkg: "."}); err != nil {
 		t.Errorf("after the mutants: %v", err)
 	}
 	write("small.go", "package small\nconst quorum = 1")
-	if err := checkBaseline(t.Context(), root, "."); err == nil {
+	if err := checkBaseline(t.Context(), root, suite{pkg: "."}); err == nil {
 		t.Error("the baseline check passed for a module with a failing test; want an error")
 	}
 }
