@@ -56,7 +56,7 @@ func (c *cluster) judgeTail(r *redis, had *data, master *redis, lost []string) v
 		o := c.ledger.writes[w]
 		return !o.at.After(o.lastInRole.at) && o.announced
 	})
-	if c.isShortTail(late) {
+	if c.isShortTail(late, master) {
 		return verdict{exception: shortTail}
 	}
 	if x := c.excuseLongTail(r, had, master, late); x != noException {
@@ -67,7 +67,7 @@ func (c *cluster) judgeTail(r *redis, had *data, master *redis, lost []string) v
 
 // isShortTail reports whether the writes that an instance has accepted since it failed, or as a second master, amount
 // to at most [longestTail] at the group's earlier write rate.
-func (c *cluster) isShortTail(late []string) bool {
+func (c *cluster) isShortTail(late []string, master *redis) bool {
 	if len(late) == 0 {
 		return true
 	}
@@ -75,14 +75,22 @@ func (c *cluster) isShortTail(late []string) bool {
 	for _, w := range late {
 		bytes += c.ledger.writes[w].bytes
 	}
-	rate := c.writeRateAt(c.ledger.writes[late[0]].lastInRole.at)
+	first := c.ledger.writes[late[0]]
+	failedAt, divergedAt := first.lastInRole.at, first.lastInRole.at
+	for _, w := range master.writes { // If only the nodes lost contact, the successor has received later writes.
+		if o := c.ledger.writes[w]; o.by == first.by && !o.at.After(first.at) {
+			divergedAt = later(divergedAt, o.at)
+		}
+	}
+	rate := c.writeRate(failedAt, divergedAt)
 	return float64(bytes) <= rate*longestTail.Seconds()+tailOverhead
 }
 
-// writeRateAt returns the bytes per second that clients wrote to the committed master until the given time. The
-// average covers [promisedTail], and up to one [readInterval] more if that gives a higher rate.
-func (c *cluster) writeRateAt(end time.Time) (rate float64) {
-	for period := promisedTail; period <= promisedTail+readInterval; period += time.Second {
+// writeRate returns the bytes per second that clients wrote to the committed master until the time end. The average
+// covers at least [promisedTail]. It may begin up to one [readInterval] earlier than that before the failure, because
+// the nodes have no better reading. The highest such average counts.
+func (c *cluster) writeRate(failedAt, end time.Time) (rate float64) {
+	for period := promisedTail; period <= end.Sub(failedAt)+promisedTail+readInterval; period += time.Second {
 		var bytes int64
 		for _, o := range c.ledger.writes {
 			if o.announced && !o.at.After(end) && end.Sub(o.at) <= period {

@@ -34,7 +34,7 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	reached := last.Position
 	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, last.ReplID, failedAt))
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
-	t.Bytes = max(tailBytes(o.Writes, reached, failedAt), reached.Offset-parent.Offset)
+	t.Bytes = max(tailBytes(o.Writes, reached, replicatedUntil(v, failedAt)), reached.Offset-parent.Offset)
 	if last.AOFSize > 0 {
 		// A rewrite may have made the file smaller than the writes that the successor is missing.
 		t.AOFSize = max(last.AOFSize+parent.Offset-last.Offset, 1)
@@ -50,13 +50,40 @@ func replicatedBefore(v observed.View, replID string, failedAt time.Time) (offse
 		if o.Info == nil || o.Info.ReplID != replID {
 			continue
 		}
-		// Redis rounds both periods down to seconds, and the master may have failed just before the next probe.
 		silence := max(o.Info.MasterLastIO, o.Info.MasterLinkDown)
-		if o.InfoAt.Add(-silence).Sub(failedAt) <= v.ProbePeriod()+time.Second {
+		if !outlastsFailure(v, o.InfoAt.Add(-silence), failedAt) {
 			offset = max(offset, o.Info.Offset)
 		}
 	}
 	return offset
+}
+
+// earliestLinkTimeout is how soon after a master has begun to hang its replicas may close their links, with the default
+// repl-timeout and PING period. They then report the time since they closed the link, not since their last write.
+const earliestLinkTimeout = 50 * time.Second
+
+// replicatedUntil returns when the candidate of the open failover last received data from the master. That is the time
+// of the master's last reply, failedAt, unless only the nodes lost contact with the master.
+func replicatedUntil(v observed.View, failedAt time.Time) time.Time {
+	f := v.Master.Failover
+	if f == nil || f.Switched {
+		return failedAt
+	}
+	for _, c := range f.Candidates {
+		received := time.UnixMilli(f.BegunAtMs - c.BehindMs)
+		known := c.Addr == f.To && c.BehindMs >= 0 && received.Sub(failedAt) < earliestLinkTimeout
+		if known && outlastsFailure(v, received, failedAt) {
+			return received
+		}
+	}
+	return failedAt
+}
+
+// outlastsFailure reports whether a replica's last contact with its master, at the time received, was after that
+// master's last reply at failedAt. Redis rounds periods down to seconds, and the master may have failed just before
+// the next probe.
+func outlastsFailure(v observed.View, received, failedAt time.Time) bool {
+	return received.Sub(failedAt) > v.ProbePeriod()+time.Second
 }
 
 // tailBytes returns how much a master writes in [discard.LongestTail], at its rate before it reached p at the time end.
