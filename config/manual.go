@@ -140,7 +140,10 @@ var manual = []Chapter{
 				"rename-command",
 				`SHUTDOWN ""`,
 				"Renames a command on this node's Sentinel ports, or disables it if the new name is empty or already taken. "+
-					"The commands that Sentinel clients send cannot be renamed: "+strings.Join(clientCommands, ", ")+". "+
+					"The commands that Sentinel clients send cannot be renamed: "+strings.Join(
+					clientCommands,
+					", ",
+				)+". "+
 					"Use one line per command. It does not affect sentinelctl, gRPC or HTTP, which only ACL users restrict.",
 			),
 			entryWithExample("requirepass", "a-long-secret",

@@ -78,7 +78,8 @@ func longDisconnection(v observed.View, replica raftfsm.Addr) time.Duration {
 
 // hasExited reports whether the process of a failed instance is known to be gone, and not only unresponsive.
 func hasExited(o detector.Observation) bool {
-	return o.Cause == raftfsm.CauseRefused || o.LatestCause == raftfsm.CauseRefused || o.Outage.Ongoing && o.Outage.Crash
+	return o.Cause == raftfsm.CauseRefused || o.LatestCause == raftfsm.CauseRefused ||
+		o.Outage.Ongoing && o.Outage.Crash
 }
 
 // disconnectedAtFailure returns for how long a replica had been disconnected at the master's last reply to this node.

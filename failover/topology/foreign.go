@@ -55,7 +55,8 @@ func SetAsideUnrelatedMaster(v observed.View) steps.Step {
 			Revision: v.Master.Revision,
 			Reason: fmt.Sprintf(
 				"a different Redis process now runs at its address as a master, with %s that did not come from group %s",
-				text.Count(i.Keys, "key"), v.Master.Name,
+				text.Count(i.Keys, "key"),
+				v.Master.Name,
 			),
 		}
 	}

@@ -178,7 +178,10 @@ func (c *Command) enable(ctx context.Context, t target) (changed bool, err error
 		err = c.record(ctx, t, true, false)
 	}
 	if err != nil {
-		return changed, fmt.Errorf("the drop-in is written, but the setup is incomplete; run the command again: %w", err)
+		return changed, fmt.Errorf(
+			"the drop-in is written, but the setup is incomplete; run the command again: %w",
+			err,
+		)
 	}
 	return changed, nil
 }

@@ -29,7 +29,10 @@ func TestOnlyARefusedCallIsRepeatedWithTheNextLogin(t *testing.T) {
 		node := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 			md, _ := metadata.FromOutgoingContext(ctx)
 			sent = append(sent, md.Get("authorization")...)
-			return status.Error(map[string]codes.Code{admin: step.admin, fallback: step.fallback}[sent[len(sent)-1]], "")
+			return status.Error(
+				map[string]codes.Code{admin: step.admin, fallback: step.fallback}[sent[len(sent)-1]],
+				"",
+			)
 		}
 		err := f.invoke(t.Context(), "", nil, nil, nil, node)
 		if status.Code(err) != step.want || !slices.Equal(sent, step.sent) {
