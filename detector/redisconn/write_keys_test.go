@@ -159,7 +159,7 @@ func TestOnlyExpiriesAndEvictionsAreMarkedAsSuch(t *testing.T) {
 }
 
 // make test-servers runs this test with every supported server.
-func TestRealEvictionIsToldFromADeletionByAClient(t *testing.T) {
+func TestRealEvictionDiffersFromADeletionByAClient(t *testing.T) {
 	t.Parallel()
 	stage := newStage(t)
 	master := realRedis(t, stage, launcher.RedisOptions{})
