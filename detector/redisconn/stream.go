@@ -42,6 +42,11 @@ const helloChannel = "__sentinel__:hello"
 // markerMessage returns the marker message that [Conn.MarkDatabase] publishes from a database.
 func markerMessage(database int) string { return fmt.Sprint("sentineld in database ", database) }
 
+// MarkerSize returns the size of the message that [Conn.MarkDatabase] adds to the replication stream.
+func MarkerSize(database int) int64 {
+	return int64(len(appendCommand(nil, "PUBLISH", []string{helloChannel, markerMessage(database)})))
+}
+
 // MarkDatabase publishes a marker message from the given database, which stays selected on the
 // connection. Redis puts a SELECT before the message in the replication stream, unless the stream
 // has already selected that database. [Conn.ReadWrites] can thus infer the database of earlier

@@ -46,6 +46,8 @@ type lostWrites struct {
 // keepTimeout. Its methods accept a nil receiver.
 type keepTask struct {
 	limited bool // the instance's min-replicas-to-write was changed
+	// marked is the size of the message that the leader has added to the stream.
+	marked int64
 	// pausedUntil is the earliest time at which the write pause expires.
 	pausedUntil time.Time
 	done        chan struct{}
@@ -77,8 +79,9 @@ func (x *execution) keepWrites(
 	restIsSafe := known && lineage.MasterHasWritesBefore(v, in, old, offset)
 	var stopErr error
 	if known {
-		if old.Offset >= offset {
-			_ = c.MarkDatabase(ctx, old.Database) // on failure, the database is reported as unknown
+		// On failure, the database is reported as unknown.
+		if old.Offset >= offset && c.MarkDatabase(ctx, old.Database) == nil {
+			k.marked = redisconn.MarkerSize(old.Database)
 		}
 		k.limited, stopErr = x.stopWrites(ctx, m, a, c)
 	}
@@ -157,6 +160,14 @@ func (k *keepTask) savedAll() bool {
 	default:
 		return false
 	}
+}
+
+// withoutMarker returns an offset of the instance without the leader's own message, which is no lost write.
+func (k *keepTask) withoutMarker(offset int64) int64 {
+	if k == nil {
+		return offset
+	}
+	return offset - k.marked
 }
 
 // blockedWritesAt reports whether the instance was still unable to accept writes at the time t.

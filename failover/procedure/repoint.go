@@ -189,14 +189,14 @@ func (x *execution) repointOnConn(
 	}
 	o.repointed, o.ended = true, x.clock.Now()
 	if demote {
-		o.infoBefore = withOffsetAtLeast(o.infoBefore, had)
+		o.infoBefore = withOffsetAtLeast(o.infoBefore, task.withoutMarker(had))
 		o.reverted = !o.isolated && lineage.PromotedOutsideCluster(v, act.Addr, info, master)
 	}
 	// A file that was finished only after the demotion ends the quarantine again. So it does for a replica that has
 	// the same writes, and was quarantined first.
 	needed := order.Quarantine != nil || slices.ContainsFunc(m.Instances, isQuarantined)
 	if needed && task.savedAll() && task.blockedWritesAt(followedAt) {
-		o.saved = raftfsm.Position{ReplID: info.ReplID, Offset: o.infoBefore.Offset}
+		o.saved = raftfsm.Position{ReplID: info.ReplID, Offset: max(info.Offset, had)}
 	}
 	if unsaved := rewriteFailure(rewriteErr); unsaved != "" {
 		o.detail += "; " + unsaved
