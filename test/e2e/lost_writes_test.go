@@ -159,7 +159,7 @@ func (s *group) checkReplay(file string, master *server, want map[string]bool) {
 	for key := range s.keys(master) {
 		want[key] = true
 	}
-	commands := s.waitFinding("lost_writes", file).GetCommands()
+	commands := s.waitSeverity(sentinelv1.Severity_SEVERITY_WARNING, "lost_writes", file).GetCommands()
 	if !slices.Equal(commands,
 		[]string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes replay " + file}) {
 		s.t.Fatalf("got %q; want the file shown, then replayed", commands)

@@ -27,13 +27,19 @@ func (s *group) verdict(ctx context.Context, n *node) (*sentinelv1.Verdict, erro
 // its text or advice, and returns the finding. It does not run doctor.
 func (s *group) waitFinding(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
+	return s.waitSeverity(sentinelv1.Severity_SEVERITY_PROBLEM, code, words...)
+}
+
+// waitSeverity is like [group.waitFinding], for a finding of the given severity.
+func (s *group) waitSeverity(severity sentinelv1.Severity, code string, words ...string) *sentinelv1.Finding {
+	s.t.Helper()
 	var found *sentinelv1.Finding
 	s.eventually("every node finds "+code, 2*waitLimit, func(ctx context.Context) error {
 		for _, n := range s.Cluster.Running() {
 			v, err := s.verdict(ctx, n)
 			i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
 				lacks := func(w string) bool { return !strings.Contains(f.GetText()+"; "+f.GetAdvice(), w) }
-				return f.GetCode() == code && f.GetSeverity() == sentinelv1.Severity_SEVERITY_PROBLEM &&
+				return f.GetCode() == code && f.GetSeverity() == severity &&
 					!f.GetSettling() && !slices.ContainsFunc(words, lacks)
 			})
 			if i < 0 {
@@ -54,6 +60,22 @@ func (s *group) waitFindingShown(code string, words ...string) *sentinelv1.Findi
 	s.waitMetricsAndCLIAgree(code, []string{"doctor", s.Name}, []string{"explain", s.Name})
 	s.waitOnScreens(s.Cluster.Running()[0], f)
 	return f
+}
+
+// warningCount matches the end of a headline.
+var warningCount = regexp.MustCompile(`; \d+ warnings?$`)
+
+// expectedHeadline returns the first line that a command with the given output must print. It is the verdict's, but
+// doctor also counts its warning about safe restarts, which no other screen has.
+func expectedHeadline(v *sentinelv1.Verdict, out string) string {
+	if !strings.Contains(out, " safe_restarts_missing ") {
+		return v.GetHeadline()
+	}
+	rest := warningCount.ReplaceAllString(v.GetHeadline(), "")
+	if v.GetWarnings() == 0 {
+		return rest + "; 1 warning"
+	}
+	return fmt.Sprintf("%s; %d warnings", rest, v.GetWarnings()+1)
 }
 
 // waitMetricsAndCLIAgree waits until the metrics have the code, and each of the sentinelctl commands
@@ -77,7 +99,7 @@ func (s *group) waitMetricsAndCLIAgree(code string, commands ...[]string) {
 			lacks := func(command string) bool { // a command does not recommend itself
 				return !strings.HasPrefix(command, "sentinelctl "+args[0]) && !strings.Contains(out, command)
 			}
-			if !strings.HasPrefix(out, v.GetHeadline()+"\n") ||
+			if !strings.HasPrefix(out, expectedHeadline(v, out)+"\n") ||
 				slices.ContainsFunc(v.GetFindings()[i].GetCommands(), lacks) {
 				return fmt.Errorf("%s prints:\n%s%s\nthe verdict is %v", args[0], out, errs, v)
 			}

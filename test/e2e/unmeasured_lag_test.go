@@ -13,7 +13,8 @@ func TestUnmeasuredLagIsNoAcceptedTail(t *testing.T) {
 	tier.Extended(t)
 	s := newLab(t).newGroup("m", groupOptions{replicas: 1})
 	master, replica := s.Servers[0], s.Servers[1]
-	s.start("set", s.Name, "failover-timeout=5000").expectExit(exit.OK)
+	// A file with the write would make the quarantine unnecessary.
+	s.start("set", s.Name, "failover-timeout=5000", "keep-lost-writes=off").expectExit(exit.OK)
 	s.breakReplication(replica)
 	s.must(master.Client.Set(t.Context(), "key", "updated", 0).Err())
 	for _, n := range s.Nodes {
