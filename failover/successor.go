@@ -14,10 +14,19 @@ import (
 // adoptableSuccessor returns the instance that is already promoted, if it may become the master without an operator.
 // It does not check maintenance mode, which does not prevent the adoption of a manual promotion.
 func adoptableSuccessor(v observed.View) (raftfsm.Addr, bool) {
+	successor, ok := eligibleSuccessor(v)
+	return successor, ok && !mayHaveOnlyLeftoverFile(v, successor)
+}
+
+// eligibleSuccessor is [adoptableSuccessor] regardless of the age of the instance's data.
+func eligibleSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	successor, ok := lineage.PromotedSuccessor(v)
 	return successor, ok && !v.DownByQuorum(successor) &&
-		lineage.SyncAllowsAdoption(v, successor) && !isUnadoptableAfterRestart(v, successor) &&
-		!candidates.HasOnlyLeftoverFile(v, successor) && !candidates.MayHaveOnlyLeftoverFile(v, successor)
+		lineage.SyncAllowsAdoption(v, successor) && !isUnadoptableAfterRestart(v, successor)
+}
+
+func mayHaveOnlyLeftoverFile(v observed.View, a raftfsm.Addr) bool {
+	return candidates.HasOnlyLeftoverFile(v, a) || candidates.MayHaveOnlyLeftoverFile(v, a)
 }
 
 // adoptionNeedsOperator reports whether cross-zone-failover, replica-priority or a data restore forbids adopting the
@@ -69,7 +78,7 @@ func adoptAbortedCandidate(v observed.View, sel candidates.Selection) steps.Step
 // another member has data that the promoted instance never had, the step holds the group instead.
 // The result is nil if there was no such promotion.
 func adoptExternalPromotion(v observed.View) steps.Step {
-	successor, ok := adoptableSuccessor(v)
+	successor, ok := eligibleSuccessor(v)
 	if !ok || lineage.LeftByFailover(v, successor) || !isUsedAsMaster(v, successor) {
 		return nil
 	}
@@ -84,6 +93,10 @@ func adoptExternalPromotion(v observed.View) steps.Step {
 			return steps.Hold{Reason: fmt.Sprintf("replica %s was promoted while %s was down, but %s has %s",
 				successor, v.Master.Address, other.Addr, missing)}
 		}
+	}
+	// Such an instance still causes the hold above, because its replicas would otherwise resync from it.
+	if mayHaveOnlyLeftoverFile(v, successor) {
+		return nil
 	}
 	return steps.Adopt{
 		Address: successor,
