@@ -106,7 +106,7 @@ func checkNamedUnits(t *testing.T, h *host) {
 	if role := sh(t, h, "redis-cli", "-p", "6390", "ROLE"); !strings.HasPrefix(role, "slave\n127.0.0.1\n1\n") {
 		t.Errorf("%s has the role %q; want a replica of the unused address", plain, role)
 	}
-	mustFail(t, h, "sentinelctl", "safe-restart", "disable", plain) // It has no role yet.
+	_ = mustFail(t, h, "sentinelctl", "safe-restart", "disable", plain) // It has no role yet.
 	sh(t, h, "redis-cli", "-p", "6390", "REPLICAOF", "NO", "ONE")
 	sh(t, h, "sentinelctl", "safe-restart", "disable", plain)
 	sh(t, h, "systemctl", "stop", plain)
@@ -118,7 +118,7 @@ func checkDisable(t *testing.T, replica *host, enable string) {
 	t.Helper()
 	disable := guideCommands(t, "Turn safe restarts off")
 	sh(t, replica, "sed", "-i", "/^replicaof/d", "/etc/redis/redis.conf")
-	mustFail(t, replica, "sh", "-ec", disable)
+	_ = mustFail(t, replica, "sh", "-ec", disable)
 	sh(t, replica, "test", "-e", safeRestartDropIn)
 	sh(t, replica, "redis-cli", "CONFIG", "REWRITE")
 	if mode := sh(t, replica, "stat", "--format=%a", "/etc/redis/redis.conf"); mode != "640" {
