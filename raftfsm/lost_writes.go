@@ -90,9 +90,11 @@ type Tail struct {
 	Bytes int64
 	// AOFSize is the size of the AOF at the position where the successor began, or 0 if it is unknown.
 	AOFSize int64
-	// Changes is the last reading of the number of changes since the RDB file was saved.
-	Changes int64
-	// Limited is set if the master needed replicas to accept writes, because of min-replicas-to-write or the fence.
+	// Changes, LastSave and Expired are the last readings of the changes since the RDB file was saved, of the time of
+	// that save, and of the number of expired keys.
+	Changes, LastSave, Expired int64
+	// Limited is set if the master needed replicas to accept writes, because of min-replicas-to-write or the fence, and
+	// no replica was partitioned together with it.
 	Limited bool
 }
 
@@ -102,13 +104,14 @@ func (t Tail) proto() *raftlogv1.Tail {
 	}
 	return &raftlogv1.Tail{
 		Bytes: t.Bytes, AofSize: t.AOFSize, Changes: t.Changes, Limited: t.Limited,
+		LastSave: t.LastSave, Expired: t.Expired,
 	}
 }
 
 func tailOf(p *raftlogv1.Tail) Tail {
 	return Tail{
 		Bytes: p.GetBytes(), AOFSize: p.GetAofSize(), Changes: p.GetChanges(),
-		Limited: p.GetLimited(),
+		Limited: p.GetLimited(), LastSave: p.GetLastSave(), Expired: p.GetExpired(),
 	}
 }
 

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -19,7 +20,11 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	if o.Info == nil {
 		return raftfsm.Tail{}
 	}
-	t := raftfsm.Tail{Changes: o.Info.Written, Limited: o.Info.LimitsWrites}
+	mayBeWithMaster := func(r detector.ReplicaLine) bool { return !v.RespondedRecently(r.Addr) }
+	t := raftfsm.Tail{
+		Changes: o.Info.Written, LastSave: o.Info.LastSave, Expired: o.Info.Expired,
+		Limited: o.Info.LimitsWrites && !slices.ContainsFunc(o.Info.Replicas, mayBeWithMaster),
+	}
 	last, failedAt := o.Info.Dataset(), o.LastReply
 	switch s := o.Start; {
 	case parent.Offset < 0:
@@ -36,10 +41,25 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
 	t.Bytes = max(tailBytes(o.Writes, reached, replicatedUntil(v, failedAt)), reached.Offset-parent.Offset)
 	if last.AOFSize > 0 {
-		// A rewrite may have made the file smaller than the writes that the successor is missing.
-		t.AOFSize = max(last.AOFSize+parent.Offset-last.Offset, 1)
+		t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version)
 	}
 	return t
+}
+
+// emptyBaseSize is a limit on the size of an AOF's base file without data.
+const emptyBaseSize = 128
+
+// aofSizeAt estimates how large a master's AOF was at the given offset, from the last reading of its data.
+func aofSizeAt(offset int64, last detector.Dataset, version string) int64 {
+	unread := offset - last.Offset
+	switch {
+	case !detector.IsRedis7OrLater(version):
+		unread += max(unread, 0) // The AOF has a second command for each write that sets a TTL.
+	case last.AOFBaseSize == 0:
+		unread += emptyBaseSize // The process that has created the base file does not count it, but the next one does.
+	}
+	// A rewrite may have made the file smaller than the writes that the successor is missing.
+	return max(last.AOFSize+unread, 1)
 }
 
 // replicatedBefore returns the highest offset in the history replID of a replica that has received nothing since its
@@ -121,6 +141,13 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	if wasMaster && own+1 < len(l) && l[own+1].Tail.Limited && i.GoodReplicas == 0 {
 		return false
 	}
+	if wasMaster && own+1 < len(l) && l[own].RunID == i.RunID {
+		t := l[own+1].Tail
+		if i.Expired > t.Expired && !hasChangedSince(t, i) && l[own+1].Dropped.None() {
+			return false
+		}
+		i = withoutExpiries(i, i.Expired-t.Expired)
+	}
 	if n := l.departure(i.ReplID); n >= 0 && !i.HasNoPosition() {
 		return exceedsTailOf(l.withLongestTail(n), i.Offset)
 	}
@@ -133,8 +160,29 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	}
 	// Only the failover that replaced this instance has read its AOF.
 	successor := l.withLongestTail(n)
-	successor.Tail.AOFSize, successor.Tail.Changes = l[own+1].Tail.AOFSize, l[own+1].Tail.Changes
+	bytes := successor.Tail.Bytes
+	successor.Tail = l[own+1].Tail
+	successor.Tail.Bytes = bytes
 	return formerMasterHasGrown(l[own], successor, i)
+}
+
+// hasChangedSince reports whether clients may have written to the process that t describes since its last reading.
+func hasChangedSince(t raftfsm.Tail, i *detector.Info) bool {
+	return i.Written > t.Changes || i.LastSave != t.LastSave
+}
+
+// typicalDeletionSize is the size of the deletion of a key with 20 bytes. A higher estimate would hide real writes.
+const typicalDeletionSize = 40
+
+// withoutExpiries returns the INFO of a master as if so many keys had not expired. After a hang, a master deletes all
+// keys that have expired in the meantime, and those deletions are no lost writes.
+func withoutExpiries(i *detector.Info, expired int64) *detector.Info {
+	less, bytes := *i, max(expired, 0)*typicalDeletionSize
+	less.Offset = max(i.Offset-bytes, 0)
+	if i.AOFSize > 0 {
+		less.AOFSize = max(i.AOFSize-bytes, 1)
+	}
+	return &less
 }
 
 // withLongestTail returns the branch at index n, with the longest tail that any failover from its parent has recorded.
@@ -183,7 +231,7 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 		return exceedsTail(i.AOFSize-t.AOFSize-i.Expired*deletionSize, t.Bytes)
 	}
 	// Without a backlog, writes do not advance the offset.
-	return sameProcess && i.Written > t.Changes
+	return sameProcess && hasChangedSince(t, i)
 }
 
 // exceedsTailOf reports whether the given offset in the parent history of b is more than a short tail ahead of b.

@@ -72,6 +72,18 @@ func TestWritesOfAPartitionAreKeptByDefault(t *testing.T) {
 	})
 }
 
+// TestCrashOfAnIdleMasterCausesNoQuarantine restarts the process that has created the AOF. The next process reports
+// a larger size for the same files.
+func TestCrashOfAnIdleMasterCausesNoQuarantine(t *testing.T) {
+	tier.Extended(t)
+	s := newLab(t).newGroup("idle", groupOptions{replicas: 1, config: []string{"appendonly yes"}})
+	old := s.Servers[0]
+	s.must(old.Kill())
+	to := s.waitNewMaster(old)
+	s.must(old.Start(t.Context()))
+	s.waitSettled(to)
+}
+
 // TestHangOfABusyMasterCausesNoQuarantine denies PSYNC, as the ACL user of Redis Sentinel does, so that the writes
 // after the hang cannot be saved.
 func TestHangOfABusyMasterCausesNoQuarantine(t *testing.T) {

@@ -5434,8 +5434,11 @@ type Tail struct {
 	AofSize int64 `protobuf:"varint,2,opt,name=aof_size,json=aofSize,proto3" json:"aof_size,omitempty"`
 	// The last reading of its changes since the RDB file was saved.
 	Changes int64 `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`
-	// It needed replicas to accept writes, because of min-replicas-to-write or the fence.
-	Limited       bool `protobuf:"varint,4,opt,name=limited,proto3" json:"limited,omitempty"`
+	// It needed replicas to accept writes, because of min-replicas-to-write or the fence, and the leader reached all of them.
+	Limited bool `protobuf:"varint,4,opt,name=limited,proto3" json:"limited,omitempty"`
+	// The last reading of its expired keys, and of the time of its last RDB save.
+	Expired       int64 `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
+	LastSave      int64 `protobuf:"varint,6,opt,name=last_save,json=lastSave,proto3" json:"last_save,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5496,6 +5499,20 @@ func (x *Tail) GetLimited() bool {
 		return x.Limited
 	}
 	return false
+}
+
+func (x *Tail) GetExpired() int64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
+func (x *Tail) GetLastSave() int64 {
+	if x != nil {
+		return x.LastSave
+	}
+	return 0
 }
 
 // QuarantineRecord is the evidence for a quarantine. Level 12.
@@ -9416,12 +9433,14 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
 	"\tlibraries\x18\r \x01(\x03R\tlibraries\x12$\n" +
 	"\x04tail\x18\x0e \x01(\v2\x10.raftlog.v1.TailR\x04tailB\r\n" +
-	"\v_dropped_ms\"k\n" +
+	"\v_dropped_ms\"\xa2\x01\n" +
 	"\x04Tail\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x19\n" +
 	"\baof_size\x18\x02 \x01(\x03R\aaofSize\x12\x18\n" +
 	"\achanges\x18\x03 \x01(\x03R\achanges\x12\x18\n" +
-	"\alimited\x18\x04 \x01(\bR\alimited\"\xde\x01\n" +
+	"\alimited\x18\x04 \x01(\bR\alimited\x12\x18\n" +
+	"\aexpired\x18\x05 \x01(\x03R\aexpired\x12\x1b\n" +
+	"\tlast_save\x18\x06 \x01(\x03R\blastSave\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
