@@ -123,6 +123,7 @@ type Daemon struct {
 	webhooks       *notify.Webhooks
 	web            *web.Server
 	openProxies    ports.OpenProxies
+	initialProxies []raftfsm.Proxy
 	proxySource    *proxysource.Local
 	proxy          *proxy.Proxy
 	clusterProxies []raftfsm.Proxy // guarded by configMu
@@ -237,6 +238,7 @@ func New(o Options) (_ *Daemon, err error) {
 		return nil, err
 	}
 	opened = append(opened, d.node)
+	d.initialProxies = ports.InitialProxies(o.Config.Dir, o.Config.Proxy.Services, d.log)
 	if err := d.wire(o); err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 
 // privateNames matches the entries of a data directory that may contain secrets or user data.
 var privateNames = regexp.MustCompile(`^(raft\.db|snapshots|` +
-	`(identity|integrity|file-options)(\.tmp)?|` +
+	`(identity|integrity|file-options|initial-proxies)(\.tmp)?|` +
 	lostwrites.Dir + `|set-aside-\d+T\d+Z|removed-\d+)$`)
 
 // restrictDataFiles makes the node's existing files in dir private. It changes neither dir itself nor other entries,

@@ -35,7 +35,11 @@ func (d *Daemon) newProxy(dialer *redisconn.Dialer) (err error) {
 // isExemptProxy implements [proxy.Options.IsExempt].
 func (d *Daemon) isExemptProxy(s proxy.Service) bool {
 	p := raftfsm.Proxy(s)
-	return d.node.State().IsLegacyProxy(p, slices.Contains(d.live.Load().Proxy.Services, p))
+	fromFile := slices.Contains(d.live.Load().Proxy.Services, p)
+	if fromFile && !slices.Contains(d.initialProxies, p) {
+		return false
+	}
+	return d.node.State().IsLegacyProxy(p, fromFile)
 }
 
 // masterDialer opens the connections on which a node's proxy sends commands of its own.
