@@ -47,8 +47,8 @@ func (pr *prober) readsAhead(now time.Time) bool {
 }
 
 // failoverMayBeNear reports whether this node is the leader and may soon have to decide on a
-// failover of the group: a failover is in progress, the master has a down vote, or (for a replica's
-// prober) the master has not replied for half of down-after. The caller holds mu.
+// failover of the group: a failover or a data restore is in progress, the master has a down vote, or (for a
+// replica's prober) the master has not replied for half of down-after. The caller holds mu.
 func (pr *prober) failoverMayBeNear(now time.Time) bool {
 	if !pr.f.opts.Cluster.Leading() {
 		return false

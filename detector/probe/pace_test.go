@@ -7,6 +7,7 @@ import (
 	"time"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // asked counts the PING and INFO commands that an instance receives during d.
@@ -166,6 +167,19 @@ func TestManyInstancesThatReturnInTimeCauseNoSDown(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		if n := r.sdowns.n.Load(); n != 0 {
 			t.Errorf("got %d SDOWNs; want 0", n)
+		}
+	})
+}
+
+// A restore waits until the leader has seen the promotion of the instance with the restored data.
+func TestTheLeaderPollsInfoDuringADataRestore(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		pause := &raftlogv1.Pause{Name: "m", Reason: "restore", RestoreInstance: addrOf(replica).Proto()}
+		if res := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: pause}}); res.Code != raftfsm.OK {
+			t.Fatalf("got %v; want the pause accepted", res.Detail)
+		}
+		if pings, infos := r.asked(replica, InfoEvery/2); pings > 0 || infos == 0 {
+			t.Errorf("got %d PINGs and %d INFOs; want only INFOs", pings, infos)
 		}
 	})
 }

@@ -23,7 +23,7 @@ type plan struct {
 	// record.
 	isMaster     bool
 	masterRecord *raftfsm.Instance
-	// failoverLikely is true if the group's master has a down vote or a failover is in progress.
+	// failoverLikely is true if the group's master has a down vote, or a failover or a data restore is in progress.
 	failoverLikely bool
 	// removals counts the removals from the group, so that an older replica list cannot add a
 	// removed instance again. It is set only for the master.
@@ -41,7 +41,7 @@ func planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 		target:         redisconn.TargetOf(m, a),
 		limits:         detector.Limits{DownAfter: m.Options.DownAfter},
 		isMaster:       a == m.Address,
-		failoverLikely: m.Failover != nil || masterHasDownVote(m),
+		failoverLikely: m.Failover != nil || masterHasDownVote(m) || m.IsPausedForRestore(),
 	}
 	// Both exist, because only members of a group are probed.
 	p.record, p.masterRecord = m.InstanceRef(a), m.InstanceRef(m.Address)
