@@ -97,7 +97,9 @@ func (g *group) restore(ctx context.Context) error {
 // judgeFailedRestore records the failure of a restore, unless the setup is a documented reason to refuse it.
 func (g *group) judgeFailedRestore(err error) {
 	isNewer := func(in instanceSetup) bool { return in.release != g.story.release }
-	if len(g.backedUp) == 0 || slices.ContainsFunc(g.story.instances, isNewer) {
+	isPromotable := func(in instanceSetup) bool { return in.priority > 0 }
+	hasCandidate := slices.ContainsFunc(g.story.instances[1:], isPromotable)
+	if len(g.backedUp) == 0 || slices.ContainsFunc(g.story.instances, isNewer) || !hasCandidate {
 		g.exceptions[restoreRefused] = true
 	} else {
 		g.restoreError = err
