@@ -115,6 +115,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.SaveFailed = kept.writeFailed
 	i.Saved = kept.backgroundSave || kept.saves > 0 || kept.lastSaveIsAfterStart(i.Uptime)
+	i.Removed += i.Expired + kept.expiredKeys + kept.expiredFields
 	expiries := kept.countedExpiries(i)
 	if kept.changes == expiries {
 		kept.changes = 0
@@ -201,6 +202,8 @@ func (i *Info) setField(name, value []byte) {
 		i.MaxMemory = parseNumber(value, 0)
 	case "expired_keys":
 		i.Expired = parseNumber(value, 0)
+	case "evicted_keys", "expired_subkeys":
+		i.Removed += parseNumber(value, 0)
 	case "number_of_libraries":
 		i.Libraries = parseNumber(value, 0)
 	case "loading":

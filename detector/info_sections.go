@@ -37,7 +37,8 @@ func sectionLength(text []byte) int {
 // statsFields are the only lines of Stats that are needed. It is the longest section.
 var statsFields = [][]byte{
 	[]byte("\nrejected_connections:"), []byte("\nexpired_keys:"), []byte("\nunexpected_error_replies:"),
-	[]byte("\npubsub_channels:"), []byte("\nexpired_fields:"),
+	[]byte("\npubsub_channels:"), []byte("\nexpired_fields:"), []byte("\nexpired_subkeys:"),
+	[]byte("\nevicted_keys:"),
 }
 
 // parsedLines yields the lines of an INFO reply, apart from those of Commandstats, which are only counted, and

@@ -291,6 +291,8 @@ type Info struct {
 	ExpiringHashes int64
 	// Expired counts the keys that the process has deleted because they had expired.
 	Expired int64
+	// Removed counts all keys and hash fields that the process has expired or evicted, also while it loaded a file.
+	Removed int64
 	// Size is the approximate memory use of the data in bytes, or 0 if it was not read. StatisticsSize
 	// has been subtracted from it, and is 0 if the section commandstats was not read.
 	Size, StatisticsSize int64

@@ -328,6 +328,9 @@ const savableBytes = 1 << 20
 
 // writesInBacklog returns the writes that PSYNC would send from a position on.
 func (r *redis) writesInBacklog(p redisconn.StreamPosition) (writes []string, err error) {
+	if p.ReplID == r.id && p.Offset > r.offset {
+		return nil, nil
+	}
 	if r.deniesPSYNC && p.Offset <= r.offset {
 		return nil, redisconn.ReplyError{Text: "NOPERM this user has no permissions to run the 'psync' command"}
 	}

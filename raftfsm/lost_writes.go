@@ -90,6 +90,10 @@ type Tail struct {
 	Bytes int64
 	// AOFSize is the size of the AOF at the position where the successor began, or 0 if it is unknown.
 	AOFSize int64
+	// MinAOFSize is the smallest size that the AOF can have after a short tail, or 0 if it is unknown.
+	MinAOFSize int64
+	// Removed is a lower limit of the keys and hash fields that had been expired or evicted where the successor began.
+	Removed int64
 	// Changes, LastSave and Expired are the last readings of the changes since the RDB file was saved, of the time of
 	// that save, and of the number of expired keys.
 	Changes, LastSave, Expired int64
@@ -104,7 +108,7 @@ func (t Tail) proto() *raftlogv1.Tail {
 	}
 	return &raftlogv1.Tail{
 		Bytes: t.Bytes, AofSize: t.AOFSize, Changes: t.Changes, Limited: t.Limited,
-		LastSave: t.LastSave, Expired: t.Expired,
+		LastSave: t.LastSave, Expired: t.Expired, Removed: t.Removed, MinAofSize: t.MinAOFSize,
 	}
 }
 
@@ -112,6 +116,7 @@ func tailOf(p *raftlogv1.Tail) Tail {
 	return Tail{
 		Bytes: p.GetBytes(), AOFSize: p.GetAofSize(), Changes: p.GetChanges(),
 		Limited: p.GetLimited(), LastSave: p.GetLastSave(), Expired: p.GetExpired(),
+		Removed: p.GetRemoved(), MinAOFSize: p.GetMinAofSize(),
 	}
 }
 

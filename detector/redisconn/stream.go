@@ -34,6 +34,8 @@ type StreamPosition struct {
 	Earlier int64
 	// Database is the database that was passed to [Conn.MarkDatabase].
 	Database int
+	// Removed is a lower limit of [detector.Info.Removed] at Offset.
+	Removed int64
 }
 
 // helloChannel is the channel on which Sentinels publish. They always use database 0.
@@ -100,7 +102,7 @@ func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions 
 		begin = p.Earlier + 1
 	}
 	size := info.Offset - begin + 1
-	removed := c.countRemovals(ctx)
+	removed := max(info.Removed-p.Removed, 0)
 	var data []byte
 	err = c.withContext(ctx, func() error {
 		in, err := c.psync(p.ReplID, begin)
@@ -112,7 +114,7 @@ func (c *Conn) ReadWrites(ctx context.Context, p StreamPosition, out, deletions 
 	})
 	_ = c.Close() // After PSYNC, the connection is a replication link.
 	if int64(len(data)) < size {
-		removed = removals{} // The unread writes may be those of clients.
+		removed = 0 // The unread writes may be those of clients.
 	}
 	kept, copyErr := segment{
 		data: data, begin: begin, from: p.Offset, markedDB: p.Database, removed: removed,

@@ -207,8 +207,7 @@ func master(size int, answer string) (c *Conn, left chan error) {
 	left = make(chan error, 1)
 	go func() {
 		b := make([]byte, 1<<12)
-		counters := strings.Repeat(info, 3) // InfoCounters reads three sections.
-		for _, reply := range []string{strings.Repeat(info, len(infoCommandsWithStatistics)), counters, answer} {
+		for _, reply := range []string{strings.Repeat(info, len(infoCommandsWithStatistics)), answer} {
 			_, readErr := theirs.Read(b)
 			if _, err := io.WriteString(theirs, reply); err != nil || readErr != nil {
 				left <- errors.Join(readErr, err)

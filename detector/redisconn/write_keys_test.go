@@ -105,7 +105,7 @@ func TestKeysOfTruncatedCommandsAreFoundWithoutPanic(t *testing.T) {
 	}
 }
 
-func copied(t *testing.T, removed removals, commands ...string) (out, deletions string) {
+func copied(t *testing.T, removed int64, commands ...string) (out, deletions string) {
 	t.Helper()
 	var main, apart bytes.Buffer
 	p := segment{data: []byte(encode("SELECT 0") + encode(commands...)), removed: removed}
@@ -132,7 +132,7 @@ func TestDeletionStaysWithTheWritesOfItsKey(t *testing.T) {
 			}
 			return encode("SELECT 0") + encode(strings.Split(commands, ",")...)
 		}
-		out, deletions := copied(t, removals{}, strings.Split(c.in, ",")...)
+		out, deletions := copied(t, 0, strings.Split(c.in, ",")...)
 		if out != file(c.out) || deletions != file(c.deletions) {
 			t.Errorf("%s: got %q and the deletions %q; want %q and %q", c.in, out, deletions, c.out, c.deletions)
 		}
@@ -151,7 +151,7 @@ func TestOnlyExpiriesAndEvictionsAreMarkedAsSuch(t *testing.T) {
 		"SET a 1,DEL a":       false,
 		"SET b 1,DEL a":       false,
 	} {
-		out, deletions := copied(t, removals{keys: 2, fields: 2}, strings.Split(in, ",")...)
+		out, deletions := copied(t, 2, strings.Split(in, ",")...)
 		if got := strings.Contains(out+deletions, lostwrites.ExpiriesHeader); got != want {
 			t.Errorf("%s: marked: %t; want %t", in, got, want)
 		}
@@ -171,7 +171,7 @@ func TestRealEvictionDiffersFromADeletionByAClient(t *testing.T) {
 	before := infoOf(t, app)
 	isMarked := func() bool {
 		var deletions bytes.Buffer
-		from := StreamPosition{ReplID: before.ReplID, Offset: before.Offset + 1, Earlier: -1}
+		from := StreamPosition{ReplID: before.ReplID, Offset: before.Offset + 1, Earlier: -1, Removed: before.Removed}
 		kept, err := mustDial(t, &Dialer{}, target(t, master.Addr()), "").ReadWrites(bounded(t), from, io.Discard,
 			&deletions)
 		if err != nil || kept.Deletions == 0 {
@@ -185,8 +185,9 @@ func TestRealEvictionDiffersFromADeletionByAClient(t *testing.T) {
 	if !isMarked() {
 		t.Error("an eviction counts as the deletion of a client")
 	}
+	before = infoOf(t, app)
 	write(t, app, "DEL other")
 	if isMarked() {
-		t.Error("the deletion of a client counts as an eviction")
+		t.Error("an earlier eviction explains the deletion of a client")
 	}
 }

@@ -37,8 +37,8 @@ type segment struct {
 	// database has keys.
 	markedDB int
 	singleDB bool
-	// removed counts the data that the instance has expired or evicted since it started.
-	removed removals
+	// removed counts the keys and hash fields that the instance may have expired or evicted since from.
+	removed int64
 }
 
 // copyTo copies the writes to out in the format of redis-cli --pipe. Writes to keys that were

@@ -55,25 +55,47 @@ func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	return loss
 }
 
-// LostWritesOffset returns the offset in an old master's replication stream at which the writes
-// begin that the committed master never had. The failover f, which replaced the old master, may be
-// nil. The result earlier is an offset that the old master's INFO showed before f, or -1. The
-// result ok is false if the offset is unknown, because the two masters share no history or one of
-// them was restarted from disk.
-func LostWritesOffset(
-	m *raftfsm.Master,
-	f *raftfsm.Failover,
-	old, master *detector.Info,
-) (offset, earlier int64, ok bool) {
-	earlier = -1
+// LostWrites describes where the writes that the committed master never had begin in the stream of another master.
+type LostWrites struct {
+	// Offset is that of the first such write.
+	Offset int64
+	// Earlier is an offset that the instance's INFO showed before a failover replaced it, or -1.
+	Earlier int64
+	// Removed is a lower limit of the instance's [detector.Info.Removed] at Offset.
+	Removed int64
+}
+
+// FindLostWrites locates the lost writes of the second master in, whose INFO is old. It returns false if that is
+// impossible, because the two masters share no history or one of them was restarted from disk.
+func FindLostWrites(v observed.View, in raftfsm.Instance, old *detector.Info) (w LostWrites, ok bool) {
+	w.Earlier = -1
+	f := v.Master.LastSwitchFrom(in.Addr)
 	if f != nil && f.OldReplID == old.ReplID {
-		earlier = f.OldOffset
+		w.Earlier = f.OldOffset
 	}
-	offset, ok = old.History().DivergenceOffset(master.History())
-	// the committed master may be a later successor, so try the one that f promoted
-	if !ok && f != nil {
-		promoted, _ := m.Instance(f.To)
-		offset, ok = old.History().DivergenceOffset(observed.HistoryOf(promoted))
+	l := masterBranches(v)
+	if own, served := l.lastServed(in); served && own+1 < len(l) && l[own].RunID == old.RunID {
+		w.Removed = l[own+1].Tail.Removed
 	}
-	return offset, earlier, ok
+	w.Offset, ok = divergenceOffset(v, old)
+	if !ok && f != nil { // The master may not descend from the instance that f has promoted.
+		promoted, _ := v.Master.Instance(f.To)
+		w.Offset, ok = old.History().DivergenceOffset(observed.HistoryOf(promoted))
+	}
+	return w, ok
+}
+
+// divergenceOffset returns the offset of the first write of an instance that the committed master never had. Redis
+// remembers only one earlier history, so after several promotions that offset comes from the lineage.
+func divergenceOffset(v observed.View, i *detector.Info) (offset int64, ok bool) {
+	master, _ := v.Observe(v.Master.Address)
+	if offset, ok = i.History().DivergenceOffset(master.Info.History()); ok {
+		return offset, true
+	}
+	l := masterBranches(v)
+	n := l.departure(i.ReplID)
+	if n < 0 || l[n].Estimated || l[n].Parent.Offset < 0 || l[n].Parent.Offset == raftfsm.EndOfHistory {
+		return 0, false
+	}
+	return l[n].Parent.Offset + 1, true
 }

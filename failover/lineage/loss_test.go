@@ -4,15 +4,16 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 func TestLostWritesStartAtDivergenceOffset(t *testing.T) {
 	old := &detector.Info{ReplID: "a", SecondOffset: -1, Offset: 500}
 	next := &detector.Info{ReplID: "b", ReplID2: "a", SecondOffset: 301, Offset: 900}
-	to := raftfsm.Addr{Host: "10.0.0.2", Port: 6379}
+	from, to := raftfsm.Addr{Host: "10.0.0.1", Port: 6379}, raftfsm.Addr{Host: "10.0.0.2", Port: 6379}
 	m := &raftfsm.Master{Instances: []raftfsm.Instance{{Addr: to, ReplID: "b", ReplID2: "a", SecondOffset: 301}}}
-	f := &raftfsm.Failover{To: to, OldReplID: "a", OldOffset: 250}
+	f := &raftfsm.Failover{From: from, To: to, Switched: true, OldReplID: "a", OldOffset: 250}
 	for _, c := range []struct {
 		name            string
 		f               *raftfsm.Failover
@@ -29,9 +30,13 @@ func TestLostWritesStartAtDivergenceOffset(t *testing.T) {
 		{"one that was restarted", f, &detector.Info{ReplID: "x", SecondOffset: -1}, next, 0, -1, false},
 		{"nothing in common", nil, old, &detector.Info{ReplID: "x", SecondOffset: -1}, 0, -1, false},
 	} {
-		if offset, earlier, ok := LostWritesOffset(m, c.f, c.old, c.master); ok != c.ok ||
-			ok && (offset != c.offset || earlier != c.earlier) {
-			t.Errorf("%s: got %d, %d, %v; want %d, %d, %v", c.name, offset, earlier, ok, c.offset, c.earlier, c.ok)
+		m.Failover = c.f
+		v := observed.View{Master: m, Observe: func(raftfsm.Addr) (detector.Observation, bool) {
+			return detector.Observation{Info: c.master}, true
+		}}
+		if w, ok := FindLostWrites(v, raftfsm.Instance{Addr: from}, c.old); ok != c.ok ||
+			ok && (w.Offset != c.offset || w.Earlier != c.earlier) {
+			t.Errorf("%s: got %+v, %v; want %d, %d, %v", c.name, w, ok, c.offset, c.earlier, c.ok)
 		}
 	}
 }

@@ -25,13 +25,18 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 		Changes: o.Info.Written, LastSave: o.Info.LastSave, Expired: o.Info.Expired,
 		Limited: o.Info.LimitsWrites && !slices.ContainsFunc(o.Info.Replicas, mayBeWithMaster),
 	}
-	last, failedAt := o.Info.Dataset(), o.LastReply
+	t.Removed = max(o.Info.Removed-max(o.Info.Offset-parent.Offset, 0)/smallestDeletionSize, 0)
+	last, failedAt, crashed := o.Info.Dataset(), o.LastReply, o.Outage.Crash
+	var reloaded int64 // the size of the AOF after a crash
 	switch s := o.Start; {
 	case parent.Offset < 0:
 		return t
 	case last.ReplID == parent.ReplID:
 	case s.Before.ReplID == parent.ReplID: // It has restarted before the failover.
-		last, failedAt = s.Before, s.Exited
+		last, failedAt, crashed = s.Before, s.Exited, s.Crashed
+		if crashed {
+			reloaded = s.Loaded.AOFSize
+		}
 	case !o.Info.History().PromotedFrom(parent.ReplID):
 		// Otherwise it has failed so soon after its own promotion that its successor never replicated from it.
 		return t
@@ -41,9 +46,25 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
 	t.Bytes = max(tailBytes(o.Writes, reached, replicatedUntil(v, failedAt)), reached.Offset-parent.Offset)
 	if last.AOFSize > 0 {
-		t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version)
+		t.AOFSize = max(aofSizeAt(parent.Offset, last, o.Info.Version), reloaded)
+	}
+	// A process that has exited accepts no further writes, whatever happens to its files.
+	if !crashed && !isRewriteDue(last, t.Bytes) {
+		t.MinAOFSize = max(last.AOFSize-t.Bytes, 0) // A power failure loses the writes since the last fsync.
 	}
 	return t
+}
+
+// smallestDeletionSize is the size of the deletion of a key with one byte.
+const smallestDeletionSize = 20
+
+// autoRewriteSize is the default of auto-aof-rewrite-min-size.
+const autoRewriteSize = 64 << 20
+
+// isRewriteDue reports whether Redis may rewrite an AOF with its default settings, in the writes between the reading
+// last and the failure, or in a tail of the given size.
+func isRewriteDue(last detector.Dataset, tail int64) bool {
+	return last.AOFSize+2*tail >= max(autoRewriteSize, 2*last.AOFBaseSize)
 }
 
 // emptyBaseSize is a limit on the size of an AOF's base file without data.
@@ -155,7 +176,10 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 		return hasLongOwnHistory(v, l, in, i)
 	}
 	n := l.departure(l.at(own).ReplID)
-	if !wasMaster || n < 0 {
+	switch {
+	case !wasMaster:
+		return formerReplicaHasGrown(v, l, in, i)
+	case n < 0:
 		return false
 	}
 	// Only the failover that replaced this instance has read its AOF.
@@ -215,6 +239,18 @@ func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *dete
 	return exceedsTail(reached-left.Offset, tailBytes(master.Writes, left, began))
 }
 
+// formerReplicaHasGrown is [exceedsShortTail] for a replica that has restarted from an RDB file of an unknown history.
+// It was promoted before that restart, and its offset has continued from this node's last reading.
+func formerReplicaHasGrown(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) bool {
+	o, _ := v.Observe(in.Addr)
+	s := o.WithInfo(i, o.InfoAt).Start
+	if i.AOF || !isUnsynced(s, i) || l.includesID(i.ReplID) || !l.includesID(s.Before.ReplID) {
+		return false
+	}
+	master, _ := v.Observe(v.Master.Address)
+	return exceedsTail(i.Offset-s.Before.Offset, tailBytes(master.Writes, s.Before.Position, s.BeforeAt))
+}
+
 // deletionSize is a generous estimate of the bytes that the expiry of a key adds to an AOF.
 const deletionSize = 128
 
@@ -225,6 +261,8 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 	switch {
 	case sameProcess && exceedsTailOf(successor, i.Offset):
 		return true
+	case i.AOFSize > 0 && i.AOFSize < t.MinAOFSize: // A rewrite hides any number of updates.
+		return !sameProcess || hasChangedSince(t, i)
 	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
 		return exceedsTail(i.AOFSize-t.AOFSize, t.Bytes)
 	case t.AOFSize > 0 && i.AOFSize > 0:
@@ -250,8 +288,7 @@ func IsSavedInFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	if saved.ReplID != i.ReplID || i.Offset > saved.Offset || i.Writable || i.HasNoPosition() {
 		return false
 	}
-	master, _ := v.Observe(v.Master.Address)
-	from, known := i.History().DivergenceOffset(master.Info.History())
+	from, known := divergenceOffset(v, i)
 	return known && MasterHasWritesBefore(v, in, i, from)
 }
 

@@ -28,7 +28,7 @@ const keepTimeout = time.Second
 var (
 	errNoWrites          = errors.New("there are no lost writes")
 	errDivergenceUnknown = errors.New(
-		"the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since",
+		"the point at which it diverged from the master is unknown, because one of them has restarted",
 	)
 )
 
@@ -68,14 +68,14 @@ func (x *execution) keepWrites(
 	old *detector.Info,
 ) *keepTask {
 	m := v.Master
-	master, _ := v.Observe(m.Address)
 	saving, endSaving := x.clock.WithTimeout(ctx, diskTimeout)
 	ctx, cancel := x.clock.WithTimeout(saving, keepTimeout)
 	defer cancel()
 	k := &keepTask{done: make(chan struct{}), pausedUntil: x.clock.Now().Add(x.keepPause())}
 	f := m.LastSwitchFrom(a)
-	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master.Info)
 	in, _ := m.Instance(a)
+	lost, known := lineage.FindLostWrites(v, in, old)
+	offset := lost.Offset
 	restIsSafe := known && lineage.MasterHasWritesBefore(v, in, old, offset)
 	var stopErr error
 	if known {
@@ -95,8 +95,9 @@ func (x *execution) keepWrites(
 				l.err = fmt.Errorf("its writes could not be stopped: %w", stopErr)
 			}
 		case known:
-			l = x.saveWrites(saving, m, a,
-				redisconn.StreamPosition{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
+			l = x.saveWrites(saving, m, a, redisconn.StreamPosition{
+				ReplID: old.ReplID, Offset: offset, Earlier: lost.Earlier, Database: old.Database, Removed: lost.Removed,
+			})
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown

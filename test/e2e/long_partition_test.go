@@ -70,6 +70,28 @@ func TestWritesOfAPartitionAreKeptByDefault(t *testing.T) {
 		heal()
 		s.checkQuarantinedWithUpdates(s.Servers[0])
 	})
+	t.Run("after a rewrite of the AOF and a restart", func(t *testing.T) {
+		t.Parallel()
+		// The first reading of the nodes shows a file that is larger than its rewritten form.
+		s, heal := l.in(t).partitionMasterAfter(func(s *group) {
+			for range 10 {
+				s.must(s.Servers[0].Client.Set(t.Context(), "padding", strings.Repeat("x", 8000), 0).Err())
+			}
+			s.replicateFirstWrite(s.Servers[0])
+		}, "rewritten", "appendonly yes", "appendfsync always")
+		old := s.Servers[0]
+		s.updateCounter(old, "")
+		s.must(old.Client.BgRewriteAOF(t.Context()).Err())
+		s.eventually("the rewrite has finished", waitLimit, func(ctx context.Context) error {
+			if running, err := old.Info(ctx, "persistence", "aof_rewrite_in_progress"); running != "0" {
+				return fmt.Errorf("aof_rewrite_in_progress is %q, %w", running, err)
+			}
+			return nil
+		})
+		s.crashAndStart(old.Process)
+		heal()
+		s.checkQuarantinedWithUpdates(old)
+	})
 }
 
 // TestCrashOfAnIdleMasterCausesNoQuarantine restarts the process that has created the AOF. The next process reports
@@ -114,11 +136,20 @@ func TestHangOfABusyMasterCausesNoQuarantine(t *testing.T) {
 // partitionMaster starts a master and one replica, and partitions the master until the replica has replaced it. Only
 // the test still reaches the old master, until it calls heal.
 func (l *testLab) partitionMaster(name string, config ...string) (s *group, heal func()) {
+	return l.partitionMasterAfter(func(*group) {}, name, config...)
+}
+
+// partitionMasterAfter is [testLab.partitionMaster], and calls prepare before the group is monitored.
+func (l *testLab) partitionMasterAfter(prepare func(*group), name string, config ...string) (s *group, heal func()) {
 	var p *faultProxy
-	s = l.newGroup(name, groupOptions{replicas: 1, config: config, proxied: func(addr string) string {
+	o := groupOptions{replicas: 1, config: config, proxied: func(addr string) string {
 		p = newFaultProxy(l.t, addr)
 		return p.addr()
-	}})
+	}}
+	s = l.newServers(name, o)
+	prepare(s)
+	s.monitor(l.Nodes[0], o)
+	s.waitSettled(s.Servers[0])
 	p.block(allClients)
 	s.waitNewMaster(s.Servers[0])
 	return s, func() { p.block(noClients) }

@@ -5437,8 +5437,12 @@ type Tail struct {
 	// It needed replicas to accept writes, because of min-replicas-to-write or the fence, and the leader reached all of them.
 	Limited bool `protobuf:"varint,4,opt,name=limited,proto3" json:"limited,omitempty"`
 	// The last reading of its expired keys, and of the time of its last RDB save.
-	Expired       int64 `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
-	LastSave      int64 `protobuf:"varint,6,opt,name=last_save,json=lastSave,proto3" json:"last_save,omitempty"`
+	Expired  int64 `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
+	LastSave int64 `protobuf:"varint,6,opt,name=last_save,json=lastSave,proto3" json:"last_save,omitempty"`
+	// A lower limit of the keys and hash fields that it had expired or evicted at the parent offset of the branch.
+	Removed int64 `protobuf:"varint,7,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The smallest size that its AOF can have after a short tail, or 0 if that is unknown.
+	MinAofSize    int64 `protobuf:"varint,8,opt,name=min_aof_size,json=minAofSize,proto3" json:"min_aof_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5511,6 +5515,20 @@ func (x *Tail) GetExpired() int64 {
 func (x *Tail) GetLastSave() int64 {
 	if x != nil {
 		return x.LastSave
+	}
+	return 0
+}
+
+func (x *Tail) GetRemoved() int64 {
+	if x != nil {
+		return x.Removed
+	}
+	return 0
+}
+
+func (x *Tail) GetMinAofSize() int64 {
+	if x != nil {
+		return x.MinAofSize
 	}
 	return 0
 }
@@ -9433,14 +9451,17 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
 	"\tlibraries\x18\r \x01(\x03R\tlibraries\x12$\n" +
 	"\x04tail\x18\x0e \x01(\v2\x10.raftlog.v1.TailR\x04tailB\r\n" +
-	"\v_dropped_ms\"\xa2\x01\n" +
+	"\v_dropped_ms\"\xde\x01\n" +
 	"\x04Tail\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x19\n" +
 	"\baof_size\x18\x02 \x01(\x03R\aaofSize\x12\x18\n" +
 	"\achanges\x18\x03 \x01(\x03R\achanges\x12\x18\n" +
 	"\alimited\x18\x04 \x01(\bR\alimited\x12\x18\n" +
 	"\aexpired\x18\x05 \x01(\x03R\aexpired\x12\x1b\n" +
-	"\tlast_save\x18\x06 \x01(\x03R\blastSave\"\xde\x01\n" +
+	"\tlast_save\x18\x06 \x01(\x03R\blastSave\x12\x18\n" +
+	"\aremoved\x18\a \x01(\x03R\aremoved\x12 \n" +
+	"\fmin_aof_size\x18\b \x01(\x03R\n" +
+	"minAofSize\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
