@@ -101,6 +101,8 @@ func settingText(r *redis, name string) string {
 		return fmt.Sprint(r.limits.ToWrite)
 	case name == "save" && r.saves:
 		return "3600 1"
+	case name == "repl-diskless-load" && !r.leftover:
+		return "swapdb"
 	}
 	return ""
 }

@@ -27,6 +27,7 @@ const (
 	acceptedByForce     exception = "operator: forced the failover"
 	replacedByImport    exception = "operator: imported other data"
 	replacedByFile      exception = "operator: restored a file"
+	canceledRestore     exception = "operator: canceled a restore"
 )
 
 // These losses are inherent in asynchronous replication, or affect no data that a client could read.
@@ -111,6 +112,9 @@ func (c *cluster) checkResync(r *redis, had *data) exception {
 	v := c.judgeOverwrite(r, had, master)
 	if v.fault == "" {
 		return v.exception
+	}
+	if c.isUndoingRestore(r, had, master) {
+		return canceledRestore
 	}
 	obstacle := c.obstacleToIsolation(r, c.server(c.master().Address))
 	if obstacle == noException {

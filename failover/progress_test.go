@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -137,7 +138,7 @@ func (c *cluster) replicaProblem(in raftfsm.Instance, head *redis) string {
 	r := c.server(in.Addr)
 	canReplicate := !r.linkRefused && !r.stalled && c.instancesConnected(r, head)
 	switch {
-	case !c.isKnownMember(in):
+	case !c.isKnownMember(in), lineage.MaintainedByCluster(in) && c.looksUnrelated(r):
 	case r.role == raftfsm.RoleMaster && c.leaderCanReach(r):
 		return "a second master accepts writes"
 	case !c.reaches(c.leader, r) || !canReplicate || in.Maintenance != nil || in.Quarantine != nil:
@@ -220,4 +221,10 @@ func (c *cluster) rememberMembers(was *raftfsm.Master) {
 	case len(was.Sync.Members()) > 0:
 		c.lastMembers = was.Sync.Members()
 	}
+}
+
+// looksUnrelated reports whether r is a master with keys and without a position in any history of the group, as after
+// writes to a replica that has restarted as an empty master. Only an operator may reconfigure it.
+func (c *cluster) looksUnrelated(r *redis) bool {
+	return r.role == raftfsm.RoleMaster && r.keys > 0 && !c.hasKnownHistory(&r.data)
 }

@@ -153,3 +153,13 @@ func (c *cluster) obsoleteKeys(d *data, master *redis) (keys int64) {
 	}
 	return keys
 }
+
+// isUndoingRestore reports whether the resync of r is the undo of a restore, and overwrites only the file in had and
+// the writes that were made on top of it.
+func (c *cluster) isUndoingRestore(r *redis, had *data, master *redis) bool {
+	pause := c.master().Pause
+	return pause != nil && pause.RestoreInstance == r.addr && slices.ContainsFunc(c.ledger.restores,
+		func(x restoreRecord) bool {
+			return !x.finished && slices.Contains(had.writes, x.file) && x.hasOldOrRestored(&master.data)
+		})
+}

@@ -323,6 +323,9 @@ func (c *cluster) forceBest(all []*redis) string {
 		head.role == raftfsm.RoleReplica && c.majorityReaches(head) {
 		return "an operator forgets " + best.name
 	}
+	if best.unfit {
+		return best.name + " accepts REPLICAOF NO ONE again"
+	}
 	return "an operator forces a failover to " + best.name
 }
 
