@@ -26,15 +26,17 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 		Limited: o.Info.LimitsWrites && !slices.ContainsFunc(o.Info.Replicas, mayBeWithMaster),
 	}
 	t.Removed = max(o.Info.Removed-max(o.Info.Offset-parent.Offset, 0)/smallestDeletionSize, 0)
-	last, failedAt, crashed := o.Info.Dataset(), o.LastReply, o.Outage.Crash
+	last, failedAt := o.Info.Dataset(), o.LastReply
+	f := v.Master.Failover
+	hasStopped := o.Outage.Crash || f != nil && f.Kind == raftfsm.KindPlanned
 	var reloaded int64 // the size of the AOF after a crash
 	switch s := o.Start; {
 	case parent.Offset < 0:
 		return t
 	case last.ReplID == parent.ReplID:
 	case s.Before.ReplID == parent.ReplID: // It has restarted before the failover.
-		last, failedAt, crashed = s.Before, s.Exited, s.Crashed
-		if crashed {
+		last, failedAt, hasStopped = s.Before, s.Exited, true
+		if s.Crashed {
 			reloaded = s.Loaded.AOFSize
 		}
 	case !o.Info.History().PromotedFrom(parent.ReplID):
@@ -48,8 +50,7 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	if last.AOFSize > 0 {
 		t.AOFSize = max(aofSizeAt(parent.Offset, last, o.Info.Version), reloaded)
 	}
-	// A process that has exited accepts no further writes, whatever happens to its files.
-	if !crashed && !isRewriteDue(last, t.Bytes) {
+	if !hasStopped && !isRewriteDue(last, t.Bytes) {
 		t.MinAOFSize = max(last.AOFSize-t.Bytes, 0) // A power failure loses the writes since the last fsync.
 	}
 	return t
@@ -264,9 +265,9 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 	case i.AOFSize > 0 && i.AOFSize < t.MinAOFSize: // A rewrite hides any number of updates.
 		return !sameProcess || hasChangedSince(t, i)
 	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
-		return exceedsTail(i.AOFSize-t.AOFSize, t.Bytes)
+		return i.AOFSize-t.AOFSize > t.Bytes
 	case t.AOFSize > 0 && i.AOFSize > 0:
-		return exceedsTail(i.AOFSize-t.AOFSize-i.Expired*deletionSize, t.Bytes)
+		return i.AOFSize-t.AOFSize-i.Expired*deletionSize > t.Bytes
 	}
 	// Without a backlog, writes do not advance the offset.
 	return sameProcess && hasChangedSince(t, i)
