@@ -33,7 +33,7 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	if f := m.Failover; f != nil && !f.Switched && f.To == a {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
-	if m.Options.SyncReplication == SyncStrict && m.Sync.HasMember(a) && len(m.Sync.Members()) == 1 {
+	if m.IsLastStrictMember(a) {
 		return refuse(
 			BadCandidate,
 			"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it: wait until another replica is in sync, or set the option to on",
@@ -87,4 +87,10 @@ func (d *draft) clearMaintenance(m *Master, in Instance) {
 func (m *Master) InMaintenance(a Addr) bool {
 	in, ok := m.Instance(a)
 	return ok && in.Maintenance != nil
+}
+
+// IsLastStrictMember reports whether no client would get a reply without the replica at a, which therefore cannot enter
+// maintenance mode.
+func (m *Master) IsLastStrictMember(a Addr) bool {
+	return m.Options.SyncReplication == SyncStrict && m.Sync.HasMember(a) && len(m.Sync.Members()) == 1
 }

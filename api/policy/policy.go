@@ -96,7 +96,7 @@ func CheckNotLastReplica(m *raftfsm.Master, a raftfsm.Addr, promotable []raftfsm
 // the members is a way to recover. observedRunID is the run ID from this node's latest probe of the
 // master, or "". It shows a restart before the state does.
 func CheckForget(m *raftfsm.Master, a raftfsm.Addr, observedRunID string) error {
-	if m.Options.SyncReplication != raftfsm.SyncStrict || !m.Sync.HasMember(a) || len(m.Sync.Members()) > 1 {
+	if !m.IsLastStrictMember(a) {
 		return nil
 	}
 	master, _ := m.Instance(m.Address)

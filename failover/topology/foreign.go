@@ -47,7 +47,7 @@ func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 func SetAsideUnrelatedMaster(v observed.View) steps.Step {
 	for _, in := range v.Replicas() {
 		i, _ := v.Info(in.Addr)
-		if in.Maintenance != nil || !lineage.IsUnrelatedMaster(v, in, i) {
+		if in.Maintenance != nil || v.Master.IsLastStrictMember(in.Addr) || !lineage.IsUnrelatedMaster(v, in, i) {
 			continue
 		}
 		return steps.BeginMaintenance{
@@ -88,13 +88,16 @@ func releaseContestedReplica(v observed.View, in raftfsm.Instance, i *detector.I
 }
 
 // EndForeignMaintenance returns the step that ends a maintenance which the cluster began, once the
-// instance shows the group's history again. It returns nil if there is no such instance.
+// instance shows the group's history again, or an unused master has started at the address of a member. It returns
+// nil if there is no such instance.
 func EndForeignMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		i, _ := v.Info(in.Addr)
-		loaded := i != nil && !i.Loading
-		if loaded && lineage.MaintainedByCluster(in) && lineage.HasGroupHistory(v, i) &&
-			!lineage.TakenByOutsideMaster(v, in.Addr, i) {
+		if i == nil || i.Loading || !lineage.MaintainedByCluster(in) {
+			continue
+		}
+		isUnused := i.Role == raftfsm.RoleMaster && i.Untouched && !i.HasData() && v.Master.IsMember(in.Addr)
+		if isUnused || lineage.HasGroupHistory(v, i) && !lineage.TakenByOutsideMaster(v, in.Addr, i) {
 			return steps.EndMaintenance{Instance: in.Addr, UntilMs: in.Maintenance.UntilMs, Revision: v.Master.Revision}
 		}
 	}
