@@ -332,12 +332,15 @@ func SteppedDownInAbortedFailover(v observed.View, master *detector.Info) bool {
 	}
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	targetsCandidate := err == nil && at == f.To
-	record := v.MasterRecord()
-	// A safe restart leads to the same address, but with the data of a file.
-	parked := master.ReplicatesFromUnusedAddr() && master.RunID == record.RunID &&
-		record.RoleBefore != raftfsm.RoleMaster
+	parked := master.ReplicatesFromUnusedAddr() && !RestartedAsReplica(v.MasterRecord(), master)
 	keptItsData := observed.IsKnownID(f.OldReplID) && master.ReplID == f.OldReplID && master.Offset >= f.OldOffset
 	return (parked || targetsCandidate) && keptItsData && !master.SyncInProgress && !master.Loading
+}
+
+// RestartedAsReplica reports whether a master with the given record has got the replica role in i through a restart. It
+// then has the data of a file, or none.
+func RestartedAsReplica(record raftfsm.Instance, i *detector.Info) bool {
+	return i.RunID != record.RunID || record.RoleBefore == raftfsm.RoleMaster
 }
 
 // HasHandedOver reports whether the replica at a stepped down in the last switch, and has exactly the data

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -50,7 +51,8 @@ func (x *execution) rollBack(
 		return fmt.Errorf("master %s after the rollback: %w", f.From, err)
 	}
 	defer x.group.keepConn(f.From, c)
-	if info.Role == raftfsm.RoleReplica {
+	// The replicas would resync from a restarted master, so the rules must compare its data first.
+	if record, _ := m.Instance(f.From); info.Role == raftfsm.RoleReplica && !lineage.RestartedAsReplica(record, info) {
 		if info, err = x.sendPromote(ctx, f.From, c); err != nil {
 			return fmt.Errorf("master %s after the rollback: %w", f.From, err)
 		}
