@@ -80,8 +80,8 @@ func loadedOnlyExpiredKeys(master detector.Observation) bool {
 // the group never had. That happens after a canceled data restore, and with an AOF whose position is unknown. The key
 // count of such a master does not show that it has the group's writes.
 func promotedFromUnknownHistory(v observed.View, c Comparison) bool {
-	master, _ := v.Observe(v.Master.Address)
-	s, b, l := master.Start, c.successor, masterBranches(v)
+	successor, _ := v.Observe(c.successor.Master)
+	s, b, l := successor.Start, c.successor, masterBranches(v)
 	promoted := s != nil && s.Promoted && s.Parent == b.Parent
 	return promoted && c.wasReplaced() && l[:l.index(b.ReplID, len(l))].hasUnknownParent(b)
 }
