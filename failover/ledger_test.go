@@ -35,7 +35,8 @@ type ledger struct {
 	restores []restoreRecord
 	// interruptedAt is when an event last interrupted a step.
 	interruptedAt time.Time
-	// unsafe is set once an instance has restarted with a role, or an operator has changed a role in Redis.
+	// unsafe is set once an instance has restarted with a role, or an operator has changed a role in Redis. It is
+	// also set if the master has restarted before the nodes have discovered its replicas.
 	unsafe bool
 	// exceptions counts the resyncs that have overwritten a last copy.
 	exceptions map[exception]int
@@ -189,7 +190,8 @@ func (c *cluster) recordInstance(r, head *redis) {
 	if i := c.obs[r.addr].Info; i != nil && i.RunID == r.runID && !i.Loading {
 		r.unread = false
 	}
-	l.unsafe = l.unsafe || r.startedWithRole
+	undiscovered := r.of == head.addr && head.role != raftfsm.RoleMaster && c.master().InstanceRef(r.addr) == nil
+	l.unsafe = l.unsafe || r.startedWithRole || undiscovered
 	if x, repointed := l.repoints[r]; repointed && (r.link || x != c.evidenceFor(r, head)) {
 		delete(l.repoints, r)
 	}

@@ -72,7 +72,9 @@ func (c *cluster) checkRestoreStays(r *redis) {
 	f := c.master().LatestFailover()
 	forced := f != nil && f.To == r.addr && f.Kind == raftfsm.KindForced
 	// If the group was empty before the restore, and a fault has emptied it again, nothing is left to undo.
-	hasData := slices.ContainsFunc(c.servers, func(s *redis) bool { return s.hasLiveData(c.now) })
+	hasData := slices.ContainsFunc(c.servers, func(s *redis) bool {
+		return s.hasLiveData(c.now) && (s.up || s.aof || s.saves)
+	})
 	if c.hasReplacedData(r) && hasData && !forced && !c.overruled {
 		c.t.Fatalf("%s has the data that a restore replaced, but becomes the master automatically", r.addr)
 	}

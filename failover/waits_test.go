@@ -39,7 +39,7 @@ var operatorWaits = []operatorWait{
 	{"outdated replica", []string{"master_down"}, acceptOutdatedReplica},
 	{
 		"promotion needs an operator",
-		[]string{"master_down", "failover_blocked", "sync_master_restarted"},
+		[]string{"master_down", "failover_stuck", "failover_blocked", "sync_master_restarted"},
 		forceFailover,
 	},
 	{"only replaced data", []string{"master_down", "failover_blocked"}, acceptReplacedData},
