@@ -105,7 +105,7 @@ func outcomeWithoutAncestor(v observed.View, l branches, at location, n, end int
 	}
 	switch {
 	case n < 0:
-	case at.own != announcedWrites && wasReplacedByGuard(v, l[n].RunID):
+	case at.own != announcedWrites && wasRejectedByGuard(v, l[n]):
 		return rejectedByGuard
 	case l.hasKnownStart(l.successor(n)):
 		return diverged
@@ -118,7 +118,7 @@ func outcomeWithoutAncestor(v observed.View, l branches, at location, n, end int
 func (at location) inParentOf(v observed.View, b raftfsm.Branch, s *detector.Start) location {
 	switch {
 	case at.base.Offset >= 0 && at.base.Offset <= b.Parent.Offset:
-	case wasReplacedByGuard(v, b.RunID):
+	case wasRejectedByGuard(v, b):
 		at.own = max(at.own, strayWrites)
 	default:
 		at.own = announcedWrites
@@ -131,6 +131,12 @@ func (at location) inParentOf(v observed.View, b raftfsm.Branch, s *detector.Sta
 		}
 	}
 	return at
+}
+
+// wasRejectedByGuard reports whether the branch b began with a restart, after which the restart guard replaced the
+// master. A later failover may have promoted the same process, whose writes then count as usual.
+func wasRejectedByGuard(v observed.View, b raftfsm.Branch) bool {
+	return !b.Failover && wasReplacedByGuard(v, b.RunID)
 }
 
 // wasReplacedByGuard reports whether the restart guard has replaced the process with the given run ID.

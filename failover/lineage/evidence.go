@@ -44,7 +44,10 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && restarted && !s.Promoted && e.Replaced &&
 		c.predecessor.Master == in.Addr {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
-		if c.precision == recorded && c.successor.Failover && !e.Dropped.Known && !promotedFromCurrentAOF(v, c) {
+		// A previous leader has repointed it, and may have had a reading from before the restart.
+		repointed := TargetsMaster(v.Master, i) && in.Role == raftfsm.RoleReplica && !RestartedAsReplica(in, i)
+		unplaced := c.precision == recorded && c.successor.Failover && !e.Dropped.Known && !repointed
+		if unplaced && !promotedFromCurrentAOF(v, c) {
 			e.Position = discard.Ahead // Equal key counts would hide lost updates.
 		}
 	}

@@ -163,15 +163,19 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	if wasMaster && own+1 < len(l) && l[own+1].Tail.Limited && i.GoodReplicas == 0 {
 		return false
 	}
+	pings := mostPings
 	if wasMaster && own+1 < len(l) && l[own].RunID == i.RunID {
 		t := l[own+1].Tail
 		if i.Expired > t.Expired && !hasChangedSince(t, i) && l[own+1].Dropped.None() {
 			return false
 		}
+		if hasChangedSince(t, i) { // Real writes can have the size of many PINGs by chance.
+			pings = defaultPings
+		}
 		i = withoutExpiries(i, i.Expired-t.Expired)
 	}
 	if n := l.departure(i.ReplID); n >= 0 && !i.HasNoPosition() {
-		return exceedsTailOf(l.withLongestTail(n), i.Offset)
+		return exceedsTailOf(l.withLongestTail(n), i.Offset, pings)
 	}
 	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
 		return hasLongOwnHistory(v, l, in, i)
@@ -232,12 +236,12 @@ func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *dete
 	if n := l.departure(left.ReplID); n >= 0 && l[n].Parent.Offset != raftfsm.EndOfHistory {
 		b := l.withLongestTail(n)
 		b.Parent.Offset = min(b.Parent.Offset, left.Offset)
-		return exceedsTailOf(b, reached)
+		return exceedsTailOf(b, reached, mostPings)
 	}
 	master, _ := v.Observe(v.Master.Address)
 	o, _ := v.Observe(in.Addr)
 	began := o.WithInfo(i, o.InfoAt).Start.At
-	return exceedsTail(reached-left.Offset, tailBytes(master.Writes, left, began))
+	return exceedsTail(reached-left.Offset, tailBytes(master.Writes, left, began), mostPings)
 }
 
 // formerReplicaHasGrown is [exceedsShortTail] for a replica that has restarted from an RDB file of an unknown history.
@@ -249,7 +253,7 @@ func formerReplicaHasGrown(v observed.View, l branches, in raftfsm.Instance, i *
 		return false
 	}
 	master, _ := v.Observe(v.Master.Address)
-	return exceedsTail(i.Offset-s.Before.Offset, tailBytes(master.Writes, s.Before.Position, s.BeforeAt))
+	return exceedsTail(i.Offset-s.Before.Offset, tailBytes(master.Writes, s.Before.Position, s.BeforeAt), mostPings)
 }
 
 // deletionSize is a generous estimate of the bytes that the expiry of a key adds to an AOF.
@@ -260,7 +264,7 @@ const deletionSize = 128
 func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool {
 	t, sameProcess := successor.Tail, own.RunID == i.RunID
 	switch {
-	case sameProcess && exceedsTailOf(successor, i.Offset):
+	case sameProcess && exceedsTailOf(successor, i.Offset, mostPings):
 		return true
 	case i.AOFSize > 0 && i.AOFSize < t.MinAOFSize: // A rewrite hides any number of updates.
 		return !sameProcess || hasChangedSince(t, i)
@@ -274,14 +278,19 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 }
 
 // exceedsTailOf reports whether the given offset in the parent history of b is more than a short tail ahead of b.
-func exceedsTailOf(b raftfsm.Branch, offset int64) bool {
-	return !b.Estimated && b.Parent.Offset >= 0 && exceedsTail(offset-b.Parent.Offset, b.Tail.Bytes)
+func exceedsTailOf(b raftfsm.Branch, offset int64, pings int) bool {
+	return !b.Estimated && b.Parent.Offset >= 0 && exceedsTail(offset-b.Parent.Offset, b.Tail.Bytes, pings)
 }
 
-// exceedsTail reports whether so many bytes of a replication stream have more writes than the allowed bytes.
-func exceedsTail(bytes, allowed int64) bool {
-	return bytes > allowed && !detector.CouldBeOnlyPings(bytes, time.Minute)
+// exceedsTail reports whether so many bytes of a replication stream have more writes than the allowed bytes. Up to the
+// given number of PINGs are no writes.
+func exceedsTail(bytes, allowed int64, pings int) bool {
+	return bytes > allowed && !detector.CouldBeOnlyPings(bytes, time.Duration(pings)*time.Second)
 }
+
+// A partitioned master sends PINGs until repl-timeout closes its links: one per second at most, and by default one
+// every ten seconds.
+const mostPings, defaultPings = 60, 6
 
 // IsSavedInFile reports whether a file has the writes of an instance that the master does not have.
 func IsSavedInFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
