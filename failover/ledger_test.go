@@ -115,6 +115,8 @@ type evidence struct {
 	// limitsTail is set if the group limits the tail, and masterEmpty if the master has no keys.
 	limitsTail, masterEmpty bool
 	keptCopies              int
+	// masterKeys is set only if nothing but key counts can place the instance.
+	masterKeys int64
 }
 
 // exposure is a period in which one leader could read a replica and its master, and neither of them changed.
@@ -216,11 +218,15 @@ func (c *cluster) recordExposure(r, head *redis, kept int) {
 
 func (c *cluster) evidenceFor(r, master *redis) evidence {
 	m := c.master()
-	return evidence{
+	e := evidence{
 		master: master, turns: [2]int{r.turns, master.turns}, generation: m.Generation,
 		quarantine: m.Options.Quarantine, limitsTail: c.reasonForUnlimitedTail() == noException,
 		masterEmpty: master.keys == 0, keptCopies: c.countKeptCopies(),
 	}
+	if r.id != master.id && c.wasPromotedTwice(r) {
+		e.masterKeys = master.keys
+	}
+	return e
 }
 
 func (c *cluster) countKeptCopies() (n int) {

@@ -87,6 +87,12 @@ func endHold(c *cluster) string {
 				return "an operator resumes the group with --adopt " + r.name
 			}
 		}
+		// An empty master is not promoted again, not even with --enforce.
+		withKeys := slices.DeleteFunc(c.promotable(), func(r *redis) bool { return r.keys == 0 })
+		isEmptyReplica := c.majorityReaches(head) && head.keys == 0 && head.role != raftfsm.RoleMaster
+		if force := c.forceBest(withKeys); force != "" && isEmptyReplica {
+			return force
+		}
 	}
 	return "an operator resumes the group with --enforce"
 }
