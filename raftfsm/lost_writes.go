@@ -92,7 +92,8 @@ type Tail struct {
 	AOFSize int64
 	// MinAOFSize is the smallest size that the AOF can have after a short tail, or 0 if it is unknown.
 	MinAOFSize int64
-	// Removed is a lower limit of the keys and hash fields that had been expired or evicted where the successor began.
+	// Removed is a lower limit of the keys and hash fields that had been expired or evicted at the last reading, and
+	// where the successor began.
 	Removed int64
 	// Changes, LastSave and Expired are the last readings of the changes since the RDB file was saved, of the time of
 	// that save, and of the number of expired keys.

@@ -34,7 +34,7 @@ type StreamPosition struct {
 	Earlier int64
 	// Database is the database that was passed to [Conn.MarkDatabase].
 	Database int
-	// Removed is a lower limit of [detector.Info.Removed] at Offset.
+	// Removed is a lower limit of [detector.Info.Removed] at Earlier, or else at Offset.
 	Removed int64
 }
 

@@ -158,6 +158,16 @@ func TestOnlyExpiriesAndEvictionsAreMarkedAsSuch(t *testing.T) {
 	}
 }
 
+func TestReplicatedExpiriesExplainNoLostDeletion(t *testing.T) {
+	replicated := encode("SELECT 0", "DEL a", "SET c 1", "DEL b")
+	for removed, want := range map[int64]bool{2: false, 3: true} {
+		p := segment{data: []byte(replicated + encode("DEL lost")), from: int64(len(replicated)), removed: removed}
+		if got := p.hasOnlyRemovals(); got != want {
+			t.Errorf("with %d removals: got %t, want %t", removed, got, want)
+		}
+	}
+}
+
 // make test-servers runs this test with every supported server.
 func TestRealEvictionDiffersFromADeletionByAClient(t *testing.T) {
 	t.Parallel()

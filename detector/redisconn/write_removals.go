@@ -10,19 +10,25 @@ import "bytes"
 func (p segment) hasOnlyRemovals() bool {
 	var seen int64
 	for s := p.stream(unknownDB); s.next() == nil; {
-		switch {
-		case !s.isWriteFrom(p.from):
-		case !s.hasUpperCaseName():
-			return false
-		case (s.name == "DEL" || s.name == "UNLINK") && len(s.args) == 1:
-			seen++
-		case s.name == "HDEL" && len(s.args) > 1:
-			seen += int64(len(s.args) - 1)
-		default:
+		n := s.removals()
+		if n == 0 && s.isWriteFrom(p.from) {
 			return false
 		}
+		seen += n // The count of the server also includes the removals before from.
 	}
 	return seen <= p.removed
+}
+
+// removals returns how many keys or hash fields the current command deletes, if it has the form of an expiry.
+func (s *stream) removals() int64 {
+	switch {
+	case !s.hasUpperCaseName():
+	case (s.name == "DEL" || s.name == "UNLINK") && len(s.args) == 1:
+		return 1
+	case s.name == "HDEL" && len(s.args) > 1:
+		return int64(len(s.args) - 1)
+	}
+	return 0
 }
 
 // hasUpperCaseName reports whether the name of the current command was sent in upper case.

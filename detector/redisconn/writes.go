@@ -37,7 +37,7 @@ type segment struct {
 	// database has keys.
 	markedDB int
 	singleDB bool
-	// removed counts the keys and hash fields that the instance may have expired or evicted since from.
+	// removed counts the keys and hash fields that the instance may have expired or evicted since begin.
 	removed int64
 }
 

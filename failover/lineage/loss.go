@@ -61,7 +61,7 @@ type LostWrites struct {
 	Offset int64
 	// Earlier is an offset that the instance's INFO showed before a failover replaced it, or -1.
 	Earlier int64
-	// Removed is a lower limit of the instance's [detector.Info.Removed] at Offset.
+	// Removed is a lower limit of the instance's [detector.Info.Removed] at Earlier and at Offset.
 	Removed int64
 }
 
