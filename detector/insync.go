@@ -26,6 +26,9 @@ type Outage struct {
 	// Crash is set if the port refused connections from the start of the outage. The process then
 	// took no writes that this node could not see.
 	Crash bool
+	// Closed is set if the outage began when the instance closed the connection. A firewall that rejects packets
+	// also refuses connections, but it resets the open one.
+	Closed bool
 }
 
 // InSyncUntil reports whether the instance is an in-sync replica of a master that exited at the

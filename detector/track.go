@@ -126,6 +126,13 @@ func (t *Track) RecordBreak(now time.Time, cause raftfsm.Cause) {
 	}
 }
 
+// RecordEOF records that the break at now was an orderly close by the instance. Call it after [Track.RecordBreak].
+func (t *Track) RecordEOF(now time.Time) {
+	if t.outage.Ongoing && now.Sub(t.outage.Since) <= LinkSlack {
+		t.outage.Closed = true
+	}
+}
+
 // noteOutage starts or extends an outage at now. It does nothing if this node has never seen the
 // instance serve.
 func (t *Track) noteOutage(now time.Time) {

@@ -319,3 +319,28 @@ func observationOf(t *Track) (o Observation) {
 	t.Describe(&o)
 	return o
 }
+
+func TestOnlyAnOrderlyCloseAtItsStartMarksAnOutageAsClosed(t *testing.T) {
+	began := time.Unix(1000, 0)
+	for name, c := range map[string]struct {
+		eofAfter time.Duration // negative if there is no EOF
+		want     bool
+	}{
+		"the process exits":                 {0, true},
+		"a firewall resets the connection":  {-1, false},
+		"the process exits after a silence": {time.Minute, false},
+	} {
+		var track Track
+		pong(&track, began)
+		sent(&track, began)
+		brokeAt := began.Add(max(c.eofAfter, 0))
+		reset(&track, brokeAt)
+		if c.eofAfter >= 0 {
+			track.RecordEOF(brokeAt)
+		}
+		refused(&track, brokeAt)
+		if got := track.Outage().Closed; got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -158,6 +158,7 @@ func (n *node) track(r *redis, c *cluster) {
 		t.RecordSent(c.now)
 	case !r.up:
 		t.RecordBreak(c.now, raftfsm.CauseRefused)
+		t.RecordEOF(c.now)
 	case r.loads(c.now):
 		t.RecordReply(c.now, detector.ProbePing, detector.ReplyLoading)
 	default:

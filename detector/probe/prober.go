@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"hash/maphash"
+	"io"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -380,6 +381,9 @@ func (pr *prober) recordResult(
 // recordBreak records that the connection broke or could not be established. The caller holds mu.
 func (pr *prober) recordBreak(now time.Time, err error) {
 	pr.track.RecordBreak(now, redisconn.CauseOf(err))
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		pr.track.RecordEOF(now)
+	}
 	pr.fault = redisconn.DescribeError(err)
 }
 

@@ -28,7 +28,7 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	t.Removed = max(o.Info.Removed-max(o.Info.Offset-parent.Offset, 0)/smallestDeletionSize, 0)
 	last, failedAt := o.Info.Dataset(), o.LastReply
 	f := v.Master.Failover
-	hasStopped := o.Outage.Crash || f != nil && f.Kind == raftfsm.KindPlanned
+	hasStopped := o.Outage.Crash && o.Outage.Closed || f != nil && f.Kind == raftfsm.KindPlanned
 	var reloaded int64 // the size of the AOF after a crash
 	switch s := o.Start; {
 	case parent.Offset < 0:
