@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/doctor"
-	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -138,7 +137,7 @@ func (c *cluster) replicaProblem(in raftfsm.Instance, head *redis) string {
 	r := c.server(in.Addr)
 	canReplicate := !r.linkRefused && !r.stalled && c.instancesConnected(r, head)
 	switch {
-	case !c.isKnownMember(in), lineage.MaintainedByCluster(in) && c.looksUnrelated(r):
+	case !c.isKnownMember(in), in.Maintenance != nil && c.looksUnrelated(r):
 	case r.role == raftfsm.RoleMaster && c.leaderCanReach(r):
 		return "a second master accepts writes"
 	case !c.reaches(c.leader, r) || !canReplicate || in.Maintenance != nil || in.Quarantine != nil:

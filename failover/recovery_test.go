@@ -225,7 +225,8 @@ func (c *cluster) unpromotable() bool {
 	lost, anyFit := false, false
 	for _, in := range m.Instances {
 		r := c.server(in.Addr)
-		able := r.priority > 0 && m.IsMember(in.Addr) && in.Quarantine == nil && !c.maySkipWrites(r)
+		able := r.priority > 0 && m.IsMember(in.Addr) && in.Quarantine == nil && !c.maySkipWrites(r) &&
+			!(head.absent && c.isOutdated(r))
 		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Includes(in.Addr))
 		member, _ := m.Sync.Replica(in.Addr)
 		fit = fit && (in.Addr == m.Address || m.Sync == nil || member.RunID == r.runID && !member.Joining)

@@ -88,10 +88,11 @@ func endHold(c *cluster) string {
 			}
 		}
 		// An empty master is not promoted again, not even with --enforce.
-		withKeys := slices.DeleteFunc(c.promotable(), func(r *redis) bool { return r.keys == 0 })
 		isEmptyReplica := c.majorityReaches(head) && head.keys == 0 && head.role != raftfsm.RoleMaster
-		if force := c.forceBest(withKeys); force != "" && isEmptyReplica {
-			return force
+		for _, r := range c.promotable() {
+			if isEmptyReplica && r.keys > 0 && r != head {
+				return r.name + " is manually promoted"
+			}
 		}
 	}
 	return "an operator resumes the group with --enforce"
@@ -151,7 +152,7 @@ func undrainNode(c *cluster) string {
 // nameMaster applies if the group was added while its master was unavailable, and the search has not
 // found another one.
 func nameMaster(c *cluster) string {
-	if !c.master().Unverified {
+	if !c.master().Unverified || c.master().Pause != nil {
 		return ""
 	}
 	for _, r := range c.servers {
