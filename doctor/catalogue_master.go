@@ -167,7 +167,7 @@ var masterEntries = map[string]Entry{
 		Severity: Problem,
 		Effect:   effectNone,
 		Condition: "A different Redis process runs at the address of a replica, as when a pod IP is reused. It is a " +
-			"master with keys that did not come from the group, or it replicates from a master outside the group. " +
+			"master with keys of unknown origin, or it replicates from a master outside the group. " +
 			"The cluster has put the address into maintenance mode.",
 		Why: "the group has lost a replica. The new server may belong to another application, so it is not " +
 			"reconfigured, promoted or offered to clients",

@@ -54,7 +54,7 @@ func SetAsideUnrelatedMaster(v observed.View) steps.Step {
 			Instance: in.Addr,
 			Revision: v.Master.Revision,
 			Reason: fmt.Sprintf(
-				"a different Redis process now runs at its address as a master, with %s that did not come from group %s",
+				"a different Redis process now runs at its address as a master, with %s whose origin is not known to be group %s",
 				text.Count(i.Keys, "key"),
 				v.Master.Name,
 			),
