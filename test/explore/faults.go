@@ -216,7 +216,7 @@ func (in *instance) breakReplication(ctx context.Context) error {
 }
 
 func (in *instance) reconnect(ctx context.Context) error {
-	in.partitioned, in.linksBroken, in.hasOwnClient, in.partitionWrites = false, false, false, 0
+	in.partitioned, in.linksBroken, in.hasOwnClient, in.partitionCommands = false, false, false, 0
 	hosts := []string{nodesHost}
 	for _, peer := range in.peers() {
 		if !peer.partitioned {

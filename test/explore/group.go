@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -241,10 +242,15 @@ func (g *group) write(ctx context.Context) error {
 
 // acknowledge records that the instance has accepted a write.
 func (in *instance) acknowledge(w *write) {
+	nthInPartition := 0
 	if in.partitioned {
-		in.partitionWrites++
+		if in.partitionCommands == 0 {
+			in.commandsPerWrite = in.group.ledger.commandsPerWrite(w.ackedAt)
+		}
+		in.partitionCommands += 1 + w.consumed
+		nthInPartition = int(math.Ceil(float64(in.partitionCommands) / in.commandsPerWrite))
 	}
-	in.group.ledger.acknowledge(w, in.name, in.partitionWrites)
+	in.group.ledger.acknowledge(w, in.name, nthInPartition)
 	if in.contents != nil {
 		in.contents[w.id] = true
 	}

@@ -32,8 +32,10 @@ type instance struct {
 	linksBroken bool
 	// hasOwnClient is set while a client stays with the instance, because it was the master when its partition began.
 	hasOwnClient bool
-	// partitionWrites counts the writes that it has acknowledged in its current partition.
-	partitionWrites int
+	// partitionCommands counts the commands that it has acknowledged in its current partition, and commandsPerWrite is
+	// their number per write before that partition.
+	partitionCommands int
+	commandsPerWrite  float64
 	// recoveredAt is when the last fault ended that kept it from serving the nodes.
 	recoveredAt time.Time
 	// unprovenAt is when the nodes last had no proof that it was a replica with all writes.

@@ -25,6 +25,8 @@ type write struct {
 	lostInFault bool
 	// replaced is true if a restore has removed the value, and restored is true if the backup had it.
 	replaced, restored bool
+	// consumed counts the jobs that the client has removed from the queue after this write.
+	consumed int
 	// inTail is true if asynchronous replication may lose the write.
 	inTail bool
 	// inPartition is true if a partitioned instance has acknowledged the write, until the group has received it.
@@ -58,10 +60,26 @@ func (l *ledger) newWrite() *write {
 }
 
 // acknowledge records which instance has accepted a write. If that instance is partitioned, nthInPartition counts its
-// writes since the partition began, and is otherwise 0. A count ignores the time in which the instance was stopped.
+// writes since the partition began, at their earlier size, and is otherwise 0. A count ignores the time in which the instance was stopped.
 func (l *ledger) acknowledge(w *write, by string, nthInPartition int) {
 	w.ackedBy, w.holders, w.inPartition = by, []string{by}, nthInPartition > 0
 	w.inTail = w.inPartition && !l.synchronous && time.Duration(nthInPartition)*writeInterval <= acceptedTail
+}
+
+// commandsPerWrite returns the highest average number of commands per write in the last 10 to 20 s. It exceeds 1 only
+// while the consumer of the queue works.
+func (l *ledger) commandsPerWrite(now time.Time) float64 {
+	highest := 1.0
+	for period := 10 * time.Second; period <= 20*time.Second; period += time.Second {
+		consumed := 0
+		for _, w := range l.writes {
+			if now.Sub(w.ackedAt) <= period {
+				consumed += w.consumed
+			}
+		}
+		highest = max(highest, 1+float64(consumed)/float64(period/writeInterval))
+	}
+	return highest
 }
 
 func (l *ledger) retire(id int) { l.writes[id].retired = true }

@@ -59,7 +59,7 @@ func (s *story) write(ctx context.Context, c *redis.Client, l *ledger) (*write, 
 		err = s.update(ctx, c, l, w.id)
 	case queue:
 		if err = c.RPush(ctx, "queue", value).Err(); err == nil && (w.id+backlogLength)%backlogPeriod >= backlogLength {
-			s.consume(ctx, c, l)
+			w.consumed = s.consume(ctx, c, l)
 		}
 	case expiringKeys:
 		w.expires = time.Now().Add(timeToLive)
@@ -92,8 +92,9 @@ func (s *story) update(ctx context.Context, c *redis.Client, l *ledger, id int) 
 	return err
 }
 
-// consume empties the queue. It removes each job by its ID, so that the job is known even if the reply is lost.
-func (s *story) consume(ctx context.Context, c *redis.Client, l *ledger) {
+// consume empties the queue. It removes each job by its ID, so that the job is known even if the reply is lost. It
+// returns the number of removed jobs.
+func (s *story) consume(ctx context.Context, c *redis.Client, l *ledger) (consumed int) {
 	jobs, _ := queue.read(ctx, c) // After an error, the jobs wait for the next attempt.
 	for id := range jobs {
 		err := c.LRem(ctx, "queue", 1, s.value(id)).Err()
@@ -101,9 +102,11 @@ func (s *story) consume(ctx context.Context, c *redis.Client, l *ledger) {
 			l.retire(id)
 		}
 		if err != nil {
-			return
+			break
 		}
+		consumed++
 	}
+	return consumed
 }
 
 // read returns the writes that a server has.
