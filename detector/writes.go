@@ -43,6 +43,7 @@ type writeMark struct {
 	// a write.
 	previousOffset int64
 	offset         int64
+	expired        int64 // expired is the count of expired keys in the reading.
 	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
 }
 
@@ -91,6 +92,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		m := writeMark{
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
+			expired: i.Expired,
 		}
 		if !w.readAt.IsZero() {
 			m.writtenAt, m.interval = w.readAt.Add(elapsed/2), elapsed
@@ -198,6 +200,24 @@ func (w Writes) RateBefore(p raftfsm.Position, end time.Time, period time.Durati
 		return 0
 	}
 	return int64(math.Ceil(float64(bytes) / elapsed.Seconds()))
+}
+
+// ExpiriesIn estimates how many keys expire while the offset grows by the given bytes. It uses the share of expiries in
+// the last writes, over at least the given period if the record is that long.
+func (w Writes) ExpiriesIn(bytes int64, period time.Duration) int64 {
+	if len(w.marks) == 0 {
+		return 0
+	}
+	last := w.marks[len(w.marks)-1]
+	n := 0
+	for n+1 < len(w.marks) && last.readAt.Sub(w.marks[n+1].readAt) >= period {
+		n++
+	}
+	expired, written := last.expired-w.marks[n].expired, last.offset-w.marks[n].offset
+	if expired <= 0 || written <= 0 {
+		return 0
+	}
+	return int64(float64(bytes) * float64(expired) / float64(written))
 }
 
 // FirstWrite returns when the first write arrived that the record shows, or zero if the master has been idle.

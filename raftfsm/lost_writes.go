@@ -95,9 +95,10 @@ type Tail struct {
 	// Removed is a lower limit of the keys and hash fields that had been expired or evicted at the last reading, and
 	// where the successor began.
 	Removed int64
-	// Changes, LastSave and Expired are the last readings of the changes since the RDB file was saved, of the time of
-	// that save, and of the number of expired keys.
-	Changes, LastSave, Expired int64
+	// Changes and LastSave are the last readings of the changes since the RDB file was saved, and of the time of that save.
+	Changes, LastSave int64
+	// Expired is the number of expired keys that is expected after a short tail.
+	Expired int64
 	// Limited is set if the master needed replicas to accept writes, because of min-replicas-to-write or the fence, and
 	// no replica was partitioned together with it.
 	Limited bool

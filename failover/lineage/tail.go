@@ -11,7 +11,7 @@ import (
 )
 
 // A partitioned master keeps accepting writes, and nothing reports for how long. The amount of its extra writes is
-// therefore compared with its earlier write rate. No rule in this file depends on the current time, so the
+// therefore compared with its earlier write rate. For a replica, no rule in this file depends on the current time, so the
 // decision to repoint an instance does not change while it waits for its resync.
 
 // tailOf describes the last writes of the master at a, whose successor begins at the position parent.
@@ -47,6 +47,9 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, last.ReplID, failedAt))
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
 	t.Bytes = max(tailBytes(o.Writes, reached, replicatedUntil(v, failedAt)), reached.Offset-parent.Offset)
+	// Later expiries are subtracted from the extra writes. That must include neither the replicated ones, nor those
+	// that have raised the earlier rate. Half of the tail stands for the latter, because their size is uncertain.
+	t.Expired += o.Writes.ExpiriesIn(max(parent.Offset-last.Offset, 0)+t.Bytes/2, discard.LongestTail)
 	if last.AOFSize > 0 {
 		t.AOFSize = max(aofSizeAt(parent.Offset, last, o.Info.Version), reloaded)
 	}
@@ -166,13 +169,13 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	pings := mostPings
 	if wasMaster && own+1 < len(l) && l[own].RunID == i.RunID {
 		t := l[own+1].Tail
-		if i.Expired > t.Expired && !hasChangedSince(t, i) && l[own+1].Dropped.None() {
+		if !hasChangedSince(t, i) && l[own+1].Dropped.None() {
 			return false
 		}
 		if hasChangedSince(t, i) { // Real writes can have the size of many PINGs by chance.
 			pings = defaultPings
 		}
-		i = withoutExpiries(i, i.Expired-t.Expired)
+		i = withoutExpiries(i, t)
 	}
 	if n := l.departure(i.ReplID); n >= 0 && !i.HasNoPosition() {
 		return exceedsTailOf(l.withLongestTail(n), i.Offset, pings)
@@ -203,10 +206,11 @@ func hasChangedSince(t raftfsm.Tail, i *detector.Info) bool {
 // typicalDeletionSize is the size of the deletion of a key with 20 bytes. A higher estimate would hide real writes.
 const typicalDeletionSize = 40
 
-// withoutExpiries returns the INFO of a master as if so many keys had not expired. After a hang, a master deletes all
-// keys that have expired in the meantime, and those deletions are no lost writes.
-func withoutExpiries(i *detector.Info, expired int64) *detector.Info {
-	less, bytes := *i, max(expired, 0)*typicalDeletionSize
+// withoutExpiries returns the INFO of a master as if only as many keys had expired as t expects. After a hang, a master
+// deletes all keys that have expired in the meantime, and those deletions are no lost writes. If fewer have expired, half
+// of the tail still remains for real writes.
+func withoutExpiries(i *detector.Info, t raftfsm.Tail) *detector.Info {
+	less, bytes := *i, max((i.Expired-t.Expired)*typicalDeletionSize, -t.Bytes/2)
 	less.Offset = max(i.Offset-bytes, 0)
 	if i.AOFSize > 0 {
 		less.AOFSize = max(i.AOFSize-bytes, 1)
@@ -238,6 +242,9 @@ func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *dete
 		b.Parent.Offset = min(b.Parent.Offset, left.Offset)
 		return exceedsTailOf(b, reached, mostPings)
 	}
+	if l.includesID(i.ReplID) { // It is the master's position that is unknown, as after a restart from an AOF.
+		return false
+	}
 	master, _ := v.Observe(v.Master.Address)
 	o, _ := v.Observe(in.Addr)
 	began := o.WithInfo(i, o.InfoAt).Start.At
@@ -264,7 +271,7 @@ const deletionSize = 128
 func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool {
 	t, sameProcess := successor.Tail, own.RunID == i.RunID
 	switch {
-	case sameProcess && exceedsTailOf(successor, i.Offset, mostPings):
+	case (sameProcess || !i.AOF) && exceedsTailOf(successor, i.Offset, mostPings): // An RDB file keeps the offset.
 		return true
 	case i.AOFSize > 0 && i.AOFSize < t.MinAOFSize: // A rewrite hides any number of updates.
 		return !sameProcess || hasChangedSince(t, i)
@@ -272,9 +279,17 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 		return i.AOFSize-t.AOFSize > t.Bytes
 	case t.AOFSize > 0 && i.AOFSize > 0:
 		return i.AOFSize-t.AOFSize-i.Expired*deletionSize > t.Bytes
+	case sameProcess: // Without a backlog, writes do not advance the offset.
+		return hasChangedSince(t, i)
 	}
-	// Without a backlog, writes do not advance the offset.
-	return sameProcess && hasChangedSince(t, i)
+	return !i.AOF && hasLongServedUnseen(i)
+}
+
+// hasLongServedUnseen reports whether a process has been a master for longer than a tail, and has accepted writes. A
+// save resets the count of changes, but without replicas only changes or an operator cause one.
+func hasLongServedUnseen(i *detector.Info) bool {
+	hasWritten := i.Written > 0 || i.Saved && i.BacklogFrom == 0
+	return i.Role == raftfsm.RoleMaster && i.Uptime > discard.LongestTail && hasWritten
 }
 
 // exceedsTailOf reports whether the given offset in the parent history of b is more than a short tail ahead of b.

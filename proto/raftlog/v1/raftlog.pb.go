@@ -5436,7 +5436,7 @@ type Tail struct {
 	Changes int64 `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`
 	// It needed replicas to accept writes, because of min-replicas-to-write or the fence, and the leader reached all of them.
 	Limited bool `protobuf:"varint,4,opt,name=limited,proto3" json:"limited,omitempty"`
-	// The last reading of its expired keys, and of the time of its last RDB save.
+	// The expected count of its expired keys after a short tail, and the last reading of the time of its last RDB save.
 	Expired  int64 `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
 	LastSave int64 `protobuf:"varint,6,opt,name=last_save,json=lastSave,proto3" json:"last_save,omitempty"`
 	// A lower limit of the keys and hash fields that it had expired or evicted at the parent offset of the branch.
