@@ -40,8 +40,8 @@ func (g *group) inspect(ctx context.Context) {
 			g.excuseOldFiles(in, found)
 			in.contents, in.fromFiles, in.role, g.err = found, true, nil, cmp.Or(g.err, err)
 			// Its files are from before the restore, even if their values have expired, or the backup has them too.
-			notResynced := in.hasReplacedData && in.hasFiles()
-			in.hasReplacedData = g.ledger.hasReplaced(found) || notResynced || in.rolledBackPastRestore && len(found) > 0
+			notResynced := (in.hasReplacedData || in.rolledBackPastRestore) && in.hasFiles()
+			in.hasReplacedData = g.ledger.hasReplaced(found) || notResynced
 			in.rolledBackPastRestore, in.unprovenAt = false, time.Now()
 			g.logf("  %s is down, with %d values in its files", in.name, len(found))
 		} else if in.responds() {
