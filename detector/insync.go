@@ -31,6 +31,14 @@ type Outage struct {
 	Closed bool
 }
 
+// HasExited reports whether this node saw the instance's last master process exit, and no process has had the master
+// role since. It also returns the time of that exit.
+func (o *Observation) HasExited() (at time.Time, ok bool) {
+	out, s := o.Outage, o.Start
+	restartedAsReplica := s != nil && s.Before.Master && !s.Loaded.Master && s.Exited.Equal(out.Since)
+	return out.Since, out.Crash && out.Closed && (out.Ongoing || restartedAsReplica)
+}
+
 // InSyncUntil reports whether the instance is an in-sync replica of a master that exited at the
 // given time: it was connected and responsive until then, and has not restarted since. If the time
 // is zero, only a replica that is still connected is in sync.

@@ -43,7 +43,7 @@ type writeMark struct {
 	// a write.
 	previousOffset int64
 	offset         int64
-	expired        int64 // expired is the count of expired keys in the reading.
+	expired        int64 // expired is [Info.Removed] of the reading.
 	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
 }
 
@@ -92,7 +92,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		m := writeMark{
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
-			expired: i.Expired,
+			expired: i.Removed,
 		}
 		if !w.readAt.IsZero() {
 			m.writtenAt, m.interval = w.readAt.Add(elapsed/2), elapsed

@@ -476,7 +476,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	if i.HasRDB {
 		i.LoadedKeys = r.loadedKeys
 	}
-	i.Expiring, i.Expired, i.ErrorReplies = r.expiring(), r.expired, r.errorReplies
+	i.Expiring, i.Expired, i.Removed, i.ErrorReplies = r.expiring(), r.expired, r.expired, r.errorReplies
 	if r.backlog {
 		i.BacklogFrom, i.BacklogSize, i.BacklogLimit = r.backlogStart+1, max(0, r.offset-r.backlogStart), backlogLimit
 	}

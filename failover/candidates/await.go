@@ -58,7 +58,16 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 	if mayBeOlder {
 		return atLeastSince(o, first)
 	}
-	return max(o.LastPong.Sub(first), 0), true
+	return max(servedUntil(o).Sub(first), 0), true
+}
+
+// servedUntil returns the last time at which this node knows a master to have accepted writes. After a safe restart, it
+// responds again but accepts none.
+func servedUntil(master detector.Observation) time.Time {
+	if at, exited := master.HasExited(); exited {
+		return earlier(at, master.LastPong)
+	}
+	return master.LastPong
 }
 
 // atLeastSince is [MissingWrites] for a replica that is missing the master's write at the time first, and perhaps
@@ -67,7 +76,7 @@ func atLeastSince(master detector.Observation, first time.Time) (missing time.Du
 	if first.IsZero() {
 		return 0, false
 	}
-	missing = max(master.LastPong.Sub(first), time.Millisecond)
+	missing = max(servedUntil(master).Sub(first), time.Millisecond)
 	return missing, missing > ToleratedLag
 }
 

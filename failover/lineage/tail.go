@@ -22,23 +22,20 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	}
 	mayBeWithMaster := func(r detector.ReplicaLine) bool { return !v.RespondedRecently(r.Addr) }
 	t := raftfsm.Tail{
-		Changes: o.Info.Written, LastSave: o.Info.LastSave, Expired: o.Info.Expired,
+		Changes: o.Info.Written, LastSave: o.Info.LastSave, Expired: o.Info.Removed,
 		Limited: o.Info.LimitsWrites && !slices.ContainsFunc(o.Info.Replicas, mayBeWithMaster),
 	}
 	t.Removed = max(o.Info.Removed-max(o.Info.Offset-parent.Offset, 0)/smallestDeletionSize, 0)
 	last, failedAt := o.Info.Dataset(), o.LastReply
 	f := v.Master.Failover
-	hasStopped := o.Outage.Crash && o.Outage.Closed || f != nil && f.Kind == raftfsm.KindPlanned
-	var reloaded int64 // the size of the AOF after a crash
+	_, exited := o.HasExited()
+	hasStopped := exited || f != nil && f.Kind == raftfsm.KindPlanned
 	switch s := o.Start; {
 	case parent.Offset < 0:
 		return t
 	case last.ReplID == parent.ReplID:
 	case s.Before.ReplID == parent.ReplID: // It has restarted before the failover.
-		last, failedAt, hasStopped = s.Before, s.Exited, true
-		if s.Crashed {
-			reloaded = s.Loaded.AOFSize
-		}
+		last, failedAt = s.Before, s.Exited
 	case !o.Info.History().PromotedFrom(parent.ReplID):
 		// Otherwise it has failed so soon after its own promotion that its successor never replicated from it.
 		return t
@@ -50,10 +47,11 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	// Later expiries are subtracted from the extra writes. That must include neither the replicated ones, nor those
 	// that have raised the earlier rate. Half of the tail stands for the latter, because their size is uncertain.
 	t.Expired += o.Writes.ExpiriesIn(max(parent.Offset-last.Offset, 0)+t.Bytes/2, discard.LongestTail)
-	if last.AOFSize > 0 {
-		t.AOFSize = max(aofSizeAt(parent.Offset, last, o.Info.Version), reloaded)
+	if hasStopped || last.AOFSize == 0 { // It accepts no more writes, whatever happens to its files.
+		return t
 	}
-	if !hasStopped && !isRewriteDue(last, t.Bytes) {
+	t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version)
+	if hasRestarted := last.ReplID != o.Info.ReplID; !hasRestarted && !isRewriteDue(last, t.Bytes) {
 		t.MinAOFSize = max(last.AOFSize-t.Bytes, 0) // A power failure loses the writes since the last fsync.
 	}
 	return t
@@ -183,19 +181,34 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
 		return hasLongOwnHistory(v, l, in, i)
 	}
-	n := l.departure(l.at(own).ReplID)
 	switch {
 	case !wasMaster:
 		return formerReplicaHasGrown(v, l, in, i)
-	case n < 0:
+	case own+1 == len(l):
 		return false
 	}
-	// Only the failover that replaced this instance has read its AOF.
-	successor := l.withLongestTail(n)
-	bytes := successor.Tail.Bytes
-	successor.Tail = l[own+1].Tail
-	successor.Tail.Bytes = bytes
+	successor := l.replacementOf(own)
+	if i.ReplID == l[own].ReplID {
+		return exceedsTailOf(successor, i.Offset, pings)
+	}
 	return formerMasterHasGrown(l[own], successor, i)
+}
+
+// replacementOf returns the branch that has replaced the one at index own. Its parent offset is -1 unless it is
+// comparable with the offsets of that branch.
+func (l branches) replacementOf(own int) raftfsm.Branch {
+	next := l[own+1]
+	if n := l.departure(l[own].ReplID); n >= 0 {
+		b := l.withLongestTail(n)
+		next.Tail.Bytes = b.Tail.Bytes
+		b.Tail = next.Tail // Only the failover that replaced this master has read its files.
+		return b
+	}
+	// The second ID applies if the master was partitioned before any replica had connected to it.
+	if id := next.Parent.ReplID; id != l[own].ReplID && id != l[own].Parent.ReplID {
+		next.Parent.Offset = -1
+	}
+	return next
 }
 
 // hasChangedSince reports whether clients may have written to the process that t describes since its last reading.
@@ -210,7 +223,7 @@ const typicalDeletionSize = 40
 // deletes all keys that have expired in the meantime, and those deletions are no lost writes. If fewer have expired, half
 // of the tail still remains for real writes.
 func withoutExpiries(i *detector.Info, t raftfsm.Tail) *detector.Info {
-	less, bytes := *i, max((i.Expired-t.Expired)*typicalDeletionSize, -t.Bytes/2)
+	less, bytes := *i, max((i.Removed-t.Expired)*typicalDeletionSize, -t.Bytes/2)
 	less.Offset = max(i.Offset-bytes, 0)
 	if i.AOFSize > 0 {
 		less.AOFSize = max(i.AOFSize-bytes, 1)
@@ -278,17 +291,20 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
 		return i.AOFSize-t.AOFSize > t.Bytes
 	case t.AOFSize > 0 && i.AOFSize > 0:
-		return i.AOFSize-t.AOFSize-i.Expired*deletionSize > t.Bytes
+		return i.AOFSize-t.AOFSize-i.Removed*deletionSize > t.Bytes
 	case sameProcess: // Without a backlog, writes do not advance the offset.
 		return hasChangedSince(t, i)
 	}
-	return !i.AOF && hasLongServedUnseen(i)
+	return hasLongServedUnseen(i)
 }
 
 // hasLongServedUnseen reports whether a process has been a master for longer than a tail, and has accepted writes. A
 // save resets the count of changes, but without replicas only changes or an operator cause one.
 func hasLongServedUnseen(i *detector.Info) bool {
 	hasWritten := i.Written > 0 || i.Saved && i.BacklogFrom == 0
+	if i.AOF { // The loaded commands count as changes, and expiries make the file grow.
+		hasWritten = !i.Untouched && i.Removed == 0
+	}
 	return i.Role == raftfsm.RoleMaster && i.Uptime > discard.LongestTail && hasWritten
 }
 
