@@ -124,7 +124,8 @@ func (c *cluster) leftToOperator() []*redis {
 	}
 	var out []*redis
 	for _, in := range m.Replicas() {
-		if r := c.server(in.Addr); r.up && r.role == raftfsm.RoleReplica && r.keys > 0 && !r.link && m.IsMember(r.addr) {
+		r := c.server(in.Addr)
+		if r.up && r.role == raftfsm.RoleReplica && r.keys > 0 && !r.link && m.IsMember(r.addr) {
 			out = append(out, r)
 		}
 	}

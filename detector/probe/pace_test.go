@@ -175,7 +175,8 @@ func TestManyInstancesThatReturnInTimeCauseNoSDown(t *testing.T) {
 func TestTheLeaderPollsInfoDuringADataRestore(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		pause := &raftlogv1.Pause{Name: "m", Reason: "restore", RestoreInstance: addrOf(replica).Proto()}
-		if res := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: pause}}); res.Code != raftfsm.OK {
+		res := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: pause}})
+		if res.Code != raftfsm.OK {
 			t.Fatalf("got %v; want the pause accepted", res.Detail)
 		}
 		if pings, infos := r.asked(replica, InfoEvery/2); pings > 0 || infos == 0 {

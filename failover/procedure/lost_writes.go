@@ -96,7 +96,8 @@ func (x *execution) keepWrites(
 			}
 		case known:
 			l = x.saveWrites(saving, m, a, redisconn.StreamPosition{
-				ReplID: old.ReplID, Offset: offset, Earlier: lost.Earlier, Database: old.Database, Removed: lost.Removed,
+				ReplID: old.ReplID, Offset: offset, Earlier: lost.Earlier, Database: old.Database,
+				Removed: lost.Removed,
 			})
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
