@@ -1,8 +1,8 @@
 # There is one target for each development task. Tools are pinned and run with `go run`, so they
 # need no installation.
 GO       ?= go
-LINT     := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-BUF      := $(GO) run github.com/bufbuild/buf/cmd/buf@v1.75.0
+LINT     := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
+BUF      := $(GO) run github.com/bufbuild/buf/cmd/buf@v1.76.0
 FUZZTIME ?= 20s
 # The version that both programs report: the release, and the commit if it is not the release.
 VERSION  := $(shell scripts/version.sh)

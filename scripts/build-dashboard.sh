@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds the dashboard from api/web/dashboard/ui into the given directory, by default
-# api/web/dashboard/page. Needs node and npm.
+# api/web/dashboard/page. Needs Node.js 26.
 set -euo pipefail
+"$(dirname "$0")/check-node.sh"
 cd "$(dirname "$0")/../api/web/dashboard/ui"
 out=${1:-../page}
 

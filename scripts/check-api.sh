@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 since=v0.16.0
 go=${GO:-go}
-apidiff=golang.org/x/exp/cmd/apidiff@v0.0.0-20261014143641-f0251eb4aa3e
+apidiff=golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 module=github.com/raftsentinel/raftsentinel
 
 commit=$(grep "^$since " test/upgrade/releases | cut -d' ' -f2)

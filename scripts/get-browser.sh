@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Provides the tools of the dashboard test in bin/browser: node, and Playwright and axe from npm. It
+# Provides the tools of the dashboard test in bin/browser: Playwright and axe from npm. It
 # uses the machine's Chromium, or installs Debian's package if run as root. If no browser is
 # available, the script reports that the test will be skipped.
 set -euo pipefail
@@ -9,7 +9,6 @@ mkdir -p "$room"
 
 packages=()
 type -P chromium >/dev/null || type -P google-chrome >/dev/null || packages+=(chromium)
-type -P npm >/dev/null || packages+=(nodejs npm)
 if [ ${#packages[@]} -gt 0 ]; then
 	install=(apt-get install -y --no-install-recommends "${packages[@]}")
 	if ! type -P apt-get >/dev/null || [ "$(id -u)" -ne 0 ]; then
@@ -25,10 +24,7 @@ if [ ${#packages[@]} -gt 0 ]; then
 	fi
 fi
 
-if [ "$(node -p 'parseInt(process.versions.node)')" -lt 20 ]; then
-	echo "Playwright needs Node.js 20 or later, but the node in PATH is $(node --version). Install a newer release." >&2
-	exit 1
-fi
+scripts/check-node.sh
 
 if ! cmp -s test/browser/node/package-lock.json "$room/complete.json"; then
 	cp test/browser/node/package.json test/browser/node/package-lock.json "$room"

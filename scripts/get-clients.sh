@@ -43,21 +43,12 @@ ruby_with_sidekiq() {
 	return 1
 }
 
-node_of_today() {
-	local node
-	node=$(type -P node) || return 1
-	"$node" -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 18 || (a == 18 && b >= 19) ? 0 : 1)' || return 1
-	echo "$node"
-}
-
 # look finds the available programs, and lists the packages of the missing ones in $need.
 look() {
 	need=()
 	{ cli=$(program redis-cli) && benchmark=$(program redis-benchmark); } || need+=(redis-tools)
 	python=$(python_with_clients) || need+=(python3-redis python3-celery)
 	ruby=$(ruby_with_sidekiq) || need+=(ruby-sidekiq)
-	node=$(node_of_today) || need+=(nodejs)
-	npm=$(program npm) || need+=(npm)
 }
 
 # get COMMAND... runs an apt-get command, and retries with updated package lists if it fails.
@@ -69,11 +60,14 @@ get() {
 	fi
 }
 
+scripts/check-node.sh
+node=$(type -P node)
+
 look
 if [ ${#need[@]} -gt 0 ]; then
 	install=(apt-get install -y --no-install-recommends "${need[@]}")
 	if ! type -P apt-get >/dev/null; then
-		echo "Real clients are missing here. Install what Debian calls ${need[*]} (Node.js 18.19 or later)." >&2
+		echo "Real clients are missing here. Install what Debian calls ${need[*]}." >&2
 		exit 1
 	fi
 	if [ "$(id -u)" -ne 0 ]; then
@@ -85,7 +79,7 @@ if [ ${#need[@]} -gt 0 ]; then
 	get "${install[@]}"
 	look
 	if [ ${#need[@]} -gt 0 ]; then
-		echo "These are installed, and what they bring is not in PATH or too old: ${need[*]} (Node.js 18.19 or later)." >&2
+		echo "These are installed, and what they bring is not in PATH: ${need[*]}." >&2
 		exit 1
 	fi
 fi
@@ -145,13 +139,13 @@ fi
 if ! cmp -s test/clients/node/package-lock.json "$room/complete.json"; then
 	echo "getting ioredis, node-redis and BullMQ by: npm ci" >&2
 	cp test/clients/node/package.json test/clients/node/package-lock.json "$room"
-	if ! (cd "$room" && "$npm" ci --include=dev --ignore-scripts --no-audit --no-fund) >"$room/log" 2>&1; then
+	if ! (cd "$room" && npm ci --include=dev --ignore-scripts --no-audit --no-fund) >"$room/log" 2>&1; then
 		cat "$room/log" >&2
 		exit 1
 	fi
 	cp test/clients/node/package-lock.json "$room/complete.json"
 fi
 
-# Compile the TypeScript next to the packages that it imports.
+# Node.js runs the TypeScript next to the packages that it imports, but does not check its types.
 cp test/clients/node/tsconfig.json test/clients/node/*.ts "$room"
 "$node" "$room/node_modules/typescript/bin/tsc" --project "$room"

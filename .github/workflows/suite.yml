@@ -22,7 +22,7 @@ jobs:
     # The tests need root on Debian, and create namespaces and mounts. The temporary directories are
     # volumes, because overlayfs cannot use another overlayfs as its upper layer.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 1g --volume /tmp --volume /var/tmp
     defaults:
       run:
@@ -32,10 +32,10 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
-      # Debian 12 has Node.js 18, but Playwright and ioredis need 20 or later.
+      # Debian 12 has Node.js 18, but the tests need 26.
       - uses: actions/setup-node@v5
         with:
-          node-version: "22"
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

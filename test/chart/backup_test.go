@@ -122,9 +122,9 @@ func TestOnlyTheNetworkPolicySelectsBackupPods(t *testing.T) {
 			selectors = append(selectors, m.get(id+" spec selector"))
 		}
 		for _, selector := range selectors {
-			pairs, matches := selector.(map[any]any)
+			pairs, matches := selector.(map[string]any)
 			for key, value := range pairs {
-				matches = matches && child(labels, key.(string)) == value
+				matches = matches && child(labels, key) == value
 			}
 			if want := strings.HasPrefix(id, "NetworkPolicy/"); matches != want {
 				t.Errorf("%s: the selector %v matches the backup pods: %t; want %t", id, selector, matches, want)
@@ -146,7 +146,7 @@ func TestNetworkPolicyAllowsAllPortsWithinTheRelease(t *testing.T) {
 // findSelectors returns the values of all matchLabels fields in an object.
 func findSelectors(object any) (selectors []any) {
 	switch object := object.(type) {
-	case map[any]any:
+	case map[string]any:
 		if selector, ok := object["matchLabels"]; ok {
 			return []any{selector}
 		}

@@ -74,7 +74,7 @@ func environmentOf(container any, secret map[string]string) (env []string) {
 // filesOf returns the files that a volume gets from a ConfigMap or from the Secret, by name.
 func (m manifests) filesOf(volume any, secret map[string]string) map[string]string {
 	files := map[string]string{}
-	data, _ := m.get(fmt.Sprint("ConfigMap/", child(child(volume, "configMap"), "name"), " data")).(map[any]any)
+	data, _ := m.get(fmt.Sprint("ConfigMap/", child(child(volume, "configMap"), "name"), " data")).(map[string]any)
 	for name, content := range data {
 		files[fmt.Sprint(name)] = fmt.Sprint(content)
 	}

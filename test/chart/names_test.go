@@ -55,9 +55,9 @@ func TestTwoAliasesNeedDistinctNamesAndSelectors(t *testing.T) {
 // checkSelector checks that an object's selector, if it has one, matches pods of its own alias only.
 func checkSelector(t *testing.T, m manifests, id string) {
 	t.Helper()
-	var selector map[any]any
+	var selector map[string]any
 	for _, path := range []string{"selector", "selector matchLabels", "podSelector matchLabels"} {
-		if labels, ok := m.get(id + " spec " + path).(map[any]any); ok {
+		if labels, ok := m.get(id + " spec " + path).(map[string]any); ok {
 			selector = labels
 		}
 	}
@@ -66,7 +66,7 @@ func checkSelector(t *testing.T, m manifests, id string) {
 	}
 	found := false
 	for other := range m {
-		labels, matches := m.get(other + " spec template metadata labels").(map[any]any)
+		labels, matches := m.get(other + " spec template metadata labels").(map[string]any)
 		for key, value := range selector {
 			matches = matches && labels[key] == value
 		}

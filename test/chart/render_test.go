@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v2"
+	"go.yaml.in/yaml/v4"
 )
 
 var helm = flag.String("helm", "", "path of the helm binary")
@@ -92,7 +92,7 @@ func (m manifests) get(path string) any {
 // child returns a map entry by key, or a list item by index or name.
 func child(parent any, key string) any {
 	switch parent := parent.(type) {
-	case map[any]any:
+	case map[string]any:
 		return parent[key]
 	case []any:
 		for i, item := range parent {

@@ -41,7 +41,7 @@ var (
 	// The threads of idleSidekiq are blocked in BRPOP when a job arrives.
 	idleSidekiq = workload{name: "idle-sidekiq", program: "ruby", script: "sidekiq_jobs.rb", batch: 1, concurrency: 5}
 	bullMQ      = workload{
-		name: "bullmq", program: "node", script: filepath.Join(clientsDir, "bullmq_jobs.js"),
+		name: "bullmq", program: "node", script: filepath.Join(clientsDir, "bullmq_jobs.ts"),
 		batch: 100, concurrency: 10, jobTime: 50 * time.Millisecond,
 	}
 	// Celery records a popped task with a second command, and drops the task if that command fails.

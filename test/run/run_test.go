@@ -12,7 +12,7 @@ import (
 
 // sample has one package for each way in which go test reports a result.
 var sample = map[string]string{
-	"go.mod": "module " + module + "\n\ngo 1.26\n",
+	"go.mod": "module " + module + "\n\ngo 1.27\n",
 	"good/good_test.go": `package good
 		import "testing"
 		func TestPasses(t *testing.T) {}

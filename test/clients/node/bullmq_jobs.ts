@@ -1,7 +1,7 @@
 // Enqueues or runs BullMQ jobs, with the settings of docs/guides/job-queues.md. queues_test.go
 // describes the environment variables and the output.
 //
-// Usage: bullmq_jobs.js produce|work
+// Usage: bullmq_jobs.ts produce|work
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
