@@ -385,7 +385,7 @@ proto-check: ## fails if the generated code is outdated
 	done
 
 .PHONY: dashboard
-dashboard: ## builds the committed dashboard files from their TypeScript; needs node and npm
+dashboard: ## builds the committed dashboard files from their TypeScript; needs Node.js 26
 	@scripts/build-dashboard.sh
 
 .PHONY: dashboard-check

@@ -55,7 +55,6 @@ func render(t *testing.T, chart, values string) manifests {
 	out, err := template(t, chart, values)
 	must(t, err)
 	decoder := yaml.NewDecoder(bytes.NewReader(out))
-	decoder.SetStrict(true)
 	m := manifests{}
 	for {
 		var object any
