@@ -37,7 +37,7 @@ func EventsAfter(prev, st *raftfsm.State, after raftfsm.Cursor) (events iter.Seq
 			from, to := prev.Announced(before.Address), st.Announced(m.Address)
 			ordinal++ // Each synthetic event needs a unique cursor.
 			if from != to && !yield(raftfsm.Event{
-				Cursor: raftfsm.Cursor{Index: st.Index(), Ordinal: ordinal}, Kind: raftfsm.EventSwitch, AtMs: at,
+				Index: st.Index(), Ordinal: ordinal, Kind: raftfsm.EventSwitch, AtMs: at,
 				Master: name, Epoch: m.Epoch,
 				Instance: to, MasterAddr: to, Role: raftfsm.RoleMaster, From: from, To: to,
 			}) {

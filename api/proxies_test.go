@@ -21,7 +21,7 @@ import (
 type fileProxies struct{}
 
 func (fileProxies) Status() []proxy.Status {
-	return []proxy.Status{{Service: proxy.Service{Name: "m", Port: 6000, To: proxy.Master}, Open: 3}}
+	return []proxy.Status{{Name: "m", Port: 6000, To: proxy.Master, Open: 3}}
 }
 
 func (fileProxies) IsFromFile(p raftfsm.Proxy) bool { return p.Port == 6000 }

@@ -290,7 +290,7 @@ type parser struct {
 func newParser(in Input) *parser {
 	host, _, _ := strings.Cut(in.HostName, ".")
 	return &parser{
-		reader: reader{open: in.Open},
+		open: in.Open,
 		config: Config{
 			ClusterName:   "sentineld",
 			NodeID:        host,

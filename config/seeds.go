@@ -39,7 +39,7 @@ func (p *parser) parseSeeds(known ...string) {
 	for _, name := range known {
 		if drafts[name] == nil {
 			drafts[name] = &seedDraft{
-				Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, optionLocations: map[string]Location{},
+				Name: name, Options: raftfsm.DefaultOptions(), optionLocations: map[string]Location{},
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 		return
 	}
 	d := &seedDraft{
-		Seed: Seed{Name: name, Location: l.location}, optionLocations: map[string]Location{"quorum": l.location},
+		Name: name, Location: l.location, optionLocations: map[string]Location{"quorum": l.location},
 	}
 	drafts[name] = d
 	port, err := strconv.ParseUint(l.words[4], 10, 16)

@@ -27,8 +27,8 @@ type Dataset struct {
 // for comparing the instance's data before and after a restart.
 func (i *Info) Dataset() Dataset {
 	return Dataset{
-		Position: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset},
-		Keys:     i.Keys, Expiring: i.Expiring, Size: i.Size, Libraries: i.Libraries,
+		ReplID: i.ReplID, Offset: i.Offset,
+		Keys: i.Keys, Expiring: i.Expiring, Size: i.Size, Libraries: i.Libraries,
 		Backlog: i.BacklogFrom > 0, Master: i.Role == raftfsm.RoleMaster, Linked: i.MasterLinkUp,
 		Unsaved: i.Written > 0, AOF: i.AOF, AOFSize: i.AOFSize, AOFBaseSize: i.AOFBaseSize,
 	}

@@ -31,7 +31,7 @@ type outage struct {
 
 // explainByOutage adds one common cause with the given code for all the sites that are lost.
 func (l *List) explainByOutage(w ClusterView, known map[findingKey]bool, code string, sites []*site) {
-	o := outage{site: site{instances: map[raftfsm.Addr]bool{}}, masters: map[string]bool{}}
+	o := outage{instances: map[raftfsm.Addr]bool{}, masters: map[string]bool{}}
 	for _, s := range sites {
 		if s.isLost() {
 			o.names, o.nodes, o.timesOut = append(

@@ -26,7 +26,7 @@ func quarantineCases() []findingCase {
 	countFails := func(why observed.CountFailure) func(*scene) {
 		return func(s *scene) {
 			s.ready.FailedCounts = []observed.Count{
-				{CountRequest: observed.CountRequest{Instance: at("r2")}, Failure: why, Detail: "timeout"},
+				{Instance: at("r2"), Failure: why, Detail: "timeout"},
 			}
 		}
 	}

@@ -70,7 +70,7 @@ func TestFenceIncludesOnlyInSyncReplicas(t *testing.T) {
 			s.see(addr(1), func(o *detector.Observation) { o.Info = info })
 			v := s.view()
 			v.Memory.Fence.Applied = observed.AppliedLimits{
-				RunID: info.RunID, WriteLimits: raftfsm.WriteLimits{ToWrite: 2, MaxLag: 4}, At: v.Now,
+				RunID: info.RunID, ToWrite: 2, MaxLag: 4, At: v.Now,
 			}
 			v.Memory.Fence.LagSince = v.Now.Add(-time.Second) // applies to the replicas that lag
 			v.Memory.Fence.HasOwnLimits = map[raftfsm.Addr]bool{second: true, third: true, fourth: true}

@@ -17,13 +17,13 @@ func TestEventRingKeepsTheNewestEvents(t *testing.T) {
 		for range rng.IntN(3 * chunkSize) {
 			n := len(all) + len(more)
 			more = append(more, Event{
-				Cursor: Cursor{Index: uint64(1 + n/3), Ordinal: uint32(n % 3)}, OffsetMs: float64(n),
+				Index: uint64(1 + n/3), Ordinal: uint32(n % 3), OffsetMs: float64(n),
 			})
 		}
 		before = r
 		was := slices.Collect(before.since(Cursor{}))
 		r = r.with(more)
-		r.with([]Event{{Kind: "of another future", Cursor: Cursor{Index: 1 << 40}}})
+		r.with([]Event{{Kind: "of another future", Index: 1 << 40}})
 		if !slices.Equal(slices.Collect(before.since(Cursor{})), was) {
 			t.Fatal("adding events modified the original ring")
 		}

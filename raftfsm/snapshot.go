@@ -534,7 +534,7 @@ func eventRecord(e Event) *raftlogv1.EventRecord {
 // eventOf decodes an event from a snapshot. It is the inverse of eventRecord.
 func eventOf(r *raftlogv1.EventRecord) Event {
 	return Event{
-		Cursor: Cursor{Index: r.GetIndex(), Ordinal: r.GetOrdinal()}, Kind: r.GetKind(), AtMs: r.GetAtMs(),
+		Index: r.GetIndex(), Ordinal: r.GetOrdinal(), Kind: r.GetKind(), AtMs: r.GetAtMs(),
 		Master: r.GetMaster(),
 		Role:   r.GetRole(), Instance: AddrOf(r.GetInstance()), MasterAddr: AddrOf(r.GetMasterAddress()),
 		Node:   r.GetNode(),

@@ -50,7 +50,7 @@ func (l *linkTest) want(t *testing.T, query string, code int) {
 }
 
 func proxyTo(name, to string) proxy.Status {
-	return proxy.Status{Service: proxy.Service{Name: name, To: to}, HasTarget: true}
+	return proxy.Status{Name: name, To: to, HasTarget: true}
 }
 
 func unansweredFor(d time.Duration) api.Observation {

@@ -52,7 +52,7 @@ func exposed(t *testing.T) (*testNode, Options) {
 	o.CertificateExpiry = func() time.Time { return time.Unix(1800000000, 0) }
 	o.Proxies = func() []proxy.Status {
 		return []proxy.Status{{
-			Service: proxy.Service{Name: "m", Port: 6379, To: proxy.Master}, Open: 7, Waiting: 2, Accepted: 11,
+			Name: "m", Port: 6379, To: proxy.Master, Open: 7, Waiting: 2, Accepted: 11,
 			Refused: 1, Unserved: 1, Switched: 3, Sent: 500, Received: 900,
 		}}
 	}

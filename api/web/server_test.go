@@ -115,12 +115,12 @@ func TestLivezAndReadyzReportFailedChecks(t *testing.T) {
 func TestProxyzReportsWhetherProxiesCanServeClients(t *testing.T) {
 	partitioned := api.NodeStatus{Role: "candidate", LastContact: time.Minute}
 	leads, held, closed := proxy.Status{HasTarget: true}, proxy.Status{},
-		proxy.Status{Service: proxy.Service{Name: "m"}, HasTarget: true, ListenError: "port 6400 is in use"}
-	stalled := proxy.Status{Service: proxy.Service{Name: "m", Port: 6400}, HasTarget: true, SyncError: "no replica"}
+		proxy.Status{Name: "m", HasTarget: true, ListenError: "port 6400 is in use"}
+	stalled := proxy.Status{Name: "m", Port: 6400, HasTarget: true, SyncError: "no replica"}
 	masterDown := stalled
 	masterDown.HasTarget = false
-	reads := proxy.Status{Service: proxy.Service{Name: "m", Port: 6402}, HasTarget: true}
-	otherMaster := proxy.Status{Service: proxy.Service{Name: "other", Port: 6401}, HasTarget: true}
+	reads := proxy.Status{Name: "m", Port: 6402, HasTarget: true}
+	otherMaster := proxy.Status{Name: "other", Port: 6401, HasTarget: true}
 	const notReleased = "[-] replies: the proxy for m on port 6400 cannot release replies: no replica\n"
 	for _, c := range []struct {
 		name    string

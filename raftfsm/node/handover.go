@@ -180,10 +180,10 @@ func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target ra
 		}
 	}
 	trans := *ho.server.trans.Load()
-	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
+	req := &raft.TimeoutNowRequest{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self),
 		Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
-	}}
+	}
 	err := ho.server.awaitCall(ctx, func() error {
 		return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{})
 	})

@@ -51,10 +51,10 @@ func (t heartbeatTransport) handle(rpc raft.RPC) {
 	// stand for election until the next heartbeat, and loses the pre-vote.
 	t.deliverIfIdle(req)
 	rpc.Respond(&raft.AppendEntriesResponse{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: req.ProtocolVersion, ID: []byte(t.server.self)},
-		Term:      req.Term,
-		LastLog:   r.LastIndex(),
-		Success:   true,
+		ProtocolVersion: req.ProtocolVersion, ID: []byte(t.server.self),
+		Term:    req.Term,
+		LastLog: r.LastIndex(),
+		Success: true,
 	}, nil)
 }
 

@@ -32,10 +32,8 @@ func startWithFastPath(t *testing.T, m *member) func(from *member, term uint64) 
 		t.Helper()
 		response := make(chan raft.RPCResponse, 1)
 		go handler(raft.RPC{RespChan: response, Command: &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{
-				ProtocolVersion: raft.ProtocolVersionMax,
-				ID:              []byte(from.server.self), Addr: []byte(from.o.Raft.String()),
-			},
+			ProtocolVersion: raft.ProtocolVersionMax,
+			ID:              []byte(from.server.self), Addr: []byte(from.o.Raft.String()),
 			Term: term,
 		}})
 		select {

@@ -129,7 +129,7 @@ func TestBlockedRaftLoopIsReportedAsStuck(t *testing.T) {
 		defer writer.Close()
 		answer := make(chan raft.RPCResponse, 1)
 		request := &raft.InstallSnapshotRequest{
-			RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+			ProtocolVersion: raft.ProtocolVersionMax,
 			SnapshotVersion: raft.SnapshotVersionMax,
 			Term:            r.CurrentTerm(), LastLogIndex: 1 << 40, LastLogTerm: r.CurrentTerm(), Size: 1 << 20,
 			Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()),

@@ -24,7 +24,7 @@ func TestQuantilesReturnsMinimumMedianAndMaximum(t *testing.T) {
 }
 
 func TestMeetsTargetChecksMedianAndMaximum(t *testing.T) {
-	r := result{row: row{median: 20, max: 60}, ours: []time.Duration{10, 20, 60}}
+	r := result{median: 20, max: 60, ours: []time.Duration{10, 20, 60}}
 	if !r.meetsTarget() {
 		t.Error("a median of 20 and a maximum of 60 miss the targets 20 and 60; want them met")
 	}

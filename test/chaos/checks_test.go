@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 func at(second int64) time.Time { return time.Unix(second, 0) }
@@ -35,7 +34,7 @@ func TestLostWritesAreAttributedToCausesOrFlaggedAsUnreported(t *testing.T) {
 	of := func(failovers ...*sentinelv1.Failover) history { return history{failovers: failovers} }
 	planned, aborted := failover("a", "b", 11, unknown, 0), failover("a", "b", 11, unknown, 0)
 	planned.Kind, aborted.Switched = sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED, false
-	w := write{Write: writer.Write{Key: "k", Server: "a:1", Sent: at(10)}}
+	w := write{Key: "k", Server: "a:1", Sent: at(10)}
 	replicated := w
 	replicated.found = 1
 	for name, c := range map[string]struct {
@@ -146,7 +145,7 @@ func TestMasterTrackerDetectsViolations(t *testing.T) {
 }
 
 func TestLongestGapIsMeasuredPerRouteFromStartTime(t *testing.T) {
-	acked := func(second int64, r route) write { return write{Write: writer.Write{Acked: at(second)}, route: r} }
+	acked := func(second int64, r route) write { return write{Acked: at(second), route: r} }
 	writes := []write{acked(1, bySentinel), acked(15, bySentinel), acked(12, bySentinel), acked(14, byProxy)}
 	if got := longestGap(writes, bySentinel, at(10)); got != 3*time.Second {
 		t.Errorf("by Sentinel: %v, want 3s", got)

@@ -54,7 +54,7 @@ type server struct {
 func (w *world) newGroup(ctx context.Context, place int, p groupConfig) (*group, error) {
 	g := &group{Group: w.lab.NewGroup(fmt.Sprint("g", place+1)), groupConfig: p, proxyPort: 6401 + place}
 	for i, site := range p.serverSites() {
-		s := &server{member: member{site: site}, port: 7011 + 10*place + i}
+		s := &server{site: site, port: 7011 + 10*place + i}
 		var err error
 		if s.host, err = w.newHost(site); err != nil {
 			return nil, err

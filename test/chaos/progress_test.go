@@ -7,7 +7,7 @@ import (
 )
 
 func TestProgressChecksValidateRolesAndSelectWritersToServe(t *testing.T) {
-	newServer := func(addr string) *server { return &server{member: member{addr: addr}} }
+	newServer := func(addr string) *server { return &server{addr: addr} }
 	a, b, c := newServer("a"), newServer("b"), newServer("c")
 	leader, follower := &node{}, &node{}
 	writers := []*application{
@@ -52,7 +52,7 @@ func TestProgressChecksValidateRolesAndSelectWritersToServe(t *testing.T) {
 		},
 	} {
 		s := groupState{
-			group:  &group{groupConfig: groupConfig{guards: tc.guards}, writers: writers},
+			group:  &group{guards: tc.guards, writers: writers},
 			leader: leader, links: brokenLinks{}, running: tc.running,
 		}
 		s.links.add(tc.cut[0], tc.cut[1])

@@ -9,7 +9,6 @@ import (
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
-	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // TestIncorrectSiteOutcomesAreReportedAsViolations changes one fact of a correct outcome at a time.
@@ -18,7 +17,7 @@ func TestIncorrectSiteOutcomesAreReportedAsViolations(t *testing.T) {
 	second := func(n int64) time.Time { return time.Unix(1000+n, 0) }
 	writesAt := func(seconds ...int64) (writes []write) {
 		for _, n := range seconds {
-			writes = append(writes, write{Write: writer.Write{Sent: second(n), Acked: second(n), Server: promoted}})
+			writes = append(writes, write{Sent: second(n), Acked: second(n), Server: promoted})
 		}
 		return writes
 	}
@@ -54,7 +53,7 @@ func TestIncorrectSiteOutcomesAreReportedAsViolations(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			failback := &sentinelv1.Failover{Failback: true, BegunAt: timestamppb.New(second(15))}
 			o := siteOutcome{
-				groupConfig: groupConfig{home: east}, name: "m", found: writesAt(5, 9), lost: writesAt(0),
+				home: east, name: "m", found: writesAt(5, 9), lost: writesAt(0),
 				history: history{failovers: []*sentinelv1.Failover{{}, failback}},
 				site: &lostSite{
 					name: east, cutAt: second(0), deadAt: second(1), bootAt: second(10), returnedAt: second(10),

@@ -111,7 +111,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		}
 	}
 	for _, site := range nodeSites {
-		n := &node{member: member{site: site}}
+		n := &node{site: site}
 		if n.host, err = w.newHost(site); err != nil {
 			return nil, err
 		}

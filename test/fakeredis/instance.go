@@ -92,7 +92,7 @@ type process struct {
 func newInstance(n *Net, a raftfsm.Addr) *Instance {
 	i := &Instance{
 		net: n, addr: a, version: "7.0.15", priority: 100, savedACL: NewACL(),
-		history:     history{replID: n.newID(), replID2: noReplID, second: -1},
+		replID: n.newID(), replID2: noReplID, second: -1,
 		connectTime: 100 * time.Millisecond, fullSyncTime: 100 * time.Millisecond, replTimeout: time.Minute,
 		config: map[string]string{"maxmemory": "0", "min-replicas-to-write": "0", "min-replicas-max-lag": "10"},
 	}

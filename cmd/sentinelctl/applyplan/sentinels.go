@@ -120,7 +120,7 @@ type merged struct {
 // option is invalid.
 func merge(name string, all []Sentinel) *merged {
 	m := &merged{
-		group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), pauseReason: pauseReason(all)},
+		name: name, imported: true, options: raftfsm.DefaultOptions(), pauseReason: pauseReason(all),
 	}
 	var known []Statement
 	var having []Sentinel

@@ -87,7 +87,7 @@ func (c *Collector) writeBundle(
 			_ = os.Remove(file)
 		}
 	}()
-	done := &bundleJSON{File: file, manifest: manifest{MadeAt: now, MadeBy: "sentinelctl " + version.String()}}
+	done := &bundleJSON{File: file, MadeAt: now, MadeBy: "sentinelctl " + version.String()}
 	b := newArchive(out, now, &done.manifest)
 	err = errors.Join(b.addNodeFiles(first, stream.Recv), b.addDiagnosis(c.diagnosisJSON(longer)), b.close(),
 		out.Close(), ctx.Err())

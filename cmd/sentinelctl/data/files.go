@@ -38,7 +38,7 @@ func openVerified(c *console.Console, path string) (*verifiedFile, error) {
 	if err != nil {
 		return nil, exit.Failedf("%w", err)
 	}
-	f := &verifiedFile{File: file, FileInfo: FileInfo{Path: path}}
+	f := &verifiedFile{File: file, Path: path}
 	if err := f.verify(c); err != nil {
 		_ = file.Close()
 		return nil, err

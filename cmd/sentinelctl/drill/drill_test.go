@@ -90,7 +90,7 @@ func TestDrillIsRefusedBeforeAnyChange(t *testing.T) {
 			verdict: &sentinelv1.Verdict{Problems: 1, Findings: []*sentinelv1.Finding{{Text: "a disk is full"}}},
 		},
 	} {
-		d := &Runner{Options: Options{Master: "m"}, API: f, NewReader: func() Reader { return f }}
+		d := &Runner{Master: "m", API: f, NewReader: func() Reader { return f }}
 		if err := d.Run(t.Context()); exit.Code(err, false, false) != exit.Refused ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("got %v; want a refusal with %q", err, want)

@@ -17,7 +17,7 @@ type Needs struct {
 // Scan skips through the records of an RDB file. It stops at the first record that it does not know, so
 // the file may need more than the result unless complete is set.
 func Scan(file io.Reader) (needs Needs, complete bool) {
-	s := scanner{decoder: decoder{in: bufio.NewReaderSize(file, bufferSize)}}
+	s := scanner{in: bufio.NewReaderSize(file, bufferSize)}
 	start, _ := s.in.Peek(magicSize) // A short file has no valid header.
 	header, ok := parseHeader(start)
 	if !ok {
