@@ -110,3 +110,12 @@ func (p *persistence) lastSaveIsAfterStart(uptime time.Duration) bool {
 	difference := (p.lastSave - start) & (lruClockRange - 1)
 	return min(difference, lruClockRange-difference) > 1
 }
+
+// ClientChanges returns [Info.Written] without the expiries that some servers count as changes. Only the difference
+// between two readings is meaningful, and only if there was no save between them.
+func (i *Info) ClientChanges() int64 {
+	if i.Valkey != "" && i.Release().CountsExpiryAsChange() {
+		return i.Written - i.Removed
+	}
+	return i.Written
+}

@@ -43,8 +43,9 @@ type writeMark struct {
 	// a write.
 	previousOffset int64
 	offset         int64
-	expired        int64 // expired is [Info.Removed] of the reading.
 	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
+	// expired, changes and lastSave are [Info.Removed], [Info.ClientChanges] and [Info.LastSave] of the reading.
+	expired, changes, lastSave int64
 }
 
 // maxMarks limits the marks that are kept for one master. See [withMark].
@@ -92,7 +93,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		m := writeMark{
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
-			expired: i.Removed,
+			expired: i.Removed, changes: i.ClientChanges(), lastSave: i.LastSave,
 		}
 		if !w.readAt.IsZero() {
 			m.writtenAt, m.interval = w.readAt.Add(elapsed/2), elapsed
@@ -202,22 +203,32 @@ func (w Writes) RateBefore(p raftfsm.Position, end time.Time, period time.Durati
 	return int64(math.Ceil(float64(bytes) / elapsed.Seconds()))
 }
 
-// ExpiriesIn estimates how many keys expire while the offset grows by the given bytes. It uses the share of expiries in
-// the last writes, over at least the given period if the record is that long.
-func (w Writes) ExpiriesIn(bytes int64, period time.Duration) int64 {
+// Mix describes what one byte of a replication stream stands for, on average.
+type Mix struct {
+	// Expiries and Changes count the expired keys and the changes by clients. Each is 0 if it is unknown.
+	Expiries, Changes float64
+}
+
+// RecentMix returns the [Mix] of the last writes, over at least the given period if the record is that long.
+func (w Writes) RecentMix(period time.Duration) (m Mix) {
 	if len(w.marks) == 0 {
-		return 0
+		return Mix{}
 	}
 	last := w.marks[len(w.marks)-1]
 	n := 0
 	for n+1 < len(w.marks) && last.readAt.Sub(w.marks[n+1].readAt) >= period {
 		n++
 	}
-	expired, written := last.expired-w.marks[n].expired, last.offset-w.marks[n].offset
-	if expired <= 0 || written <= 0 {
-		return 0
+	first := w.marks[n]
+	bytes := float64(last.offset - first.offset)
+	if bytes <= 0 {
+		return Mix{}
 	}
-	return int64(float64(bytes) * float64(expired) / float64(written))
+	m.Expiries = float64(max(last.expired-first.expired, 0)) / bytes
+	if last.lastSave == first.lastSave { // A save resets the count.
+		m.Changes = float64(max(last.changes-first.changes, 0)) / bytes
+	}
+	return m
 }
 
 // FirstWrite returns when the first write arrived that the record shows, or zero if the master has been idle.

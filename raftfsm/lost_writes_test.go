@@ -68,7 +68,9 @@ func TestEvidenceOfLostWritesIsStoredFromLevel15(t *testing.T) {
 		l.ok(monitor("m", 1))
 		l.ok(l.facts("m", 1, 2))
 		branch := l.branch("m", "h2")
-		tail := raftfsm.Tail{Bytes: 1, AOFSize: 2, Changes: 3, Limited: true, Removed: 4, MinAOFSize: 5}
+		tail := raftfsm.Tail{
+			Bytes: 1, AOFSize: 2, Changes: 3, Limited: true, Removed: 4, MinAOFSize: 5, ClientChanges: 6, Stopped: true,
+		}
 		branch.GetStateFacts().Branch.Tail = raftfsm.Branch{Tail: tail}.Proto().GetTail()
 		l.ok(branch)
 		saved := raftfsm.Position{ReplID: "h1", Offset: 7}

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -29,7 +30,7 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	last, failedAt := o.Info.Dataset(), o.LastReply
 	f := v.Master.Failover
 	_, exited := o.HasExited()
-	hasStopped := exited || f != nil && f.Kind == raftfsm.KindPlanned
+	t.Stopped = exited || f != nil && f.Kind == raftfsm.KindPlanned
 	switch s := o.Start; {
 	case parent.Offset < 0:
 		return t
@@ -46,8 +47,12 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	t.Bytes = max(tailBytes(o.Writes, reached, replicatedUntil(v, failedAt)), reached.Offset-parent.Offset)
 	// Later expiries are subtracted from the extra writes. That must include neither the replicated ones, nor those
 	// that have raised the earlier rate. Half of the tail stands for the latter, because their size is uncertain.
-	t.Expired += o.Writes.ExpiriesIn(max(parent.Offset-last.Offset, 0)+t.Bytes/2, discard.LongestTail)
-	if hasStopped || last.AOFSize == 0 { // It accepts no more writes, whatever happens to its files.
+	mix, unread := o.Writes.RecentMix(discard.LongestTail), max(parent.Offset-last.Offset, 0)
+	t.Expired += int64(mix.Expiries * float64(unread+t.Bytes/2))
+	if mix.Changes > 0 {
+		t.ClientChanges = o.Info.ClientChanges() + int64(math.Ceil(mix.Changes*float64(unread+t.Bytes)))
+	}
+	if last.AOFSize == 0 {
 		return t
 	}
 	t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version)
@@ -173,7 +178,10 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 		if hasChangedSince(t, i) { // Real writes can have the size of many PINGs by chance.
 			pings = defaultPings
 		}
-		i = withoutExpiries(i, t)
+		// The size of the expiries is only an estimate, which could hide the writes that the count of changes shows.
+		if t.ClientChanges == 0 || i.LastSave != t.LastSave || i.ClientChanges() <= t.ClientChanges {
+			i = withoutExpiries(i, t)
+		}
 	}
 	if n := l.departure(i.ReplID); n >= 0 && !i.HasNoPosition() {
 		return exceedsTailOf(l.withLongestTail(n), i.Offset, pings)
@@ -286,6 +294,8 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 	switch {
 	case (sameProcess || !i.AOF) && exceedsTailOf(successor, i.Offset, mostPings): // An RDB file keeps the offset.
 		return true
+	case t.Stopped && !sameProcess && !hasLongBeenMaster(i): // It has taken no writes, whatever happened to its files.
+		return false
 	case i.AOFSize > 0 && i.AOFSize < t.MinAOFSize: // A rewrite hides any number of updates.
 		return !sameProcess || hasChangedSince(t, i)
 	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
@@ -305,7 +315,11 @@ func hasLongServedUnseen(i *detector.Info) bool {
 	if i.AOF { // The loaded commands count as changes, and expiries make the file grow.
 		hasWritten = !i.Untouched && i.Removed == 0
 	}
-	return i.Role == raftfsm.RoleMaster && i.Uptime > discard.LongestTail && hasWritten
+	return hasLongBeenMaster(i) && hasWritten
+}
+
+func hasLongBeenMaster(i *detector.Info) bool {
+	return i.Role == raftfsm.RoleMaster && i.Uptime > discard.LongestTail
 }
 
 // exceedsTailOf reports whether the given offset in the parent history of b is more than a short tail ahead of b.

@@ -5442,7 +5442,11 @@ type Tail struct {
 	// A lower limit of the keys and hash fields that it had expired or evicted at the parent offset of the branch.
 	Removed int64 `protobuf:"varint,7,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The smallest size that its AOF can have after a short tail, or 0 if that is unknown.
-	MinAofSize    int64 `protobuf:"varint,8,opt,name=min_aof_size,json=minAofSize,proto3" json:"min_aof_size,omitempty"`
+	MinAofSize int64 `protobuf:"varint,8,opt,name=min_aof_size,json=minAofSize,proto3" json:"min_aof_size,omitempty"`
+	// The expected count of its clients' changes after a short tail, or 0 if that is unknown.
+	ClientChanges int64 `protobuf:"varint,9,opt,name=client_changes,json=clientChanges,proto3" json:"client_changes,omitempty"`
+	// It has stepped down, or the leader saw it exit.
+	Stopped       bool `protobuf:"varint,10,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5531,6 +5535,20 @@ func (x *Tail) GetMinAofSize() int64 {
 		return x.MinAofSize
 	}
 	return 0
+}
+
+func (x *Tail) GetClientChanges() int64 {
+	if x != nil {
+		return x.ClientChanges
+	}
+	return 0
+}
+
+func (x *Tail) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
 }
 
 // QuarantineRecord is the evidence for a quarantine. Level 12.
@@ -9451,7 +9469,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
 	"\tlibraries\x18\r \x01(\x03R\tlibraries\x12$\n" +
 	"\x04tail\x18\x0e \x01(\v2\x10.raftlog.v1.TailR\x04tailB\r\n" +
-	"\v_dropped_ms\"\xde\x01\n" +
+	"\v_dropped_ms\"\x9f\x02\n" +
 	"\x04Tail\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x19\n" +
 	"\baof_size\x18\x02 \x01(\x03R\aaofSize\x12\x18\n" +
@@ -9461,7 +9479,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tlast_save\x18\x06 \x01(\x03R\blastSave\x12\x18\n" +
 	"\aremoved\x18\a \x01(\x03R\aremoved\x12 \n" +
 	"\fmin_aof_size\x18\b \x01(\x03R\n" +
-	"minAofSize\"\xde\x01\n" +
+	"minAofSize\x12%\n" +
+	"\x0eclient_changes\x18\t \x01(\x03R\rclientChanges\x12\x18\n" +
+	"\astopped\x18\n" +
+	" \x01(\bR\astopped\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
