@@ -256,8 +256,10 @@ func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 		RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition(),
 	}
 	// Clients may have written since the promotion, so the lower of the two counts is the safe one.
-	next.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
-	if !was.Loading && was.Keys >= 0 && was.Keys < i.Keys {
+	// The keys that it has expired since then still count, as they do on the replicas.
+	expired := max(i.Expired-was.Expired, 0)
+	next.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0) + expired, Expiring: i.Expiring + expired}
+	if !was.Loading && was.Keys >= 0 && was.Keys < next.Keys.Total {
 		next.Keys = raftfsm.KeyCount{Total: was.Keys, Expiring: was.Expiring}
 	}
 	next.LeastKeys = next.Keys.Total

@@ -154,13 +154,23 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 	case in.Quarantine != nil || i.Loading || i.History().SameHistory(master.History()):
 		return false
 	case lineage.TargetsMaster(v.Master, i):
-		return !isConnected(v, in.Addr, i, master) &&
+		return !isConnected(v, in.Addr, i, master) && !hidesOffsetInApprovedResync(v, in.Addr, i) &&
 			!(lineage.MaintainedByCluster(in) && lineage.IsForeign(v, in, i))
 	}
 	// Maintenance mode only stops the cluster from repointing an instance.
 	detached := i.ReplicatesFromUnusedAddr() && v.Master.Detached(in.Addr)
 	reconnects := detached || resyncsAutomatically(v, in.Addr, i)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
+}
+
+// hidesOffsetInApprovedResync reports whether this leader has repointed the replica at a to the master's present
+// process, and Redis 6 no longer reports the offset on which that decision rested.
+func hidesOffsetInApprovedResync(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	master, _ := v.Observe(v.Master.Address)
+	replica, _ := v.Observe(a)
+	at, repointed := v.Memory.Follow.RepointedAt[a]
+	return repointed && i.SyncInProgress && i.HasNoPosition() &&
+		!master.Outage.Last.After(at) && !replica.Outage.Last.After(at) && !v.MasterIsReplica()
 }
 
 // isConnected reports whether the replica at a has a link to the master's current process. The replica's own
