@@ -122,6 +122,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.Untouched = kept.hasNoWrites(i.Saved && i.Keys > 0)
 	i.LastSave, i.LoadedKeys = kept.lastSave, max(0, kept.loadedKeys)
+	i.SinceSave = kept.sinceLastSave()
 	fileHadKeys := kept.loadedKeys > 0 || kept.expiredKeys > 0
 	i.LoadedNothing = !kept.aof && kept.loadedKeys == 0 && !fileHadKeys
 	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that exist without any write

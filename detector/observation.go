@@ -282,6 +282,8 @@ type Info struct {
 	// LastSave is the Unix time of the last RDB save, or of the start of the process. It comes from
 	// the instance's clock, so only a change in its value is meaningful.
 	LastSave int64
+	// SinceSave is the age of LastSave by the instance's clock, or 0 if it is unknown.
+	SinceSave time.Duration
 	// Database is the number of the database that has all keys, or 0 if there is no such database.
 	// Databases counts the databases that have keys.
 	Database, Databases int

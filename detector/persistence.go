@@ -97,6 +97,15 @@ func (p *persistence) hasNoWrites(savedKeys bool) bool {
 // lruClockRange is the number of seconds after which the LRU clock of Redis wraps around.
 const lruClockRange = 1 << 24
 
+// sinceLastSave returns [Info.SinceSave].
+func (p *persistence) sinceLastSave() time.Duration {
+	age := (p.clock - p.lastSave) & (lruClockRange - 1)
+	if p.clock < 0 || p.lastSave == 0 || age > lruClockRange/2 { // The LRU clock can lag by a second.
+		return 0
+	}
+	return time.Duration(age) * time.Second
+}
+
 // lastSaveIsAfterStart reports whether the time of the last save is more than a second from the start of a process
 // with the given uptime. That is the only trace of a foreground SAVE before Redis 7.0, and of the save in FLUSHALL.
 //

@@ -203,32 +203,38 @@ func (w Writes) RateBefore(p raftfsm.Position, end time.Time, period time.Durati
 	return int64(math.Ceil(float64(bytes) / elapsed.Seconds()))
 }
 
-// Mix describes what one byte of a replication stream stands for, on average.
-type Mix struct {
-	// Expiries and Changes count the expired keys and the changes by clients. Each is 0 if it is unknown.
-	Expiries, Changes float64
-}
-
-// RecentMix returns the [Mix] of the last writes, over at least the given period if the record is that long.
-func (w Writes) RecentMix(period time.Duration) (m Mix) {
-	if len(w.marks) == 0 {
-		return Mix{}
-	}
-	last := w.marks[len(w.marks)-1]
+// recentMarks returns the last marks, which cover at least the given period if the record is that long.
+func (w Writes) recentMarks(period time.Duration) []writeMark {
 	n := 0
-	for n+1 < len(w.marks) && last.readAt.Sub(w.marks[n+1].readAt) >= period {
+	for n+1 < len(w.marks) && w.readAt.Sub(w.marks[n+1].readAt) >= period {
 		n++
 	}
-	first := w.marks[n]
-	bytes := float64(last.offset - first.offset)
-	if bytes <= 0 {
-		return Mix{}
+	return w.marks[n:]
+}
+
+// ExpiriesPerByte returns how many keys have expired per byte of the replication stream, in about the given period
+// before the last reading.
+func (w Writes) ExpiriesPerByte(period time.Duration) float64 {
+	marks := w.recentMarks(period)
+	if len(marks) < 2 {
+		return 0
 	}
-	m.Expiries = float64(max(last.expired-first.expired, 0)) / bytes
-	if last.lastSave == first.lastSave { // A save resets the count.
-		m.Changes = float64(max(last.changes-first.changes, 0)) / bytes
+	first, last := marks[0], marks[len(marks)-1]
+	return float64(max(last.expired-first.expired, 0)) / float64(max(last.offset-first.offset, 1))
+}
+
+// ChangesPerSecond returns the rate of the clients' changes in about the given period before the last reading, or 0 if
+// it is unknown.
+func (w Writes) ChangesPerSecond(period time.Duration) float64 {
+	var changes int64
+	var elapsed time.Duration
+	marks := w.recentMarks(period)
+	for n := 1; n < len(marks); n++ {
+		if was, now := marks[n-1], marks[n]; was.lastSave == now.lastSave { // A save resets the count.
+			changes, elapsed = changes+now.changes-was.changes, elapsed+now.interval
+		}
 	}
-	return m
+	return float64(max(changes, 0)) / max(elapsed, time.Second).Seconds()
 }
 
 // FirstWrite returns when the first write arrived that the record shows, or zero if the master has been idle.

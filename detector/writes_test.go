@@ -216,3 +216,22 @@ func TestRateBefore(t *testing.T) {
 		}
 	}
 }
+
+func TestRecentRatesSeparateChangesFromExpiries(t *testing.T) {
+	var w Writes
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, i := range []Info{
+		{Offset: 1000, Written: 100, LastSave: 1},
+		{Offset: 2000, Written: 10, LastSave: 2, Removed: 20}, // A save has reset the count.
+		{Offset: 3000, Written: 30, LastSave: 2, Removed: 40},
+	} {
+		i.Role, i.ReplID = raftfsm.RoleMaster, "a"
+		w, now = w.Add(now, &i, &shortTimeout), now.Add(5*time.Second)
+	}
+	if got := w.ChangesPerSecond(10 * time.Second); got != 4 {
+		t.Errorf("got %v changes per second, want 4", got)
+	}
+	if got := w.ExpiriesPerByte(10 * time.Second); got != 0.02 {
+		t.Errorf("got %v expiries per byte, want 0.02", got)
+	}
+}

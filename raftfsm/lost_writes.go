@@ -97,9 +97,11 @@ type Tail struct {
 	Removed int64
 	// Changes and LastSave are the last readings of the changes since the RDB file was saved, and of the time of that save.
 	Changes, LastSave int64
-	// Expired and ClientChanges are the numbers of expired keys and of the clients' changes that are expected after a
-	// short tail. ClientChanges is 0 if it is unknown.
-	Expired, ClientChanges int64
+	// Expired is the number of expired keys that is expected after a short tail.
+	Expired int64
+	// ChangesInTail counts the clients' changes in a short tail, or is 0 if that is unknown. ClientChanges is then their
+	// expected count where the successor began.
+	ChangesInTail, ClientChanges int64
 	// Stopped is set if the master has stepped down, or the leader saw it exit.
 	Stopped bool
 	// Limited is set if the master needed replicas to accept writes, because of min-replicas-to-write or the fence, and
@@ -114,7 +116,7 @@ func (t Tail) proto() *raftlogv1.Tail {
 	return &raftlogv1.Tail{
 		Bytes: t.Bytes, AofSize: t.AOFSize, Changes: t.Changes, Limited: t.Limited,
 		LastSave: t.LastSave, Expired: t.Expired, Removed: t.Removed, MinAofSize: t.MinAOFSize,
-		ClientChanges: t.ClientChanges, Stopped: t.Stopped,
+		ClientChanges: t.ClientChanges, Stopped: t.Stopped, ChangesInTail: t.ChangesInTail,
 	}
 }
 
@@ -123,7 +125,7 @@ func tailOf(p *raftlogv1.Tail) Tail {
 		Bytes: p.GetBytes(), AOFSize: p.GetAofSize(), Changes: p.GetChanges(),
 		Limited: p.GetLimited(), LastSave: p.GetLastSave(), Expired: p.GetExpired(),
 		Removed: p.GetRemoved(), MinAOFSize: p.GetMinAofSize(),
-		ClientChanges: p.GetClientChanges(), Stopped: p.GetStopped(),
+		ClientChanges: p.GetClientChanges(), Stopped: p.GetStopped(), ChangesInTail: p.GetChangesInTail(),
 	}
 }
 

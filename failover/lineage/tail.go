@@ -44,14 +44,15 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	reached := last.Position
 	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, last.ReplID, failedAt))
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
-	t.Bytes = max(tailBytes(o.Writes, reached, replicatedUntil(v, failedAt)), reached.Offset-parent.Offset)
+	end := replicatedUntil(v, failedAt)
+	t.Bytes = max(tailBytes(o.Writes, reached, end), reached.Offset-parent.Offset)
 	// Later expiries are subtracted from the extra writes. That must include neither the replicated ones, nor those
 	// that have raised the earlier rate. Half of the tail stands for the latter, because their size is uncertain.
-	mix, unread := o.Writes.RecentMix(discard.LongestTail), max(parent.Offset-last.Offset, 0)
-	t.Expired += int64(mix.Expiries * float64(unread+t.Bytes/2))
-	if mix.Changes > 0 {
-		t.ClientChanges = o.Info.ClientChanges() + int64(math.Ceil(mix.Changes*float64(unread+t.Bytes)))
-	}
+	unread := max(parent.Offset-last.Offset, 0)
+	t.Expired += int64(o.Writes.ExpiriesPerByte(discard.LongestTail) * float64(unread+t.Bytes/2))
+	rate := o.Writes.ChangesPerSecond(discard.LongestTail)
+	t.ChangesInTail = int64(math.Ceil(rate * discard.LongestTail.Seconds()))
+	t.ClientChanges = o.Info.ClientChanges() + int64(rate*max(end.Sub(o.InfoAt), 0).Seconds())
 	if last.AOFSize == 0 {
 		return t
 	}
@@ -178,8 +179,10 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 		if hasChangedSince(t, i) { // Real writes can have the size of many PINGs by chance.
 			pings = defaultPings
 		}
-		// The size of the expiries is only an estimate, which could hide the writes that the count of changes shows.
-		if t.ClientChanges == 0 || i.LastSave != t.LastSave || i.ClientChanges() <= t.ClientChanges {
+		if hasMoreChangesThanTail(l[own+1], i) {
+			return true
+		}
+		if !hasSavedWhileAway(t, i) {
 			i = withoutExpiries(i, t)
 		}
 	}
@@ -222,6 +225,24 @@ func (l branches) replacementOf(own int) raftfsm.Branch {
 // hasChangedSince reports whether clients may have written to the process that t describes since its last reading.
 func hasChangedSince(t raftfsm.Tail, i *detector.Info) bool {
 	return i.Written > t.Changes || i.LastSave != t.LastSave
+}
+
+// hasMoreChangesThanTail reports whether the clients of the process that the branch successor has replaced have made
+// more changes than a short tail has. Unlike the offset, that count is not distorted by expiries. It also includes
+// the replicated changes after the last reading, so the offset must have grown enough for the extra ones.
+func hasMoreChangesThanTail(successor raftfsm.Branch, i *detector.Info) bool {
+	t := successor.Tail
+	return t.ChangesInTail > 0 && i.LastSave == t.LastSave && i.ClientChanges()-t.ClientChanges > t.ChangesInTail &&
+		i.Offset-successor.Parent.Offset > min(t.ChangesInTail*smallestDeletionSize, t.Bytes/2)
+}
+
+// wakeUpPeriod is how soon after a hang the leader reads a master, which may have begun an overdue save by then.
+const wakeUpPeriod = 3 * time.Second
+
+// hasSavedWhileAway reports whether a master has saved an RDB file since the reading t, and too long ago for the end of a
+// hang. It has then kept running, so its expiries are part of its usual rate.
+func hasSavedWhileAway(t raftfsm.Tail, i *detector.Info) bool {
+	return i.Role == raftfsm.RoleMaster && i.LastSave != t.LastSave && i.SinceSave > wakeUpPeriod
 }
 
 // typicalDeletionSize is the size of the deletion of a key with 20 bytes. A higher estimate would hide real writes.

@@ -5443,10 +5443,12 @@ type Tail struct {
 	Removed int64 `protobuf:"varint,7,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The smallest size that its AOF can have after a short tail, or 0 if that is unknown.
 	MinAofSize int64 `protobuf:"varint,8,opt,name=min_aof_size,json=minAofSize,proto3" json:"min_aof_size,omitempty"`
-	// The expected count of its clients' changes after a short tail, or 0 if that is unknown.
+	// The expected count of its clients' changes at the parent offset of the branch.
 	ClientChanges int64 `protobuf:"varint,9,opt,name=client_changes,json=clientChanges,proto3" json:"client_changes,omitempty"`
 	// It has stepped down, or the leader saw it exit.
-	Stopped       bool `protobuf:"varint,10,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Stopped bool `protobuf:"varint,10,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// The number of its clients' changes in a short tail, or 0 if that is unknown.
+	ChangesInTail int64 `protobuf:"varint,11,opt,name=changes_in_tail,json=changesInTail,proto3" json:"changes_in_tail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5549,6 +5551,13 @@ func (x *Tail) GetStopped() bool {
 		return x.Stopped
 	}
 	return false
+}
+
+func (x *Tail) GetChangesInTail() int64 {
+	if x != nil {
+		return x.ChangesInTail
+	}
+	return 0
 }
 
 // QuarantineRecord is the evidence for a quarantine. Level 12.
@@ -9469,7 +9478,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
 	"\tlibraries\x18\r \x01(\x03R\tlibraries\x12$\n" +
 	"\x04tail\x18\x0e \x01(\v2\x10.raftlog.v1.TailR\x04tailB\r\n" +
-	"\v_dropped_ms\"\x9f\x02\n" +
+	"\v_dropped_ms\"\xc7\x02\n" +
 	"\x04Tail\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x19\n" +
 	"\baof_size\x18\x02 \x01(\x03R\aaofSize\x12\x18\n" +
@@ -9482,7 +9491,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"minAofSize\x12%\n" +
 	"\x0eclient_changes\x18\t \x01(\x03R\rclientChanges\x12\x18\n" +
 	"\astopped\x18\n" +
-	" \x01(\bR\astopped\"\xde\x01\n" +
+	" \x01(\bR\astopped\x12&\n" +
+	"\x0fchanges_in_tail\x18\v \x01(\x03R\rchangesInTail\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
