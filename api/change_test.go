@@ -263,7 +263,7 @@ func TestPasswordIsNeverReturnedOrLogged(t *testing.T) {
 	})
 	r.monitor(t, "m", "10.0.0.1")
 	up, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-		Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: proto.String(secret)},
+		Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new(secret)},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -293,7 +293,7 @@ func TestPasswordIsNeverReturnedOrLogged(t *testing.T) {
 		}
 	}
 	_, err = r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-		Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: proto.String(secret + "\n")},
+		Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new(secret + "\n")},
 	})
 	if err == nil || strings.Contains(err.Error(), secret) {
 		t.Errorf("error %v; want an error that does not reveal %q", err, secret)
