@@ -117,3 +117,27 @@ func TestKeyCountDecidesWhetherQuarantineEnds(t *testing.T) {
 		})
 	}
 }
+
+// The routine readings of a quarantined instance and of the master may never be fresh at the same time.
+func TestEndOfAQuarantineRequestsItsReadings(t *testing.T) {
+	c := group(t, nil, "A master\nB replica, priority 0")
+	for _, event := range []string{"A receives 1000 writes", "15s later", "A restarts without its data", "1s later"} {
+		c.play(event)
+	}
+	v := c.view()
+	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+		o := c.obs[a]
+		if a == addr(2) {
+			resynced := *o.Info
+			resynced.ReplID = c.obs[addr(1)].Info.ReplID
+			o.Info, o.InfoAt = &resynced, v.Now
+		} else {
+			o.InfoAt = v.Now.Add(-5 * time.Second)
+		}
+		return o, true
+	}
+	step := topology.MaintainIsolation(v)
+	if measure, ok := step.(steps.Measure); !ok || !slices.Contains(measure.Instances, addr(1)) {
+		t.Errorf("got %#v; want a reading of the master", step)
+	}
+}

@@ -25,10 +25,8 @@ func MaintainIsolation(v observed.View) steps.Step {
 		if i == nil || i.Loading || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
-		if in.Quarantine != nil && fresh && !IsSuspended(m) {
-			if reason, ends := quarantineEndReason(v, in, i); ends {
-				return steps.EndQuarantine{Instance: in.Addr, Reason: reason}
-			}
+		if step := endQuarantine(v, in); step != nil {
+			return step
 		}
 		switch {
 		case keysHaveExpired(v, in):
@@ -51,6 +49,28 @@ func MaintainIsolation(v observed.View) steps.Step {
 		return nil
 	}
 	return steps.Repoint{Actions: reattach}
+}
+
+// endQuarantine returns the step that ends a quarantine which protects nothing, or nil. It requests the readings that
+// this needs, because the routine ones of two instances may never be fresh at the same time.
+func endQuarantine(v observed.View, in raftfsm.Instance) steps.Step {
+	if in.Quarantine == nil || IsSuspended(v.Master) {
+		return nil
+	}
+	i, fresh := v.Info(in.Addr)
+	_, masterFresh := v.Info(v.Master.Address)
+	reason, ends := quarantineEndReason(v, in, i)
+	switch {
+	case !ends:
+	case fresh && (masterFresh || !i.HasData()):
+		return steps.EndQuarantine{Instance: in.Addr, Reason: reason}
+	case v.ExpectsInfo(in.Addr) && v.ExpectsInfo(v.Master.Address):
+		return steps.Measure{
+			Instances: []raftfsm.Addr{in.Addr, v.Master.Address},
+			Reason:    "a quarantine may no longer be needed", For: v.ProbePeriod(),
+		}
+	}
+	return nil
 }
 
 // NeedsIsolation reports whether the instance at a is quarantined, detached or the master of an undecided group,

@@ -218,13 +218,13 @@ func replacesCopy(
 
 // quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only
 // proof ends it: the instance is empty or has resynced, or offsets show that the master or a file has
-// all of its writes.
+// all of its writes. The caller checks that the readings are fresh.
 func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info) (raftfsm.QuarantineEnd, bool) {
-	master, fresh := v.Info(v.Master.Address)
+	master, _ := v.Info(v.Master.Address)
 	switch {
 	case i.Keys == 0 && !i.HasData():
 		return raftfsm.EndDataGone, true
-	case !fresh || master.Role != raftfsm.RoleMaster || master.Loading:
+	case master == nil || master.Role != raftfsm.RoleMaster || master.Loading:
 		return 0, false
 	case i.History().SameHistory(master.History()) && master.ReplID == v.MasterRecord().ReplID:
 		// It has resynced, even if it was isolated just afterwards. The record rules out an INFO of the master's
