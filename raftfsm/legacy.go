@@ -9,6 +9,9 @@ import (
 // Running proxies may depend on the open defaults of that time, and an upgrade must not interrupt them.
 // Below that level, everything is legacy. A new cluster reaches the level before it accepts a master.
 
+// HasClosedDefaults reports whether masters and proxies that are added from now on are not legacy.
+func (s *State) HasClosedDefaults() bool { return s.level >= closedDefaultsLevel }
+
 // IsLegacyMaster reports whether m is legacy. The state does not know the standalone proxies and the
 // proxies in configuration files, so they count as legacy if their master does.
 func (s *State) IsLegacyMaster(m *Master) bool { return s.level < closedDefaultsLevel || m.legacy }

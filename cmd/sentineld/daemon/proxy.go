@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentineld/ports"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/proxysource"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/config"
@@ -40,6 +41,18 @@ func (d *Daemon) isExemptProxy(s proxy.Service) bool {
 		return false
 	}
 	return d.node.State().IsLegacyProxy(p, fromFile)
+}
+
+// recordInitialProxies records the proxies of the configuration file once the node can no longer be rolled back. Until
+// then, an older release may still add more.
+func (d *Daemon) recordInitialProxies(ctx context.Context) error {
+	if !d.awaitState(ctx, (*raftfsm.State).HasClosedDefaults) {
+		return nil
+	}
+	if err := ports.RecordInitialProxies(d.config.Dir, d.initialProxies); err != nil {
+		d.log.Warn("cannot record which proxies are older than the upgrade", "error", err)
+	}
+	return nil
 }
 
 // masterDialer opens the connections on which a node's proxy sends commands of its own.

@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/version"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
@@ -105,6 +106,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	start(&workers, working, "certificates", d.watchCertificates)
 	start(&workers, working, "users", d.syncClusterUsers)
 	start(&workers, working, "proxies", d.syncClusterProxies)
+	start(&workers, working, "initial proxies", d.recordInitialProxies)
 	start(&workers, working, "dns", d.refreshHostNames)
 	start(&workers, working, "scripts", d.scripts.Run)
 	start(&workers, working, "webhooks", func(ctx context.Context) error { return d.node.Lead(ctx, d.webhooks.Duties) })
@@ -138,14 +140,22 @@ func (d *Daemon) shutdown() { d.haltOnce.Do(func() { close(d.halt) }) }
 // leadFromMinLevel is [node.Node.Lead] for duties that reconfigure Redis instances. They start only
 // once the cluster has reached [raftfsm.MinLevel], because below it their decisions cannot be committed.
 func (d *Daemon) leadFromMinLevel(ctx context.Context, duties func(ctx context.Context, term uint64) error) error {
+	if !d.awaitState(ctx, func(st *raftfsm.State) bool { return !st.BelowMinLevel() }) {
+		return nil
+	}
+	return d.node.Lead(ctx, duties)
+}
+
+// awaitState waits until the node's state meets a condition. It returns false if ctx is done first.
+func (d *Daemon) awaitState(ctx context.Context, meets func(*raftfsm.State) bool) bool {
 	for {
 		changed := d.node.Changed()
-		if !d.node.State().BelowMinLevel() {
-			return d.node.Lead(ctx, duties)
+		if meets(d.node.State()) {
+			return true
 		}
 		select {
 		case <-ctx.Done():
-			return nil
+			return false
 		case <-changed:
 		}
 	}

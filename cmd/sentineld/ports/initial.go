@@ -17,35 +17,41 @@ import (
 // initialProxiesFile is the file in the data directory that has the result of [InitialProxies], one proxy per line.
 const initialProxiesFile = "initial-proxies"
 
-// InitialProxies returns those of the configured proxies that were also configured when this release or a later one
-// first used the data directory. Only they can be older than an upgrade from v0.16.0. The cluster state cannot show
-// that, because it does not know the configuration files.
+// InitialProxies returns those of the configured proxies that [RecordInitialProxies] has recorded in the data directory,
+// or all of them if there is no record yet. Only they can be older than an upgrade from v0.16.0. The cluster state
+// cannot show that, because it does not know the configuration files.
 //
-// The caller must have locked dir, which is "" for a node without a data directory. After an error, which is only
-// logged, every proxy counts, so that no client is interrupted.
+// dir is "" for a node without a data directory. After an error, which is only logged, every proxy counts, so that no
+// client is interrupted.
 func InitialProxies(dir string, configured []raftfsm.Proxy, log *slog.Logger) []raftfsm.Proxy {
 	if dir == "" {
 		return configured
 	}
-	path := filepath.Join(dir, initialProxiesFile)
-	content, err := os.ReadFile(path)
-	if err == nil {
-		lines := strings.Split(string(content), "\n")
-		isNew := func(p raftfsm.Proxy) bool { return !slices.Contains(lines, p.String()) }
-		return slices.DeleteFunc(slices.Clone(configured), isNew)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = atomicfile.Write(path, path+".tmp", func(w io.Writer) error {
-			for _, p := range configured {
-				if _, err := io.WriteString(w, p.String()+"\n"); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
+	content, err := os.ReadFile(filepath.Join(dir, initialProxiesFile))
 	if err != nil {
-		log.Warn("cannot tell which proxies are new", "file", path, "error", err)
+		if !errors.Is(err, fs.ErrNotExist) {
+			log.Warn("cannot tell which proxies are new", "error", err)
+		}
+		return configured
 	}
-	return configured
+	lines := strings.Split(string(content), "\n")
+	isNew := func(p raftfsm.Proxy) bool { return !slices.Contains(lines, p.String()) }
+	return slices.DeleteFunc(slices.Clone(configured), isNew)
+}
+
+// RecordInitialProxies records the proxies in the data directory, unless it already has a record. The caller must have
+// locked dir.
+func RecordInitialProxies(dir string, proxies []raftfsm.Proxy) error {
+	path := filepath.Join(dir, initialProxiesFile)
+	if _, err := os.Stat(path); dir == "" || err == nil {
+		return nil
+	}
+	return atomicfile.Write(path, path+".tmp", func(w io.Writer) error {
+		for _, p := range proxies {
+			if _, err := io.WriteString(w, p.String()+"\n"); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -16,6 +16,9 @@ func TestProxiesAddedAfterTheFirstStartAreNotInitial(t *testing.T) {
 			if got := InitialProxies(dir, configured, slog.New(slog.DiscardHandler)); !slices.Equal(got, first) {
 				t.Errorf("with %v: got %v, want %v", configured, got, first)
 			}
+			if err := RecordInitialProxies(dir, configured); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 }
