@@ -137,6 +137,7 @@ func (pr *prober) nextInfoAfter(now time.Time) time.Duration {
 		return 0
 	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.HasLaggingReplica(), pr.symptoms.Unsettled(),
 		pr.plan.isMaster && now.Sub(pr.roleChangedAt) < newMasterPeriod,
+		pr.plan.group.IsPausedForRestore(), // The leader does not read ahead during a mass failure.
 		// Writes since the last reading would not count toward the failover loss limit.
 		pr.plan.isMaster && pr.plan.group.Options.MaxFailoverLoss > 0:
 		return fastInfoInterval
