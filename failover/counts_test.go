@@ -141,3 +141,23 @@ func TestEndOfAQuarantineRequestsItsReadings(t *testing.T) {
 		t.Errorf("got %#v; want a reading of the master", step)
 	}
 }
+
+func TestStaleReadingOfAQuarantinedCopyCausesNoSecondQuarantine(t *testing.T) {
+	c := group(t, nil, "A master\nB replica, priority 0\nC replica, priority 0")
+	for _, event := range []string{"A receives 1000 writes", "15s later", "A restarts without its data", "1s later"} {
+		c.play(event)
+	}
+	c.measure()
+	v := c.view()
+	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+		o := c.obs[a]
+		if v.Master.Quarantined(a) {
+			o.InfoAt = v.Now.Add(-5 * time.Second)
+		}
+		return o, true
+	}
+	step := topology.NextQuarantine(v, func(raftfsm.Addr) bool { return true })
+	if measure, ok := step.(steps.Measure); !ok || !v.Master.Quarantined(measure.Instances[0]) {
+		t.Errorf("got %#v; want a reading of the quarantined instance", step)
+	}
+}

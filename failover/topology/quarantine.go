@@ -57,8 +57,15 @@ func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) b
 			continue
 		}
 		q := EvidenceToQuarantine(v, in.Addr, i, master)
-		switch {
-		case q == nil:
+		if q == nil {
+			continue
+		}
+		switch copies := staleCopies(v, in, i); {
+		case len(copies) > 0:
+			return steps.Measure{
+				Instances: copies, Reason: "a quarantined instance may have the data of another instance",
+				For: lineage.ReplyTimeout, Urgent: true,
+			}
 		case fresh && masterFresh:
 			return steps.Repoint{
 				Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}},
@@ -72,6 +79,19 @@ func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) b
 		}
 	}
 	return nil
+}
+
+// staleCopies returns the quarantined instances that would let the instance in resync, if their readings were fresh.
+// The age of a reading must not take back a repoint that has relied on it.
+func staleCopies(v observed.View, in raftfsm.Instance, i *detector.Info) (stale []raftfsm.Addr) {
+	for _, kept := range v.Master.Instances {
+		k, fresh := v.Info(kept.Addr)
+		if kept.Quarantine != nil && k != nil && !fresh && !k.Loading && v.ExpectsInfo(kept.Addr) &&
+			lineage.ExpectsReply(v, kept.Addr) && replacesCopy(v, kept, k, in, i) {
+			stale = append(stale, kept.Addr)
+		}
+	}
+	return stale
 }
 
 // reachableFirst returns the replicas, with those that may have died at the end.
