@@ -303,6 +303,12 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 			For: v.ProbePeriod(),
 		}
 	}
+	if isOnlyMasterOfEmptyGroup(v, master, masters) {
+		return steps.Adopt{
+			Address: masters[0],
+			Reason:  fmt.Sprintf("%s has restarted as a replica, and no instance has any data", m.Address),
+		}
+	}
 	lostChosenData := lineage.EmptyWhileOthersHaveKeys(v, m.Address, master) || lineage.WouldUndoRestore(v, m.Address)
 	if len(masters) > 0 && (!m.Enforce || lostChosenData) {
 		return topology.HoldIfFresh(v, masters,
@@ -343,6 +349,22 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
+}
+
+// isOnlyMasterOfEmptyGroup reports whether the committed master has made a safe restart, one other member is a master,
+// and fresh readings show that no instance has any data. A hold would then protect nothing.
+func isOnlyMasterOfEmptyGroup(v observed.View, master *detector.Info, masters []raftfsm.Addr) bool {
+	m := v.Master
+	if len(masters) != 1 || !restartedAsReplica(v) || !master.ReplicatesFromUnusedAddr() || m.Sync != nil || m.Enforce {
+		return false
+	}
+	mayHaveData := func(in raftfsm.Instance) bool {
+		i, fresh := v.Info(in.Addr)
+		return !fresh || i.Loading || i.HasData()
+	}
+	a := masters[0]
+	return m.IsMember(a) && !m.InMaintenance(a) && !v.DownByQuorum(a) && !adoptionNeedsOperator(v, a) &&
+		!slices.ContainsFunc(m.Instances, mayHaveData)
 }
 
 // restartedAsReplica reports whether a committed master with the replica role got that role through a restart, and
