@@ -199,7 +199,11 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 		return false
 	}
 	successor := l.replacementOf(own)
-	if i.ReplID == l[own].ReplID {
+	switch b := l[own]; {
+	case b.RunID == i.RunID && !b.Failover && successor.Parent.ReplID != b.ReplID:
+		// It had restarted as a master, and its successor has none of its writes since then.
+		return hasLongServedUnseen(i) || hasLongBeenMaster(i) && hasChangedSince(successor.Tail, i)
+	case b.ReplID == i.ReplID && (i.BacklogFrom > 0 || i.Role != raftfsm.RoleMaster):
 		return exceedsTailOf(successor, i.Offset, pings)
 	}
 	return formerMasterHasGrown(l[own], successor, i)
