@@ -325,6 +325,8 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 		return !sameProcess || hasChangedSince(t, i)
 	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
 		return i.AOFSize-t.AOFSize > t.Bytes
+	case t.AOFSize > 0 && i.AOFSize > 0 && hasLongBeenMaster(i): // A generous estimate would hide its own writes.
+		return i.AOFSize-t.AOFSize-i.Removed*smallestDeletionSize > t.Bytes
 	case t.AOFSize > 0 && i.AOFSize > 0:
 		return i.AOFSize-t.AOFSize-i.Removed*deletionSize > t.Bytes
 	case sameProcess: // Without a backlog, writes do not advance the offset.

@@ -23,3 +23,16 @@ func TestAnEarlierSaveShowsThatAMasterKeptRunning(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiriesDoNotHideTheWritesOfARestartedMaster(t *testing.T) {
+	own := raftfsm.Branch{RunID: "old"}
+	successor := raftfsm.Branch{Tail: raftfsm.Tail{Bytes: 3000, AOFSize: 10_000}}
+	for uptime, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+		i := &detector.Info{
+			RunID: "new", Role: raftfsm.RoleMaster, Uptime: uptime, AOF: true, AOFSize: 30_000, Removed: 400,
+		}
+		if got := formerMasterHasGrown(own, successor, i); got != want {
+			t.Errorf("after %v: got %t, want %t", uptime, got, want)
+		}
+	}
+}
