@@ -14,7 +14,7 @@ func (s *State) HasClosedDefaults() bool { return s.level >= closedDefaultsLevel
 
 // IsLegacyMaster reports whether m is legacy. The state does not know the standalone proxies and the
 // proxies in configuration files, so they count as legacy if their master does.
-func (s *State) IsLegacyMaster(m *Master) bool { return s.level < closedDefaultsLevel || m.legacy }
+func (s *State) IsLegacyMaster(m *Master) bool { return !s.HasClosedDefaults() || m.legacy }
 
 // IsLegacyProxy reports whether a proxy on a node is legacy. fromFile is false for a cluster-wide proxy.
 // A proxy from a file also counts as legacy while its master is unknown, when it serves no client.
@@ -24,13 +24,13 @@ func (s *State) IsLegacyProxy(p Proxy, fromFile bool) bool {
 		return !known || s.IsLegacyMaster(m)
 	}
 	i, found := slices.BinarySearchFunc(s.legacyProxies, p, compareProxies)
-	return s.level < closedDefaultsLevel || found && s.legacyProxies[i] == p
+	return !s.HasClosedDefaults() || found && s.legacyProxies[i] == p
 }
 
 // IsLegacyName reports whether the name of a renamed command of m is legacy. Earlier releases have
 // served such a name to every client.
 func (s *State) IsLegacyName(m *Master, command string) bool {
-	return s.level < closedDefaultsLevel || slices.Contains(m.legacyRenames, command)
+	return !s.HasClosedDefaults() || slices.Contains(m.legacyRenames, command)
 }
 
 // raiseLevel raises the feature level. If that reaches closedDefaultsLevel, it records all masters,
