@@ -175,6 +175,9 @@ func (i *Info) HasLaggingReplica() bool {
 // replica acknowledges every second.
 func (r ReplicaLine) IsLagging() bool { return r.State == "online" && r.Lag > 2*time.Second }
 
+// KeepsUp reports whether the replica is online and not lagging.
+func (r ReplicaLine) KeepsUp() bool { return r.State == "online" && !r.IsLagging() }
+
 // setField stores one INFO field in i. Unknown fields are ignored.
 func (i *Info) setField(name, value []byte) {
 	switch string(name) {

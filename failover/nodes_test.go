@@ -311,7 +311,13 @@ func (c *cluster) state(n *node) {
 	if b, missing := seen.Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision {
 		facts.Branch = b.Proto()
 	}
-	if len(facts.GetInstances())+len(facts.GetGone()) > 0 || facts.GetBranch() != nil {
+	if n == c.leader && c.st.RecordsLinks() {
+		facts.Links = detector.ChangedLinks(m, func(a raftfsm.Addr) (detector.Observation, bool) {
+			o, ok := n.obs[a]
+			return o, ok
+		})
+	}
+	if len(facts.GetInstances())+len(facts.GetGone())+len(facts.GetLinks()) > 0 || facts.GetBranch() != nil {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: facts}})
 	}
 }

@@ -19,6 +19,7 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		return status
 	}
 	e := d.edit(m.Name)
+	d.recordLinks(e, c.GetLinks()) // They describe the histories from before the following facts.
 	for _, f := range c.GetInstances() {
 		a := AddrOf(f.GetAddress())
 		if before, known := e.Instance(a); known {
@@ -282,7 +283,7 @@ func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped boo
 func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
 	out := withFacts(in, f)
 	if id := f.GetSyncedReplId(); m.IsMasterReplID(id) {
-		out.SyncedReplID = id
+		out.SyncedReplID, out.Disconnected = id, in.Disconnected && id == in.SyncedReplID
 	}
 	if id := f.GetKeptReplId(); id == "" || m.IsMasterReplID(id) || in.Addr == m.Address && id == out.ReplID {
 		out.KeptReplID = id

@@ -29,6 +29,9 @@ const lostWritesLevel = 15
 // safeRestartSetupLevel is the level from which the state records [Instance.SafeRestartSetup].
 const safeRestartSetupLevel = 15
 
+// linksLevel is the level from which the state records [Instance.Disconnected].
+const linksLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	switch c.GetOp().(type) {
@@ -41,6 +44,9 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 		return BaseLevel
 	case *raftlogv1.Command_RecordSafeRestart:
 		return safeRestartSetupLevel
+	}
+	if len(c.GetStateFacts().GetLinks()) > 0 {
+		return linksLevel
 	}
 	if c.GetQuarantine().GetEvidence().GetCause() == QuarantineUnsavedWrites ||
 		slices.ContainsFunc(c.GetSet().GetOptions(), resetsKeepLostWrites) {

@@ -164,6 +164,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 				f.RunId, f.ReplId, f.SyncedReplId = fmt.Sprint("run", l.index), "r-"+name, ""
 			}
 		}
+		if l.state.RecordsLinks() && x%4 == 0 {
+			c.GetStateFacts().Links = l.link(name, port, x%8 == 0).GetStateFacts().GetLinks()
+		}
 		return c
 	case 2:
 		return set(name, "quorum", fmt.Sprint(x%4))

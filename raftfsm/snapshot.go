@@ -315,10 +315,10 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 			RoleBefore: in.RoleBefore, Zone: in.Zone, ZoneSource: in.ZoneSource,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver, Detached: in.Detached,
 			SafeStartRunId:   in.SafeStartRunID,
-			SafeRestartSetup: in.SafeRestartSetup,
-			RewrittenRunId:   in.RewrittenRunID,
-			PredatesRestore:  in.PredatesRestore,
-			Compatibility:    in.Compatibility.Proto(),
+			SafeRestartSetup: in.SafeRestartSetup, Disconnected: in.Disconnected,
+			RewrittenRunId:  in.RewrittenRunID,
+			PredatesRestore: in.PredatesRestore,
+			Compatibility:   in.Compatibility.Proto(),
 		})
 	}
 	if m.Failover != nil {
@@ -367,7 +367,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Quarantine, i.Waiver, i.Detached = quarantineOf(in.GetQuarantine()), in.GetWaiver(), in.GetDetached()
 		i.Zone, i.ZoneSource = in.GetZone(), in.GetZoneSource()
 		i.SafeStartRunID = in.GetSafeStartRunId()
-		i.SafeRestartSetup = in.GetSafeRestartSetup()
+		i.SafeRestartSetup, i.Disconnected = in.GetSafeRestartSetup(), in.GetDisconnected()
 		i.RewrittenRunID = in.GetRewrittenRunId()
 		i.PredatesRestore = in.GetPredatesRestore()
 		i.Compatibility = compatibilityOf(in.GetCompatibility())

@@ -178,6 +178,9 @@ type Instance struct {
 	// SyncedReplID is the replication ID under which the instance was last seen in sync with its
 	// master. It is empty if that never happened.
 	SyncedReplID string
+	// Disconnected is set if the replica stopped receiving the history SyncedReplID while that master was still
+	// serving. See [Instance.WasConnectedTo].
+	Disconnected bool
 	// KeptReplID is the replication ID under which the instance was last in sync, provided that its
 	// AOF has been complete since then. It is empty otherwise. An AOF stores no replication ID, so
 	// after a restart only this field shows whose data the instance has.

@@ -227,8 +227,8 @@ func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts)
 }
 
 // changedFacts compares the latest INFO readings of a group with the state. It returns the update
-// to propose (changed instances, replicas to add or remove, and a missing lineage branch), or nil
-// if nothing differs.
+// to propose (changed instances and links, replicas to add or remove, and a missing lineage branch),
+// or nil if nothing differs.
 //
 // It also returns nil during a failover until the master has been switched. The failover records
 // its own changes, and another log entry would only interfere with the switch.
@@ -282,7 +282,11 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 	if master, ok := t.f.currentSnapshot(m, m.Address); ok {
 		out.Branch = master.missingBranch()
 	}
-	if len(out.GetInstances())+len(out.GetGone()) == 0 && out.GetBranch() == nil {
+	// Followers read the instances less often, so they would overwrite the leader's newer readings.
+	if s.RecordsLinks() && t.f.opts.Cluster.Leading() {
+		out.Links = detector.ChangedLinks(m, t.f.Observe)
+	}
+	if len(out.GetInstances())+len(out.GetGone())+len(out.GetLinks()) == 0 && out.GetBranch() == nil {
 		return nil
 	}
 	return out
@@ -400,7 +404,16 @@ func (s *snapshot) facts() raftfsm.Instance {
 // mayDifferFromState reports whether the instance's INFO may contain facts that the state does not
 // have yet.
 func (s *snapshot) mayDifferFromState() bool {
-	return s.facts() != *s.plan.record || s.plan.isMaster && (s.membershipMayDiffer() || s.missingBranch() != nil)
+	return s.facts() != *s.plan.record || s.plan.record.Disconnected && !s.plan.isMaster ||
+		s.plan.isMaster && (s.membershipMayDiffer() || s.linksMayDiffer() || s.missingBranch() != nil)
+}
+
+// linksMayDiffer reports whether the master lists a replica that does not receive its writes, or the state records one.
+func (s *snapshot) linksMayDiffer() bool {
+	return slices.ContainsFunc(s.obs.Info.Replicas, func(l detector.ReplicaLine) bool { return !l.KeepsUp() }) ||
+		slices.ContainsFunc(s.plan.group.Instances, func(in raftfsm.Instance) bool {
+			return in.Disconnected && in.Addr != s.plan.group.Address
+		})
 }
 
 // missingBranch returns the branch that the recorded lineage needs for the master's current

@@ -3831,7 +3831,9 @@ type StateFacts struct {
 	// Unconfirmed replicas that a later INFO of the committed master lacks.
 	Gone []*Address `protobuf:"bytes,4,rep,name=gone,proto3" json:"gone,omitempty"`
 	// Level 12. Where the committed master's replication history began, if the lineage does not end with it yet.
-	Branch        *Branch `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
+	Branch *Branch `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
+	// Level 15. The replicas that have lost or regained their link to the serving master.
+	Links         []*ReplicaLink `protobuf:"bytes,6,rep,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3901,6 +3903,66 @@ func (x *StateFacts) GetBranch() *Branch {
 	return nil
 }
 
+func (x *StateFacts) GetLinks() []*ReplicaLink {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+// ReplicaLink is whether a replica receives the writes of the committed master.
+type ReplicaLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	Disconnected  bool                   `protobuf:"varint,2,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaLink) Reset() {
+	*x = ReplicaLink{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaLink) ProtoMessage() {}
+
+func (x *ReplicaLink) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaLink.ProtoReflect.Descriptor instead.
+func (*ReplicaLink) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ReplicaLink) GetAddress() *Address {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *ReplicaLink) GetDisconnected() bool {
+	if x != nil {
+		return x.Disconnected
+	}
+	return false
+}
+
 // ResolvedHost is the IP address that an instance's host name has.
 type ResolvedHost struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3912,7 +3974,7 @@ type ResolvedHost struct {
 
 func (x *ResolvedHost) Reset() {
 	*x = ResolvedHost{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3924,7 +3986,7 @@ func (x *ResolvedHost) String() string {
 func (*ResolvedHost) ProtoMessage() {}
 
 func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3937,7 +3999,7 @@ func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvedHost.ProtoReflect.Descriptor instead.
 func (*ResolvedHost) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResolvedHost) GetAddress() *Address {
@@ -3966,7 +4028,7 @@ type ResolveHosts struct {
 
 func (x *ResolveHosts) Reset() {
 	*x = ResolveHosts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3978,7 +4040,7 @@ func (x *ResolveHosts) String() string {
 func (*ResolveHosts) ProtoMessage() {}
 
 func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3991,7 +4053,7 @@ func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveHosts.ProtoReflect.Descriptor instead.
 func (*ResolveHosts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResolveHosts) GetMaster() string {
@@ -4038,7 +4100,7 @@ type Candidate struct {
 
 func (x *Candidate) Reset() {
 	*x = Candidate{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4112,7 @@ func (x *Candidate) String() string {
 func (*Candidate) ProtoMessage() {}
 
 func (x *Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4125,7 @@ func (x *Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidate.ProtoReflect.Descriptor instead.
 func (*Candidate) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Candidate) GetAddress() *Address {
@@ -4152,7 +4214,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4226,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4239,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Step) GetName() string {
@@ -4255,7 +4317,7 @@ type BeginFailover struct {
 
 func (x *BeginFailover) Reset() {
 	*x = BeginFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4267,7 +4329,7 @@ func (x *BeginFailover) String() string {
 func (*BeginFailover) ProtoMessage() {}
 
 func (x *BeginFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4280,7 +4342,7 @@ func (x *BeginFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginFailover.ProtoReflect.Descriptor instead.
 func (*BeginFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BeginFailover) GetMaster() string {
@@ -4436,7 +4498,7 @@ type SwitchMaster struct {
 
 func (x *SwitchMaster) Reset() {
 	*x = SwitchMaster{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4510,7 @@ func (x *SwitchMaster) String() string {
 func (*SwitchMaster) ProtoMessage() {}
 
 func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4523,7 @@ func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchMaster.ProtoReflect.Descriptor instead.
 func (*SwitchMaster) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SwitchMaster) GetMaster() string {
@@ -4532,7 +4594,7 @@ type RecordStep struct {
 
 func (x *RecordStep) Reset() {
 	*x = RecordStep{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4544,7 +4606,7 @@ func (x *RecordStep) String() string {
 func (*RecordStep) ProtoMessage() {}
 
 func (x *RecordStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4557,7 +4619,7 @@ func (x *RecordStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStep.ProtoReflect.Descriptor instead.
 func (*RecordStep) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecordStep) GetMaster() string {
@@ -4592,7 +4654,7 @@ type MarkDrill struct {
 
 func (x *MarkDrill) Reset() {
 	*x = MarkDrill{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4604,7 +4666,7 @@ func (x *MarkDrill) String() string {
 func (*MarkDrill) ProtoMessage() {}
 
 func (x *MarkDrill) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4617,7 +4679,7 @@ func (x *MarkDrill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrill.ProtoReflect.Descriptor instead.
 func (*MarkDrill) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MarkDrill) GetMaster() string {
@@ -4645,7 +4707,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4657,7 +4719,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4670,7 +4732,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Loss) GetKind() LossKind {
@@ -4701,7 +4763,7 @@ type EndFailover struct {
 
 func (x *EndFailover) Reset() {
 	*x = EndFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4775,7 @@ func (x *EndFailover) String() string {
 func (*EndFailover) ProtoMessage() {}
 
 func (x *EndFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4788,7 @@ func (x *EndFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndFailover.ProtoReflect.Descriptor instead.
 func (*EndFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *EndFailover) GetMaster() string {
@@ -4779,7 +4841,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4853,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4866,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Adopt) GetMaster() string {
@@ -4868,7 +4930,7 @@ type Correct struct {
 
 func (x *Correct) Reset() {
 	*x = Correct{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +4942,7 @@ func (x *Correct) String() string {
 func (*Correct) ProtoMessage() {}
 
 func (x *Correct) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +4955,7 @@ func (x *Correct) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correct.ProtoReflect.Descriptor instead.
 func (*Correct) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Correct) GetMaster() string {
@@ -4985,7 +5047,7 @@ type KeptFiles struct {
 
 func (x *KeptFiles) Reset() {
 	*x = KeptFiles{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4997,7 +5059,7 @@ func (x *KeptFiles) String() string {
 func (*KeptFiles) ProtoMessage() {}
 
 func (x *KeptFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5010,7 +5072,7 @@ func (x *KeptFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptFiles.ProtoReflect.Descriptor instead.
 func (*KeptFiles) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *KeptFiles) GetPaths() []string {
@@ -5046,7 +5108,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5058,7 +5120,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5133,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Fence) GetMaster() string {
@@ -5129,7 +5191,7 @@ type WriteLimits struct {
 
 func (x *WriteLimits) Reset() {
 	*x = WriteLimits{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5141,7 +5203,7 @@ func (x *WriteLimits) String() string {
 func (*WriteLimits) ProtoMessage() {}
 
 func (x *WriteLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5154,7 +5216,7 @@ func (x *WriteLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteLimits.ProtoReflect.Descriptor instead.
 func (*WriteLimits) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WriteLimits) GetInstance() *Address {
@@ -5196,7 +5258,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +5270,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +5283,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Await) GetMaster() string {
@@ -5299,7 +5361,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5311,7 +5373,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5324,7 +5386,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Branch) GetReplId() string {
@@ -5455,7 +5517,7 @@ type Tail struct {
 
 func (x *Tail) Reset() {
 	*x = Tail{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5467,7 +5529,7 @@ func (x *Tail) String() string {
 func (*Tail) ProtoMessage() {}
 
 func (x *Tail) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5480,7 +5542,7 @@ func (x *Tail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tail.ProtoReflect.Descriptor instead.
 func (*Tail) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Tail) GetBytes() int64 {
@@ -5579,7 +5641,7 @@ type QuarantineRecord struct {
 
 func (x *QuarantineRecord) Reset() {
 	*x = QuarantineRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5591,7 +5653,7 @@ func (x *QuarantineRecord) String() string {
 func (*QuarantineRecord) ProtoMessage() {}
 
 func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5604,7 +5666,7 @@ func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
 func (*QuarantineRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *QuarantineRecord) GetCause() QuarantineCause {
@@ -5662,7 +5724,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5736,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5749,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Quarantine) GetMaster() string {
@@ -5736,7 +5798,7 @@ type EndQuarantine struct {
 
 func (x *EndQuarantine) Reset() {
 	*x = EndQuarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5748,7 +5810,7 @@ func (x *EndQuarantine) String() string {
 func (*EndQuarantine) ProtoMessage() {}
 
 func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5761,7 +5823,7 @@ func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
 func (*EndQuarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EndQuarantine) GetMaster() string {
@@ -5821,7 +5883,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5833,7 +5895,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5846,7 +5908,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Detach) GetMaster() string {
@@ -5901,7 +5963,7 @@ type SetRedisUsers struct {
 
 func (x *SetRedisUsers) Reset() {
 	*x = SetRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5913,7 +5975,7 @@ func (x *SetRedisUsers) String() string {
 func (*SetRedisUsers) ProtoMessage() {}
 
 func (x *SetRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5926,7 +5988,7 @@ func (x *SetRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRedisUsers.ProtoReflect.Descriptor instead.
 func (*SetRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetRedisUsers) GetMaster() string {
@@ -6003,7 +6065,7 @@ type CommandRules struct {
 
 func (x *CommandRules) Reset() {
 	*x = CommandRules{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6015,7 +6077,7 @@ func (x *CommandRules) String() string {
 func (*CommandRules) ProtoMessage() {}
 
 func (x *CommandRules) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6028,7 +6090,7 @@ func (x *CommandRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommandRules.ProtoReflect.Descriptor instead.
 func (*CommandRules) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CommandRules) GetRedisVersion() string {
@@ -6077,7 +6139,7 @@ type RedisUser struct {
 
 func (x *RedisUser) Reset() {
 	*x = RedisUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6089,7 +6151,7 @@ func (x *RedisUser) String() string {
 func (*RedisUser) ProtoMessage() {}
 
 func (x *RedisUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6102,7 +6164,7 @@ func (x *RedisUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUser.ProtoReflect.Descriptor instead.
 func (*RedisUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RedisUser) GetName() []byte {
@@ -6133,7 +6195,7 @@ type UserDeviation struct {
 
 func (x *UserDeviation) Reset() {
 	*x = UserDeviation{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6145,7 +6207,7 @@ func (x *UserDeviation) String() string {
 func (*UserDeviation) ProtoMessage() {}
 
 func (x *UserDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6158,7 +6220,7 @@ func (x *UserDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserDeviation.ProtoReflect.Descriptor instead.
 func (*UserDeviation) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *UserDeviation) GetName() []byte {
@@ -6196,7 +6258,7 @@ type RevertedRedisUsers struct {
 
 func (x *RevertedRedisUsers) Reset() {
 	*x = RevertedRedisUsers{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6208,7 +6270,7 @@ func (x *RevertedRedisUsers) String() string {
 func (*RevertedRedisUsers) ProtoMessage() {}
 
 func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6221,7 +6283,7 @@ func (x *RevertedRedisUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedRedisUsers.ProtoReflect.Descriptor instead.
 func (*RevertedRedisUsers) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RevertedRedisUsers) GetMaster() string {
@@ -6267,7 +6329,7 @@ type ReinstatedUser struct {
 
 func (x *ReinstatedUser) Reset() {
 	*x = ReinstatedUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6279,7 +6341,7 @@ func (x *ReinstatedUser) String() string {
 func (*ReinstatedUser) ProtoMessage() {}
 
 func (x *ReinstatedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6292,7 +6354,7 @@ func (x *ReinstatedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReinstatedUser.ProtoReflect.Descriptor instead.
 func (*ReinstatedUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReinstatedUser) GetName() []byte {
@@ -6339,7 +6401,7 @@ type RedisUsersRecord struct {
 
 func (x *RedisUsersRecord) Reset() {
 	*x = RedisUsersRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6351,7 +6413,7 @@ func (x *RedisUsersRecord) String() string {
 func (*RedisUsersRecord) ProtoMessage() {}
 
 func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6364,7 +6426,7 @@ func (x *RedisUsersRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisUsersRecord.ProtoReflect.Descriptor instead.
 func (*RedisUsersRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RedisUsersRecord) GetVersion() uint64 {
@@ -6429,7 +6491,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6441,7 +6503,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6454,7 +6516,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Guess) GetMaster() string {
@@ -6505,7 +6567,7 @@ type SyncSet struct {
 
 func (x *SyncSet) Reset() {
 	*x = SyncSet{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6517,7 +6579,7 @@ func (x *SyncSet) String() string {
 func (*SyncSet) ProtoMessage() {}
 
 func (x *SyncSet) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6530,7 +6592,7 @@ func (x *SyncSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSet.ProtoReflect.Descriptor instead.
 func (*SyncSet) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SyncSet) GetMaster() string {
@@ -6598,7 +6660,7 @@ type SyncReplica struct {
 
 func (x *SyncReplica) Reset() {
 	*x = SyncReplica{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6610,7 +6672,7 @@ func (x *SyncReplica) String() string {
 func (*SyncReplica) ProtoMessage() {}
 
 func (x *SyncReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6623,7 +6685,7 @@ func (x *SyncReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncReplica.ProtoReflect.Descriptor instead.
 func (*SyncReplica) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SyncReplica) GetAddress() *Address {
@@ -6673,7 +6735,7 @@ type SetCompatibility struct {
 
 func (x *SetCompatibility) Reset() {
 	*x = SetCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6685,7 +6747,7 @@ func (x *SetCompatibility) String() string {
 func (*SetCompatibility) ProtoMessage() {}
 
 func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6698,7 +6760,7 @@ func (x *SetCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCompatibility.ProtoReflect.Descriptor instead.
 func (*SetCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetCompatibility) GetMaster() string {
@@ -6733,7 +6795,7 @@ type InstanceCompatibility struct {
 
 func (x *InstanceCompatibility) Reset() {
 	*x = InstanceCompatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6745,7 +6807,7 @@ func (x *InstanceCompatibility) String() string {
 func (*InstanceCompatibility) ProtoMessage() {}
 
 func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6758,7 +6820,7 @@ func (x *InstanceCompatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceCompatibility.ProtoReflect.Descriptor instead.
 func (*InstanceCompatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *InstanceCompatibility) GetAddress() *Address {
@@ -6795,7 +6857,7 @@ type Compatibility struct {
 
 func (x *Compatibility) Reset() {
 	*x = Compatibility{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6807,7 +6869,7 @@ func (x *Compatibility) String() string {
 func (*Compatibility) ProtoMessage() {}
 
 func (x *Compatibility) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6820,7 +6882,7 @@ func (x *Compatibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compatibility.ProtoReflect.Descriptor instead.
 func (*Compatibility) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Compatibility) GetRunId() string {
@@ -6890,7 +6952,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6902,7 +6964,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6915,7 +6977,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -6974,7 +7036,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6986,7 +7048,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6999,7 +7061,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -7159,7 +7221,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7171,7 +7233,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7184,7 +7246,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -7234,7 +7296,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7308,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7321,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RaftServer) GetId() string {
@@ -7300,7 +7362,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7312,7 +7374,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7325,7 +7387,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -7427,7 +7489,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7439,7 +7501,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7452,7 +7514,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -7484,7 +7546,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7496,7 +7558,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7509,7 +7571,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -7551,7 +7613,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7563,7 +7625,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7576,7 +7638,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -7629,7 +7691,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7641,7 +7703,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7654,7 +7716,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -7826,7 +7888,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7838,7 +7900,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7851,7 +7913,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -7932,13 +7994,15 @@ type InstanceRecord struct {
 	PredatesRestore bool `protobuf:"varint,18,opt,name=predates_restore,json=predatesRestore,proto3" json:"predates_restore,omitempty"`
 	// Level 15.
 	SafeRestartSetup SafeRestartSetup `protobuf:"varint,19,opt,name=safe_restart_setup,json=safeRestartSetup,proto3,enum=raftlog.v1.SafeRestartSetup" json:"safe_restart_setup,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Level 15. It stopped receiving the history in which it was last in sync, while that master was serving.
+	Disconnected  bool `protobuf:"varint,20,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7950,7 +8014,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7963,7 +8027,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -8099,6 +8163,13 @@ func (x *InstanceRecord) GetSafeRestartSetup() SafeRestartSetup {
 	return SafeRestartSetup_SAFE_RESTART_SETUP_UNSPECIFIED
 }
 
+func (x *InstanceRecord) GetDisconnected() bool {
+	if x != nil {
+		return x.Disconnected
+	}
+	return false
+}
+
 // RecordSafeRestart records that safe restarts were enabled or disabled on the host of an instance. Level 15.
 type RecordSafeRestart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8111,7 +8182,7 @@ type RecordSafeRestart struct {
 
 func (x *RecordSafeRestart) Reset() {
 	*x = RecordSafeRestart{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8123,7 +8194,7 @@ func (x *RecordSafeRestart) String() string {
 func (*RecordSafeRestart) ProtoMessage() {}
 
 func (x *RecordSafeRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8136,7 +8207,7 @@ func (x *RecordSafeRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordSafeRestart.ProtoReflect.Descriptor instead.
 func (*RecordSafeRestart) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RecordSafeRestart) GetMaster() string {
@@ -8207,7 +8278,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8219,7 +8290,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8232,7 +8303,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -8521,7 +8592,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8533,7 +8604,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8546,7 +8617,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -8618,7 +8689,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8630,7 +8701,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8643,7 +8714,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -8730,7 +8801,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8742,7 +8813,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8755,7 +8826,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -9022,7 +9093,7 @@ type RevertedPromotionRecord struct {
 
 func (x *RevertedPromotionRecord) Reset() {
 	*x = RevertedPromotionRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9034,7 +9105,7 @@ func (x *RevertedPromotionRecord) String() string {
 func (*RevertedPromotionRecord) ProtoMessage() {}
 
 func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9047,7 +9118,7 @@ func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedPromotionRecord.ProtoReflect.Descriptor instead.
 func (*RevertedPromotionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RevertedPromotionRecord) GetInstance() *Address {
@@ -9317,7 +9388,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	" \x01(\bR\tsafeStart\x12(\n" +
 	"\rzero_priority\x18\v \x01(\bH\x01R\fzeroPriority\x88\x01\x01B\x10\n" +
 	"\x0e_reported_zoneB\x10\n" +
-	"\x0e_zero_priority\"\xd2\x01\n" +
+	"\x0e_zero_priority\"\x81\x02\n" +
 	"\n" +
 	"StateFacts\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
@@ -9326,7 +9397,11 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x127\n" +
 	"\tinstances\x18\x03 \x03(\v2\x19.raftlog.v1.InstanceFactsR\tinstances\x12'\n" +
 	"\x04gone\x18\x04 \x03(\v2\x13.raftlog.v1.AddressR\x04gone\x12*\n" +
-	"\x06branch\x18\x05 \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"M\n" +
+	"\x06branch\x18\x05 \x01(\v2\x12.raftlog.v1.BranchR\x06branch\x12-\n" +
+	"\x05links\x18\x06 \x03(\v2\x17.raftlog.v1.ReplicaLinkR\x05links\"`\n" +
+	"\vReplicaLink\x12-\n" +
+	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\"\n" +
+	"\fdisconnected\x18\x02 \x01(\bR\fdisconnected\"M\n" +
 	"\fResolvedHost\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x0e\n" +
 	"\x02ip\x18\x02 \x01(\tR\x02ip\"v\n" +
@@ -9709,7 +9784,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xb3\x06\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xd7\x06\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -9734,7 +9809,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\rcompatibility\x18\x10 \x01(\v2\x19.raftlog.v1.CompatibilityR\rcompatibility\x12(\n" +
 	"\x10rewritten_run_id\x18\x11 \x01(\tR\x0erewrittenRunId\x12)\n" +
 	"\x10predates_restore\x18\x12 \x01(\bR\x0fpredatesRestore\x12J\n" +
-	"\x12safe_restart_setup\x18\x13 \x01(\x0e2\x1c.raftlog.v1.SafeRestartSetupR\x10safeRestartSetup\"v\n" +
+	"\x12safe_restart_setup\x18\x13 \x01(\x0e2\x1c.raftlog.v1.SafeRestartSetupR\x10safeRestartSetup\x12\"\n" +
+	"\fdisconnected\x18\x14 \x01(\bR\fdisconnected\"v\n" +
 	"\x11RecordSafeRestart\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12/\n" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x18\n" +
@@ -9944,7 +10020,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),                      // 0: raftlog.v1.Cause
 	(ZoneSource)(0),                 // 1: raftlog.v1.ZoneSource
@@ -9992,58 +10068,59 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*ExpireReports)(nil),           // 43: raftlog.v1.ExpireReports
 	(*InstanceFacts)(nil),           // 44: raftlog.v1.InstanceFacts
 	(*StateFacts)(nil),              // 45: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),            // 46: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),            // 47: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),               // 48: raftlog.v1.Candidate
-	(*Step)(nil),                    // 49: raftlog.v1.Step
-	(*BeginFailover)(nil),           // 50: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),            // 51: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),              // 52: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),               // 53: raftlog.v1.MarkDrill
-	(*Loss)(nil),                    // 54: raftlog.v1.Loss
-	(*EndFailover)(nil),             // 55: raftlog.v1.EndFailover
-	(*Adopt)(nil),                   // 56: raftlog.v1.Adopt
-	(*Correct)(nil),                 // 57: raftlog.v1.Correct
-	(*KeptFiles)(nil),               // 58: raftlog.v1.KeptFiles
-	(*Fence)(nil),                   // 59: raftlog.v1.Fence
-	(*WriteLimits)(nil),             // 60: raftlog.v1.WriteLimits
-	(*Await)(nil),                   // 61: raftlog.v1.Await
-	(*Branch)(nil),                  // 62: raftlog.v1.Branch
-	(*Tail)(nil),                    // 63: raftlog.v1.Tail
-	(*QuarantineRecord)(nil),        // 64: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),              // 65: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),           // 66: raftlog.v1.EndQuarantine
-	(*Detach)(nil),                  // 67: raftlog.v1.Detach
-	(*SetRedisUsers)(nil),           // 68: raftlog.v1.SetRedisUsers
-	(*CommandRules)(nil),            // 69: raftlog.v1.CommandRules
-	(*RedisUser)(nil),               // 70: raftlog.v1.RedisUser
-	(*UserDeviation)(nil),           // 71: raftlog.v1.UserDeviation
-	(*RevertedRedisUsers)(nil),      // 72: raftlog.v1.RevertedRedisUsers
-	(*ReinstatedUser)(nil),          // 73: raftlog.v1.ReinstatedUser
-	(*RedisUsersRecord)(nil),        // 74: raftlog.v1.RedisUsersRecord
-	(*Guess)(nil),                   // 75: raftlog.v1.Guess
-	(*SyncSet)(nil),                 // 76: raftlog.v1.SyncSet
-	(*SyncReplica)(nil),             // 77: raftlog.v1.SyncReplica
-	(*SetCompatibility)(nil),        // 78: raftlog.v1.SetCompatibility
-	(*InstanceCompatibility)(nil),   // 79: raftlog.v1.InstanceCompatibility
-	(*Compatibility)(nil),           // 80: raftlog.v1.Compatibility
-	(*Delivered)(nil),               // 81: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),          // 82: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),                  // 83: raftlog.v1.Backup
-	(*RaftServer)(nil),              // 84: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),          // 85: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),         // 86: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),              // 87: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),         // 88: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),             // 89: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),              // 90: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),          // 91: raftlog.v1.InstanceRecord
-	(*RecordSafeRestart)(nil),       // 92: raftlog.v1.RecordSafeRestart
-	(*FailoverRecord)(nil),          // 93: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),             // 94: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),          // 95: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),            // 96: raftlog.v1.MasterRecord
-	(*RevertedPromotionRecord)(nil), // 97: raftlog.v1.RevertedPromotionRecord
+	(*ReplicaLink)(nil),             // 46: raftlog.v1.ReplicaLink
+	(*ResolvedHost)(nil),            // 47: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),            // 48: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),               // 49: raftlog.v1.Candidate
+	(*Step)(nil),                    // 50: raftlog.v1.Step
+	(*BeginFailover)(nil),           // 51: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),            // 52: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),              // 53: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),               // 54: raftlog.v1.MarkDrill
+	(*Loss)(nil),                    // 55: raftlog.v1.Loss
+	(*EndFailover)(nil),             // 56: raftlog.v1.EndFailover
+	(*Adopt)(nil),                   // 57: raftlog.v1.Adopt
+	(*Correct)(nil),                 // 58: raftlog.v1.Correct
+	(*KeptFiles)(nil),               // 59: raftlog.v1.KeptFiles
+	(*Fence)(nil),                   // 60: raftlog.v1.Fence
+	(*WriteLimits)(nil),             // 61: raftlog.v1.WriteLimits
+	(*Await)(nil),                   // 62: raftlog.v1.Await
+	(*Branch)(nil),                  // 63: raftlog.v1.Branch
+	(*Tail)(nil),                    // 64: raftlog.v1.Tail
+	(*QuarantineRecord)(nil),        // 65: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),              // 66: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),           // 67: raftlog.v1.EndQuarantine
+	(*Detach)(nil),                  // 68: raftlog.v1.Detach
+	(*SetRedisUsers)(nil),           // 69: raftlog.v1.SetRedisUsers
+	(*CommandRules)(nil),            // 70: raftlog.v1.CommandRules
+	(*RedisUser)(nil),               // 71: raftlog.v1.RedisUser
+	(*UserDeviation)(nil),           // 72: raftlog.v1.UserDeviation
+	(*RevertedRedisUsers)(nil),      // 73: raftlog.v1.RevertedRedisUsers
+	(*ReinstatedUser)(nil),          // 74: raftlog.v1.ReinstatedUser
+	(*RedisUsersRecord)(nil),        // 75: raftlog.v1.RedisUsersRecord
+	(*Guess)(nil),                   // 76: raftlog.v1.Guess
+	(*SyncSet)(nil),                 // 77: raftlog.v1.SyncSet
+	(*SyncReplica)(nil),             // 78: raftlog.v1.SyncReplica
+	(*SetCompatibility)(nil),        // 79: raftlog.v1.SetCompatibility
+	(*InstanceCompatibility)(nil),   // 80: raftlog.v1.InstanceCompatibility
+	(*Compatibility)(nil),           // 81: raftlog.v1.Compatibility
+	(*Delivered)(nil),               // 82: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),          // 83: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),                  // 84: raftlog.v1.Backup
+	(*RaftServer)(nil),              // 85: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),          // 86: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),         // 87: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),              // 88: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),         // 89: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),             // 90: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),              // 91: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),          // 92: raftlog.v1.InstanceRecord
+	(*RecordSafeRestart)(nil),       // 93: raftlog.v1.RecordSafeRestart
+	(*FailoverRecord)(nil),          // 94: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),             // 95: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),          // 96: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),            // 97: raftlog.v1.MasterRecord
+	(*RevertedPromotionRecord)(nil), // 98: raftlog.v1.RevertedPromotionRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	14,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -10070,29 +10147,29 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	42,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
 	43,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
 	45,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	47,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	50,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	51,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	52,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	55,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	56,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	57,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	59,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	61,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	53,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	81,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	65,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	66,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	75,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	76,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
+	48,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	51,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	52,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	53,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	56,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	57,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	58,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	60,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	62,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	54,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	82,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	66,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	67,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	76,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	77,  // 38: raftlog.v1.Command.sync_set:type_name -> raftlog.v1.SyncSet
 	35,  // 39: raftlog.v1.Command.set_zone:type_name -> raftlog.v1.SetZone
 	36,  // 40: raftlog.v1.Command.drain_zone:type_name -> raftlog.v1.DrainZone
 	37,  // 41: raftlog.v1.Command.suspend_failback:type_name -> raftlog.v1.SuspendFailback
-	67,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
-	78,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
-	68,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
-	72,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
-	92,  // 46: raftlog.v1.Command.record_safe_restart:type_name -> raftlog.v1.RecordSafeRestart
+	68,  // 42: raftlog.v1.Command.detach:type_name -> raftlog.v1.Detach
+	79,  // 43: raftlog.v1.Command.set_compatibility:type_name -> raftlog.v1.SetCompatibility
+	69,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
+	73,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
+	93,  // 46: raftlog.v1.Command.record_safe_restart:type_name -> raftlog.v1.RecordSafeRestart
 	16,  // 47: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
 	16,  // 48: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
 	16,  // 49: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
@@ -10118,133 +10195,135 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	2,   // 69: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
 	44,  // 70: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
 	16,  // 71: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	62,  // 72: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	16,  // 73: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	46,  // 74: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	16,  // 75: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	16,  // 76: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	3,   // 77: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	16,  // 78: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	16,  // 79: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	48,  // 80: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	16,  // 81: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	16,  // 82: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	49,  // 83: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	44,  // 84: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	62,  // 85: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	49,  // 86: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	5,   // 87: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	4,   // 88: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	54,  // 89: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	16,  // 90: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	62,  // 91: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
-	16,  // 92: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 93: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	54,  // 94: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	58,  // 95: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	16,  // 96: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	60,  // 97: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	16,  // 98: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	16,  // 99: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	16,  // 100: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	16,  // 101: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	63,  // 102: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
-	7,   // 103: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	16,  // 104: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	64,  // 105: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	16,  // 106: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 107: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	16,  // 108: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	70,  // 109: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
-	71,  // 110: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
-	69,  // 111: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
-	73,  // 112: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	16,  // 113: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
-	73,  // 114: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	16,  // 115: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
-	70,  // 116: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
-	71,  // 117: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
-	69,  // 118: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
-	73,  // 119: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	16,  // 120: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	77,  // 121: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	16,  // 122: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	16,  // 123: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	79,  // 124: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
-	16,  // 125: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
-	80,  // 126: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
-	9,   // 127: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
-	84,  // 128: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	89,  // 129: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	17,  // 130: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	81,  // 131: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	83,  // 132: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	39,  // 133: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	40,  // 134: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	35,  // 135: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	94,  // 136: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	40,  // 137: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
-	87,  // 138: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	96,  // 139: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	88,  // 140: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	89,  // 141: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	86,  // 142: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	20,  // 143: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	94,  // 144: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 145: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	16,  // 146: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	16,  // 147: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	16,  // 148: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	16,  // 149: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 150: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 151: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	16,  // 152: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 153: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	44,  // 154: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	94,  // 155: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 156: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	64,  // 157: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 158: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 159: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	80,  // 160: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	12,  // 161: raftlog.v1.InstanceRecord.safe_restart_setup:type_name -> raftlog.v1.SafeRestartSetup
-	16,  // 162: raftlog.v1.RecordSafeRestart.instance:type_name -> raftlog.v1.Address
-	3,   // 163: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	16,  // 164: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	16,  // 165: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	90,  // 166: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	48,  // 167: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	49,  // 168: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 169: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	54,  // 170: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	58,  // 171: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 172: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	16,  // 173: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	16,  // 174: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	16,  // 175: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	17,  // 176: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	16,  // 177: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	91,  // 178: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	90,  // 179: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	93,  // 180: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	93,  // 181: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	94,  // 182: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	94,  // 183: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	95,  // 184: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	59,  // 185: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	60,  // 186: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	61,  // 187: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	62,  // 188: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	76,  // 189: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	94,  // 190: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	74,  // 191: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	97,  // 192: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
-	16,  // 193: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
-	194, // [194:194] is the sub-list for method output_type
-	194, // [194:194] is the sub-list for method input_type
-	194, // [194:194] is the sub-list for extension type_name
-	194, // [194:194] is the sub-list for extension extendee
-	0,   // [0:194] is the sub-list for field type_name
+	63,  // 72: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	46,  // 73: raftlog.v1.StateFacts.links:type_name -> raftlog.v1.ReplicaLink
+	16,  // 74: raftlog.v1.ReplicaLink.address:type_name -> raftlog.v1.Address
+	16,  // 75: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	47,  // 76: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	16,  // 77: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	16,  // 78: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 79: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	16,  // 80: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	16,  // 81: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	49,  // 82: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	16,  // 83: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	16,  // 84: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	50,  // 85: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	44,  // 86: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	63,  // 87: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	50,  // 88: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 89: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 90: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	55,  // 91: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	16,  // 92: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	63,  // 93: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
+	16,  // 94: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 95: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	55,  // 96: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	59,  // 97: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	16,  // 98: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	61,  // 99: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	16,  // 100: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	16,  // 101: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	16,  // 102: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	16,  // 103: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	64,  // 104: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
+	7,   // 105: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	16,  // 106: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	65,  // 107: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	16,  // 108: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 109: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	16,  // 110: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	71,  // 111: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
+	72,  // 112: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
+	70,  // 113: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
+	74,  // 114: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 115: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
+	74,  // 116: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 117: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
+	71,  // 118: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
+	72,  // 119: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
+	70,  // 120: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
+	74,  // 121: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 122: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	78,  // 123: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	16,  // 124: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	16,  // 125: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	80,  // 126: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	16,  // 127: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	81,  // 128: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 129: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	85,  // 130: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	90,  // 131: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	17,  // 132: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	82,  // 133: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	84,  // 134: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	39,  // 135: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	40,  // 136: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	35,  // 137: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	95,  // 138: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	40,  // 139: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
+	88,  // 140: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	97,  // 141: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	89,  // 142: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	90,  // 143: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	87,  // 144: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	20,  // 145: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	95,  // 146: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 147: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	16,  // 148: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	16,  // 149: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	16,  // 150: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	16,  // 151: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 152: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 153: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	16,  // 154: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 155: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	44,  // 156: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	95,  // 157: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 158: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	65,  // 159: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 160: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 161: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	81,  // 162: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	12,  // 163: raftlog.v1.InstanceRecord.safe_restart_setup:type_name -> raftlog.v1.SafeRestartSetup
+	16,  // 164: raftlog.v1.RecordSafeRestart.instance:type_name -> raftlog.v1.Address
+	3,   // 165: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	16,  // 166: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	16,  // 167: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	91,  // 168: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	49,  // 169: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	50,  // 170: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 171: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	55,  // 172: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	59,  // 173: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 174: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	16,  // 175: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	16,  // 176: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	16,  // 177: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	17,  // 178: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	16,  // 179: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	92,  // 180: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	91,  // 181: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	94,  // 182: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	94,  // 183: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	95,  // 184: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	95,  // 185: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	96,  // 186: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	60,  // 187: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	61,  // 188: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	62,  // 189: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	63,  // 190: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	77,  // 191: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	95,  // 192: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	75,  // 193: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	98,  // 194: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
+	16,  // 195: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
+	196, // [196:196] is the sub-list for method output_type
+	196, // [196:196] is the sub-list for method input_type
+	196, // [196:196] is the sub-list for extension type_name
+	196, // [196:196] is the sub-list for extension extendee
+	0,   // [0:196] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -10301,25 +10380,25 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[35].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[37].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[44].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[49].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[72].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[36].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[38].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[45].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[50].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[73].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[80].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[81].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      13,
-			NumMessages:   85,
+			NumMessages:   86,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
