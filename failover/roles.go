@@ -470,7 +470,8 @@ func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	}
 	its := candidates.BestRelation(v, sel)
 	bothOlder := own == lineage.Older && its == lineage.Older
-	replicaIsBetter := own > its && !lineage.AOFHasWritesMissedBy(v, sel.Best)
+	replicaIsBetter := own > its && !lineage.AOFHasWritesMissedBy(v, sel.Best) &&
+		!lineage.MasterFileOutranks(v, sel.Best)
 	if own == lineage.None || replicaIsBetter || bothOlder && looksNewer(best, master) {
 		return planFailover(v, since, reason, "")
 	}

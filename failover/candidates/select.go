@@ -53,6 +53,8 @@ type contender struct {
 	aboveLossLimit bool
 	// leftoverFile is the result of [HasOnlyLeftoverFile].
 	leftoverFile bool
+	// undatedAOF is the result of [lineage.HasAOFOfUnknownAge].
+	undatedAOF bool
 
 	// rejectedCommands is the result of [hasRejectedCommands], and olderRelease that of [olderReleaseReason].
 	rejectedCommands bool
@@ -84,6 +86,7 @@ type contender struct {
 //   - whether it has only a leftover RDB file, if the master is down
 //   - the period of missing writes, if it exceeds [ToleratedLag]
 //   - the relation of the replica's data to the master's
+//   - whether it has restarted from an AOF, and was not connected when the master failed
 //   - whether its link broke long before the links of the others
 //   - whether it exceeds max-failover-loss-milliseconds or the default limit of a disconnection, if the master is down
 //   - failed promotions
@@ -229,7 +232,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
 		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr), aboveLossLimit: aboveLossLimit,
 		rejectedCommands: hasRejectedCommands(v, o), olderRelease: olderReleaseReason(v, o),
-		leftoverFile: HasOnlyLeftoverFile(v, in.Addr),
+		leftoverFile: HasOnlyLeftoverFile(v, in.Addr), undatedAOF: lineage.HasAOFOfUnknownAge(in, o.Info),
 	}
 	if out.Relation == lineage.Older {
 		out.keys = o.Info.Keys
@@ -294,6 +297,7 @@ func compareContenders(a, b contender) int {
 		compareBool(a.leftoverFile, b.leftoverFile),
 		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
+		compareBool(a.undatedAOF, b.undatedAOF),
 		compareBool(a.longDisconnected, b.longDisconnected),
 		compareBool(a.aboveLossLimit, b.aboveLossLimit),
 		cmp.Compare(a.failures, b.failures),
@@ -353,6 +357,8 @@ func outrankedReason(best, c contender) string {
 		return fmt.Sprintf("it is missing the last %v of writes", c.missingWrites)
 	case c.Relation != best.Relation:
 		return fmt.Sprintf("its data is %s; the data of %s is %s", c.Relation, best.Addr, best.Relation)
+	case c.undatedAOF != best.undatedAOF:
+		return fmt.Sprintf("it was not connected when the master failed, but %s was", best.Addr)
 	case c.longDisconnected != best.longDisconnected:
 		return fmt.Sprintf("it was disconnected from the master long before %s", best.Addr)
 	case c.aboveLossLimit != best.aboveLossLimit:

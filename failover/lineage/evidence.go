@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"slices"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/discard"
@@ -15,7 +16,7 @@ import (
 func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
 	master, _ := v.Observe(v.Master.Address)
 	c := Compare(v, in, i)
-	if c.outcome == undetermined && promotedFromUnknownHistory(v, c) {
+	if c.outcome == undetermined && promotedFromUnknownHistory(v, c) && !promotedFromCurrentAOF(v, c) {
 		c.outcome = diverged
 	}
 	e := discard.Evidence{
@@ -41,15 +42,17 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	}
 	o, _ := v.Observe(in.Addr)
 	restarted := c.predecessor.RunID != i.RunID || wasReplacedByGuard(v, i.RunID)
-	if s := o.WithInfo(i, o.InfoAt).Start; i.AOF && restarted && !s.Promoted && e.Replaced &&
-		c.predecessor.Master == in.Addr {
+	s := o.WithInfo(i, o.InfoAt).Start
+	formerMasterWithAOF := i.AOF && restarted && !s.Promoted && e.Replaced && c.predecessor.Master == in.Addr
+	if formerMasterWithAOF {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
-		// A previous leader has repointed it, and may have had a reading from before the restart.
-		repointed := TargetsMaster(v.Master, i) && in.Role == raftfsm.RoleReplica && !RestartedAsReplica(in, i)
-		unplaced := c.precision == recorded && c.successor.Failover && !e.Dropped.Known && !repointed
-		if unplaced && !promotedFromCurrentAOF(v, c) {
-			e.Position = discard.Ahead // Equal key counts would hide lost updates.
-		}
+	}
+	// A previous leader has repointed it, and may have had a reading from before the restart.
+	repointed := TargetsMaster(v.Master, i) && !RestartedAsReplica(in, i)
+	unplaced := c.precision == recorded && !c.successor.Dropped.Known && !reloaded && !repointed
+	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !successorHasAllButTail(v, c, s)
+	if unplaced && (mayHaveLongTail || mayBeAheadOfSuccessor(v, c)) {
+		e.Position = discard.Ahead // Equal key counts would hide lost updates.
 	}
 	return e
 }
@@ -62,15 +65,6 @@ func EvidenceForResync(v observed.View, in raftfsm.Instance, i *detector.Info) d
 	return e
 }
 
-// promotedFromCurrentAOF reports whether the successor of c began with an AOF, and was last in sync with the master
-// that it replaced. That is the usual result of a power failure, after which both files have about the same writes.
-func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
-	promoted, _ := v.Master.Instance(c.successor.Master)
-	l := masterBranches(v)
-	madeUpParent := l.index(c.successor.Parent.ReplID, len(l)) < 0
-	return madeUpParent && promoted.SyncedReplID == c.predecessor.ReplID
-}
-
 // loadedOnlyExpiredKeys reports whether nine tenths of the keys in the master's AOF have expired just after its start.
 // Their number then does not show that the file was current.
 func loadedOnlyExpiredKeys(master detector.Observation) bool {
@@ -78,6 +72,18 @@ func loadedOnlyExpiredKeys(master detector.Observation) bool {
 	return i.AOF && master.InfoAt.Sub(s.At) <= GuardWindow && 10*i.Expired >= 9*s.Keys.Total &&
 		s.Loaded.HasSignificantlyMore(raftfsm.KeyCount{Total: i.Keys})
 }
+
+// MayStillExpireAllKeys reports whether the master has just loaded an AOF in which nearly all keys have a TTL. It needs
+// a moment to delete the expired ones, and its key count is no evidence until then.
+func MayStillExpireAllKeys(v observed.View) bool {
+	master, _ := v.Observe(v.Master.Address)
+	s := master.Start
+	return s != nil && s.Loaded.AOF && !s.Loaded.Backlog && master.InfoAt.Sub(s.At) < ExpiryDelay &&
+		s.Keys.Expiring > 0 && 10*s.Keys.Expiring >= 9*s.Keys.Total
+}
+
+// ExpiryDelay is how long a master needs to delete the expired keys that it has loaded from an AOF.
+const ExpiryDelay = time.Second
 
 // promotedFromUnknownHistory reports whether the successor of c is a replica that was promoted from a history that
 // the group never had. That happens after a canceled data restore, and with an AOF whose position is unknown. The key

@@ -155,7 +155,8 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 	if !i.HasData() {   // The master has brought back keys that clients had deleted.
 		return inSync && e.Position == discard.Ahead
 	}
-	descends := Compare(v, in, i).base.ReplID == master.Start.Parent.ReplID && !AOFHasWritesMissedBy(v, in.Addr)
+	descends := Compare(v, in, i).base.ReplID == master.Start.Parent.ReplID && !AOFHasWritesMissedBy(v, in.Addr) &&
+		!MasterFileOutranks(v, in.Addr)
 	startedEmpty := master.Start.Source == detector.SourceNothing ||
 		master.Start.Source == detector.SourceUnproven && !master.Start.Estimated
 	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)

@@ -217,13 +217,16 @@ func hasAllUpToBranch(master, other *detector.Info) bool {
 
 // candidateOffset returns the offset at which the candidate of a failover was chosen, or -1 if it
 // is unknown.
-func candidateOffset(f *raftfsm.Failover) int64 {
+func candidateOffset(f *raftfsm.Failover) int64 { return chosenCandidate(f).Offset }
+
+// chosenCandidate returns the measurements of a failover's candidate. They are -1 if the failover has recorded none.
+func chosenCandidate(f *raftfsm.Failover) raftfsm.Candidate {
 	for _, c := range f.Candidates {
 		if c.Addr == f.To {
-			return c.Offset
+			return c
 		}
 	}
-	return -1
+	return raftfsm.Candidate{Offset: -1, AgeMs: -1, BehindBytes: -1, BehindMs: -1}
 }
 
 // HasAllData reports whether the committed master, which has become a disconnected replica, still

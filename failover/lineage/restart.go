@@ -66,6 +66,29 @@ func AOFHasWritesMissedBy(v observed.View, a raftfsm.Addr) bool {
 	return !replica.InSyncUntil(s.Exited) && last.ReplID == s.Before.ReplID && last.Offset < s.Before.Offset
 }
 
+// HasAOFOfUnknownAge reports whether a replica has restarted from its AOF, and was not connected when the master failed.
+// Its last position then shows only how recent that file can be at best.
+func HasAOFOfUnknownAge(in raftfsm.Instance, i *detector.Info) bool {
+	return in.Disconnected && i != nil && i.AOF && i.HasNoPosition()
+}
+
+// MasterFileOutranks reports whether the committed master and the replica at a have both restarted, and the master's file
+// is the better one, although the replica's has a better [Relation].
+func MasterFileOutranks(v observed.View, a raftfsm.Addr) bool {
+	master, _ := v.Observe(v.Master.Address)
+	in, _ := v.Master.Instance(a)
+	i, _ := v.Info(a)
+	switch s := master.Start; {
+	case i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkDown >= 0:
+		return false
+	case !i.AOF: // Its RDB file has a position, but no reading of the master shows how old that position is.
+		return !s.Witnessed() && hasGroupDataInAOF(v, v.MasterRecord(), master.Info)
+	default:
+		maintained := s.Keys.Total > 0 && !master.IsVolatile() && !s.Volatile && !s.IsOutdated()
+		return maintained && HasAOFOfUnknownAge(in, i)
+	}
+}
+
 // EmptyWhileOthersHaveKeys reports whether an instance has no keys while another member that is not
 // down has some.
 func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {

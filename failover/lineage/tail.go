@@ -118,12 +118,9 @@ func replicatedUntil(v observed.View, failedAt time.Time) time.Time {
 	if f == nil || f.Switched {
 		return failedAt
 	}
-	for _, c := range f.Candidates {
-		received := time.UnixMilli(f.BegunAtMs - c.BehindMs)
-		known := c.Addr == f.To && c.BehindMs >= 0 && received.Sub(failedAt) < earliestLinkTimeout
-		if known && outlastsFailure(v, received, failedAt) {
-			return received
-		}
+	received, known := candidateLastReceived(f)
+	if known && received.Sub(failedAt) < earliestLinkTimeout && outlastsFailure(v, received, failedAt) {
+		return received
 	}
 	return failedAt
 }

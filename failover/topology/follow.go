@@ -70,6 +70,9 @@ func Reconcile(v observed.View) Plan {
 			replicas = append(replicas, *act)
 		}
 	}
+	if len(replicas) > 0 && lineage.MayStillExpireAllKeys(v) { // A repoint now might have to be taken back.
+		r.Stale, replicas = append(r.Stale, m.Address), nil
+	}
 	r.Actions = append(r.Actions, replicas[:min(len(replicas), max(room, 0))]...)
 	switch {
 	case r.WaitReason != "":

@@ -1,0 +1,70 @@
+package lineage
+
+import (
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/discard"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// If all nodes restart together with the master, no reading shows how far its successor lagged. The functions here
+// judge that successor by the facts in the state.
+
+// successorWasConnected reports whether the successor of c was receiving the writes of the master that it replaced, when
+// the nodes last saw that master. It is false if the successor is a restart of that master.
+func successorWasConnected(v observed.View, c Comparison) bool {
+	promoted, _ := v.Master.Instance(c.successor.Master)
+	return promoted.WasConnectedTo(c.predecessor.ReplID)
+}
+
+// mayBeAheadOfSuccessor reports whether the instance of c was in sync in a history that the master has abandoned, or
+// has left at a point that nothing shows to be its end. A master that has restarted from its own AOF is trusted.
+func mayBeAheadOfSuccessor(v observed.View, c Comparison) bool {
+	l := masterBranches(v)
+	loadedRDB := l.index(c.successor.Parent.ReplID, len(l)) >= 0
+	if c.outcome == undetermined || !c.wasReplaced() && !loadedRDB || successorWasConnected(v, c) {
+		return false
+	}
+	return c.base.ReplID != "" && c.outcome == diverged || c.own == announcedWrites
+}
+
+// promotedFromCurrentAOF reports whether the successor of c began with an AOF, and was connected to the master that it
+// replaced. That is the usual result of a power failure, after which both have about the same writes.
+func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
+	l := masterBranches(v)
+	madeUpParent := l.index(c.successor.Parent.ReplID, len(l)) < 0
+	_, keptRunning := lastReceived(v, c.successor)
+	promoted, _ := v.Observe(c.successor.Master)
+	loadedAOF := !keptRunning && promoted.Start != nil && promoted.Start.Loaded.AOF
+	return c.successor.Failover && madeUpParent && loadedAOF && successorWasConnected(v, c)
+}
+
+// successorHasAllButTail reports whether the successor of c is missing at most a short tail of the writes of the master
+// that it replaced, which has since restarted as described by old. That master's previous process has accepted no
+// write after the new one started.
+func successorHasAllButTail(v observed.View, c Comparison, old *detector.Start) bool {
+	received, keptRunning := lastReceived(v, c.successor)
+	if !keptRunning {
+		return promotedFromCurrentAOF(v, c)
+	}
+	return successorWasConnected(v, c) && old.At.Sub(received) <= discard.LongestTail
+}
+
+// lastReceived returns when the process that a failover promoted to begin the branch b had last had a link to its
+// master. It returns false if that process never had one, because it had restarted.
+func lastReceived(v observed.View, b raftfsm.Branch) (time.Time, bool) {
+	for _, f := range v.Failovers() {
+		if f.Switched && chosenCandidate(f).RunID == b.RunID {
+			return candidateLastReceived(f)
+		}
+	}
+	return time.Time{}, false
+}
+
+// candidateLastReceived returns when the candidate of f had last received data, if it had ever had a link.
+func candidateLastReceived(f *raftfsm.Failover) (time.Time, bool) {
+	c := chosenCandidate(f)
+	return time.UnixMilli(f.BegunAtMs - c.BehindMs), c.BehindMs >= 0
+}
