@@ -25,6 +25,9 @@ type Start struct {
 	BeforeRunID string
 	// Crashed is set if this node saw the previous process exit, as opposed to losing contact.
 	Crashed bool
+	// TimedOut is set if this node lost contact with the previous process, and did not see it close the connection.
+	// Its host may have been reset.
+	TimedOut bool
 	// Volatile is set if the previous process had neither an AOF nor save points.
 	Volatile bool
 
@@ -113,12 +116,13 @@ func (o *Observation) startOfNewProcess(i *Info) *Start {
 	case o.Start != nil && (o.Start.At.IsZero() || o.Start.hasOnlyWaited(o.Info)):
 		// The previous process has not changed the files, and its own predecessor shows more about them.
 		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
-		s.BeforeRunID, s.Volatile = o.Start.BeforeRunID, o.Start.Volatile
+		s.BeforeRunID, s.Volatile, s.TimedOut = o.Start.BeforeRunID, o.Start.Volatile, o.Start.TimedOut
 	case o.Info != nil && !o.Info.Loading:
 		s.Before, s.BeforeAt, s.Exited, s.BeforeRunID = o.Info.Dataset(), o.InfoAt, o.InfoAt, o.Info.RunID
 		s.Volatile = o.IsVolatile()
 		if o.Outage.Since.After(s.Exited) {
 			s.Exited, s.Crashed = o.Outage.Since, o.Outage.Crash
+			s.TimedOut = !o.Outage.Crash && !o.Outage.Closed
 		}
 	}
 	return s

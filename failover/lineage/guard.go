@@ -155,11 +155,32 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 	if !i.HasData() {   // The master has brought back keys that clients had deleted.
 		return inSync && e.Position == discard.Ahead
 	}
+	if inSync && mayHaveWritesMissingFromFile(v, in, i) {
+		return true
+	}
 	descends := Compare(v, in, i).base.ReplID == master.Start.Parent.ReplID && !AOFHasWritesMissedBy(v, in.Addr) &&
 		!MasterFileOutranks(v, in.Addr)
 	startedEmpty := master.Start.Source == detector.SourceNothing ||
 		master.Start.Source == detector.SourceUnproven && !master.Start.Estimated
 	return discard.Decide(e) == discard.None && (inSync || startedEmpty || descends && e.Position == discard.Ahead)
+}
+
+// mayHaveWritesMissingFromFile reports whether the master has loaded a file that has no position and is often out of
+// date, and the running replica in, with the INFO i, could take over. That file is an RDB file of Redis 6, or an AOF
+// whose last writes may not have reached the disk. A failover to an in-sync replica loses nothing, so it needs no proof.
+func mayHaveWritesMissingFromFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	master, _ := v.Observe(v.Master.Address)
+	s := master.Start
+	promotable := v.Master.MayEverPromote(in.Addr, i.Priority) && !v.Master.NeedsManualFailover(in.Addr)
+	switch {
+	case !s.Estimated || s.Promoted || !promotable || i.ReplID != s.Before.ReplID:
+		return false
+	case !s.Loaded.AOF:
+		return true
+	}
+	// A master that was partitioned has writes that the replica is missing, although the link seemed to be up.
+	replicated := aofSizeAt(i.Offset, s.Before, master.Info.Version, min(s.Loaded.AOFBaseSize, emptyBaseSize))
+	return s.TimedOut && s.Loaded.AOFSize <= replicated
 }
 
 // HasResynced reports whether a replica has the data of the master's new process. Redis changes its
@@ -244,6 +265,8 @@ func describeLoss(o detector.Observation, a raftfsm.Addr, replica *detector.Info
 		return fmt.Sprintf("an older RDB file; %s is ahead of it", a)
 	case master.IsOutdated():
 		return fmt.Sprintf("an outdated file; %s has newer data", a)
+	case master.Estimated && !replica.Dataset().Exceeds(master.Loaded.Baseline()):
+		return fmt.Sprintf("a file of unknown age; %s was in sync", a)
 	}
 	return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Loaded.Size>>10, a, replica.Size>>10)
 }

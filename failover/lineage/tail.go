@@ -56,7 +56,7 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	if last.AOFSize == 0 {
 		return t
 	}
-	t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version)
+	t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version, emptyBaseSize)
 	if hasRestarted := last.ReplID != o.Info.ReplID; !hasRestarted && !isRewriteDue(last, t.Bytes) {
 		t.MinAOFSize = max(last.AOFSize-t.Bytes, 0) // A power failure loses the writes since the last fsync.
 	}
@@ -79,13 +79,14 @@ func isRewriteDue(last detector.Dataset, tail int64) bool {
 const emptyBaseSize = 128
 
 // aofSizeAt estimates how large a master's AOF was at the given offset, from the last reading of its data.
-func aofSizeAt(offset int64, last detector.Dataset, version string) int64 {
+// emptyBase is the size of a base file without data.
+func aofSizeAt(offset int64, last detector.Dataset, version string, emptyBase int64) int64 {
 	unread := offset - last.Offset
 	switch {
 	case !detector.IsRedis7OrLater(version):
 		unread += max(unread, 0) // The AOF has a second command for each write that sets a TTL.
 	case last.AOFBaseSize == 0:
-		unread += emptyBaseSize // The process that has created the base file does not count it, but the next one does.
+		unread += emptyBase // The process that has created the base file does not count it, but the next one does.
 	}
 	// A rewrite may have made the file smaller than the writes that the successor is missing.
 	return max(last.AOFSize+unread, 1)

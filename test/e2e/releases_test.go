@@ -13,6 +13,7 @@ import (
 
 // These are directories in E2E_SERVERS.
 const (
+	redis6  = "bullseye-redis"
 	redis8  = "trixie-redis"
 	valkey8 = "trixie-valkey"
 	valkey9 = "sid-valkey"
@@ -70,4 +71,23 @@ func TestReleasesWithIncompatibleFormatsAreRefused(t *testing.T) {
 	})
 	l.start("roll", redis.Name, "--force", "--exec", command).
 		expectExit(5, "came back with Valkey 9.", incompatible)
+}
+
+// Redis 6 does not report the position of its RDB file, and the key counts are equal.
+func TestReleasesWithoutPositionLoseNoUpdatesInAQuickRestart(t *testing.T) {
+	path := serverPath(t, redis6)
+	s, ctx := newLab(t).newMixedGroup("older-file", path, path), t.Context()
+	master, replica := s.Servers[0], s.Servers[1]
+	s.configureInFile(master, "save", "900 1", "repl-diskless-sync", "yes", "repl-diskless-sync-delay", "5")
+	s.writeKeys(master, "key:", 1000, 0)
+	s.must(master.Client.Save(ctx).Err())
+	s.must(master.Client.Set(ctx, "key:0", "updated", 0).Err())
+	s.waitCaughtUp(master, replica)
+
+	s.must(master.Kill())
+	s.must(master.Restart(ctx))
+	s.waitSettled(replica)
+	if got, err := master.Client.Get(ctx, "key:0").Result(); got != "updated" {
+		t.Errorf("got %q, %v from the old master; want the update", got, err)
+	}
 }
