@@ -7,6 +7,8 @@ type Dataset struct {
 	raftfsm.Position
 	// Keys counts all keys, and Expiring those with a TTL.
 	Keys, Expiring int64
+	// ExpiringHashes counts the hashes that have a field with a TTL.
+	ExpiringHashes int64
 	// Size is the memory that the data uses, or 0 if it was not read.
 	Size int64
 	// Libraries counts the function libraries. It is known only if Size is.
@@ -28,7 +30,7 @@ type Dataset struct {
 func (i *Info) Dataset() Dataset {
 	return Dataset{
 		ReplID: i.ReplID, Offset: i.Offset,
-		Keys: i.Keys, Expiring: i.Expiring, Size: i.Size, Libraries: i.Libraries,
+		Keys: i.Keys, Expiring: i.Expiring, ExpiringHashes: i.ExpiringHashes, Size: i.Size, Libraries: i.Libraries,
 		Backlog: i.BacklogFrom > 0, Master: i.Role == raftfsm.RoleMaster, Linked: i.MasterLinkUp,
 		Unsaved: i.Written > 0, AOF: i.AOF, AOFSize: i.AOFSize, AOFBaseSize: i.AOFBaseSize,
 	}

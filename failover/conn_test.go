@@ -313,7 +313,7 @@ func (c *controlConn) ReadWrites(
 
 func (c *controlConn) Databases(context.Context) ([]int, error) { return []int{0}, c.ping() }
 
-func (c *controlConn) ScanNames(context.Context, uint64, int) (next uint64, names []string, err error) {
+func (c *controlConn) ScanNames(context.Context, uint64, int, ...string) (next uint64, names []string, err error) {
 	return 0, nil, errNoExpiringFields
 }
 

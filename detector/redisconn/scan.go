@@ -55,9 +55,14 @@ func (c *Conn) ScanFieldCount(
 	return c.countScanned(ctx, "HSCAN", key, strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch), "NOVALUES")
 }
 
-// ScanNames sends one SCAN, and returns the next cursor and the key names.
-func (c *Conn) ScanNames(ctx context.Context, cursor uint64, batch int) (next uint64, names []string, err error) {
-	command := []string{"SCAN", strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch)}
+// ScanNames sends one SCAN with the given further options, and returns the next cursor and the key names.
+func (c *Conn) ScanNames(
+	ctx context.Context,
+	cursor uint64,
+	batch int,
+	options ...string,
+) (next uint64, names []string, err error) {
+	command := append([]string{"SCAN", strconv.FormatUint(cursor, 10), "COUNT", strconv.Itoa(batch)}, options...)
 	reply, err := singleReply(c.exchange(ctx, maxLargeReply, command))
 	if err != nil {
 		return 0, nil, err

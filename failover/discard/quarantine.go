@@ -35,10 +35,11 @@ func Quarantine(e Evidence) *raftfsm.Quarantine {
 	return q
 }
 
-// surplusMayHaveExpired reports whether the instance has more keys than the baseline, all of the surplus has
-// a TTL, and the data could be discarded if those keys had expired.
+// surplusMayHaveExpired reports whether the instance has more keys than the baseline, all of the surplus can
+// expire, and the data could be discarded if those keys had expired.
 func (e Evidence) surplusMayHaveExpired() bool {
 	base := e.Baseline.Keys
+	e.Data.Expiring = min(e.Data.Expiring+e.Data.ExpiringHashes, e.Data.Keys) // A hash expires with its last field.
 	if e.Data.Keys <= base.Total || e.Data.Keys-e.Data.Expiring > base.Total-base.Expiring {
 		return false
 	}

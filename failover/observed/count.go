@@ -18,8 +18,7 @@ type CountRequest struct {
 	MasterRunID string
 	// Limit is the highest count that could end the quarantine. The count stops once it exceeds Limit.
 	Limit int64
-	// ChecksFields is set if a hash counts only while it has a live field. That costs a round trip per key, so Limit
-	// must be 0.
+	// ChecksFields is set if a hash counts only while it has a live field. That costs a round trip per hash.
 	ChecksFields bool
 }
 

@@ -3,6 +3,7 @@ package procedure
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
@@ -124,7 +125,11 @@ func (x *execution) scanDatabase(
 			if err != nil {
 				return 0, 0, err
 			}
-			live, err := x.findLiveKey(ctx, c, names)
+			_, hashes, err := c.ScanNames(within, cursor, scanBatch, "TYPE", "hash")
+			if err != nil {
+				return 0, 0, err
+			}
+			live, err := x.countLiveAmong(ctx, c, names, hashes, limit)
 			return next, live, err
 		})
 	}
@@ -133,21 +138,32 @@ func (x *execution) scanDatabase(
 	})
 }
 
-// findLiveKey returns 0 if each of the keys is a hash whose fields have all expired, and otherwise 1. SCAN still
-// lists such a hash on a replica. A key counts as live if it has another type, or if the nodes may not read it.
-func (x *execution) findLiveKey(ctx context.Context, c Conn, keys []string) (int64, error) {
-	for _, key := range keys {
+// countLiveAmong counts the keys that are not hashes whose fields have all expired, and stops once they exceed the
+// limit. SCAN still lists such a hash on a replica. Only the given hashes are read.
+func (x *execution) countLiveAmong(
+	ctx context.Context,
+	c Conn,
+	keys, hashes []string,
+	limit int64,
+) (live int64, err error) {
+	slices.Sort(hashes)
+	for n, key := range keys {
+		if _, isHash := slices.BinarySearch(hashes, key); !isHash {
+			live++
+			continue
+		}
 		fields, err := x.scan(ctx, 0, func(within context.Context, cursor uint64) (uint64, int64, error) {
 			return c.ScanFieldCount(within, key, cursor, scanBatch)
 		})
-		if _, refused := errors.AsType[redisconn.ReplyError](err); refused || fields > 0 {
-			return 1, nil
+		// Each further attempt would add to the ACL log, and probably be refused too.
+		if _, refused := errors.AsType[redisconn.ReplyError](err); refused {
+			return live + int64(len(keys)-n), nil
 		}
-		if err != nil {
-			return 0, err
+		if live += min(fields, 1); err != nil || live > limit {
+			return live, err
 		}
 	}
-	return 0, nil
+	return live, nil
 }
 
 // scan adds up the results of one batch after another, until the cursor is 0 again or the sum exceeds the limit.

@@ -81,7 +81,7 @@ type Conn interface {
 	Databases(ctx context.Context) ([]int, error)
 	Select(ctx context.Context, database int) error
 	ScanCount(ctx context.Context, cursor uint64, batch int) (next uint64, keys int64, err error)
-	ScanNames(ctx context.Context, cursor uint64, batch int) (next uint64, names []string, err error)
+	ScanNames(ctx context.Context, cursor uint64, batch int, options ...string) (next uint64, names []string, err error)
 	ScanFieldCount(ctx context.Context, key string, cursor uint64, batch int) (next uint64, fields int64, err error)
 	Close() error
 }

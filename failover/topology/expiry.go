@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -87,10 +88,8 @@ func countRequest(v observed.View, in raftfsm.Instance) (observed.CountRequest, 
 	if first {
 		r.Limit = q.MasterKeys
 	}
-	lasting := i.Keys - i.Expiring
-	if r.ChecksFields = r.Limit == 0 && i.ExpiringHashes > 0; r.ChecksFields {
-		lasting -= i.ExpiringHashes
-	}
+	r.ChecksFields = i.ExpiringHashes > 0
+	lasting := i.Keys - i.Expiring - i.ExpiringHashes
 	return r, lasting <= r.Limit && (first || i.Libraries == 0)
 }
 
@@ -145,7 +144,7 @@ func liveMasterKeys(v observed.View, q *raftfsm.Quarantine) int64 {
 	switch o, _ := v.Observe(v.Master.Address); {
 	case !o.Info.AOF:
 		return q.MasterKeys
-	case o.InfoAt.Sub(o.Start.At) < time.Second:
+	case o.InfoAt.Sub(o.Start.At) < lineage.ExpiryDelay:
 		return -1
 	default:
 		return min(q.MasterKeys, o.Info.Keys)

@@ -122,3 +122,48 @@ func quarantineExpiringFields(t *testing.T, path string) {
 	})
 	s.waitRecovered(master, 0)
 }
+
+// TestReleasesWithFieldsThatExpireInARestart restarts a master from its AOF after 2,000 hashes have lost their last
+// field. The replica cannot be promoted, and still counts those hashes. It must not stay quarantined for them.
+func TestReleasesWithFieldsThatExpireInARestart(t *testing.T) {
+	tier.Extended(t)
+	for _, release := range []string{redis8, valkey9} {
+		t.Run(release, func(t *testing.T) { expireFieldsInRestart(t, serverPath(t, release)) })
+	}
+}
+
+func expireFieldsInRestart(t *testing.T, path string) {
+	s, ctx := newLab(t).newMixedGroup("restart-expiry", path, path), t.Context()
+	master, replica := s.Servers[0], s.Servers[1]
+	s.configure(replica, "replica-priority", "0")
+	s.configureInFile(master, "appendonly", "yes", "repl-diskless-sync-delay", "5")
+	s.writeKeys(master, "lasting:", 1000, 0)
+	s.waitInfo(master, waitLimit, "persistence", "aof_rewrite_in_progress", "0")
+
+	expiry := time.Now().Add(3 * time.Second)
+	_, err := master.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+		for i := range 2000 {
+			p.HSet(ctx, fmt.Sprint("hash:", i), "field", i)
+			p.HPExpireAt(ctx, fmt.Sprint("hash:", i), expiry, "field")
+		}
+		p.Do(ctx, "WAIT", 1, 2000)
+		return nil
+	})
+	s.must(errors.Join(err, master.Stop()))
+	s.eventually("the fields expire", waitLimit, func(ctx context.Context) error {
+		if fields, err := replica.Client.HKeys(ctx, "hash:0").Result(); err != nil || len(fields) > 0 {
+			return fmt.Errorf("got the fields %q, %w", fields, err)
+		}
+		return nil
+	})
+	s.must(master.Restart(ctx))
+	s.eventually("the replica resyncs", 2*waitLimit, func(ctx context.Context) error {
+		want := master.Client.DBSize(ctx).Val()
+		if got, err := replica.Client.DBSize(ctx).Result(); err != nil || got != want || want >= 2000 {
+			return fmt.Errorf("the replica has %d keys, and the master %d: %w", got, want, err)
+		}
+		return nil
+	})
+	s.waitSettled(master)
+	s.waitFindingGone("quarantined")
+}
