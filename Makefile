@@ -130,6 +130,7 @@ test-long-kube: ## the Helm chart, with all faults and operations
 	TEST_LONG=1 $(MAKE) -j1 test-chart test-kube
 
 test-long-explore: ## an hour of random stories with fresh seeds
+	$(MAKE) explore STORY=old-aof-outranks-master
 	$(MAKE) explore EXPLORE=55m SEED=0
 
 test-long-chaos: ## faults under writes, without and with synchronous mode

@@ -10,11 +10,11 @@ import (
 var fixedStories = []story{
 	{
 		// This was seed 828337730. A returns as a replica, and its disk is rolled back just before a power failure.
-		name:       "old-aof-outranks-master",
-		knownFault: "a replica with an old AOF is promoted after a power failure, and overwrites the master's RDB file",
-		release:    redis70,
-		instances:  []instanceSetup{{redis70, aof, 100}, {redis70, rdb, 100}},
-		workload:   fixedKeys, dataFirst: true, safeRestarts: true, replicaOfInFile: true, configRewrite: true,
+		// Its AOF must not overwrite the master's RDB file. Nothing shows which of the two is newer, so A is kept.
+		name: "old-aof-outranks-master", needsQuarantine: true,
+		release:   redis70,
+		instances: []instanceSetup{{redis70, aof, 100}, {redis70, rdb, 100}},
+		workload:  fixedKeys, dataFirst: true, safeRestarts: true, replicaOfInFile: true, configRewrite: true,
 		downAfter: 30 * time.Second, failoverTimeout: time.Minute, backlogTTL: time.Hour,
 		events: []event{
 			{fault: diskRollback, target: 0, length: 35 * time.Second, pause: 8 * time.Second, order: []int{0, 1}},

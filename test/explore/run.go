@@ -59,8 +59,5 @@ func run(ctx context.Context, out io.Writer, dir string, o options) (err error) 
 		wait.Sleep(ctx, startInterval)
 	}
 	playing.Wait()
-	if o.fixed == nil {
-		printKnownFaults(out)
-	}
 	return results.finish()
 }

@@ -36,8 +36,10 @@ const (
 // story is the setup of a group and what happens to it. It depends only on the seed and the variant.
 type story struct {
 	seed uint64
-	// name is set instead of the seed in a fixed story. knownFault describes a fault that still makes that story fail.
-	name, knownFault string
+	// name is set instead of the seed in a fixed story.
+	name string
+	// needsQuarantine is true in a fixed story in which no evidence can show that a quarantine protects nothing.
+	needsQuarantine bool
 	// release is the oldest release of the group.
 	release   *release
 	instances []instanceSetup

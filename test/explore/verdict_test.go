@@ -172,11 +172,13 @@ func TestVerdictsThatFailARun(t *testing.T) {
 	}
 }
 
-func TestStoryWithAKnownFaultNeverPasses(t *testing.T) {
-	r := report{out: io.Discard}
-	r.add(result{story: story{knownFault: "a fault"}})
-	if r.finish() == nil {
-		t.Error("the run has passed")
+func TestStoryThatNeedsAQuarantineToleratesNothingElse(t *testing.T) {
+	for _, v := range allVerdicts {
+		r := report{out: io.Discard}
+		r.add(result{story: story{safeRestarts: true, needsQuarantine: true}, verdicts: verdicts{v: "a reason"}})
+		if err := r.finish(); (err == nil) != (v == needless) {
+			t.Errorf("%s: got %v", v, err)
+		}
 	}
 }
 
