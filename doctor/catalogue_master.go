@@ -40,13 +40,14 @@ var masterEntries = map[string]Entry{
 	"quarantined": {
 		Severity: Problem,
 		Effect:   effectLostWrites,
-		Condition: "An instance has significant data that the master never had. A resync would delete that data, so " +
+		Condition: "An instance may have significant data that the master never had. A resync would delete that data, so " +
 			"the cluster has isolated the instance instead. The quarantine ends automatically if all of the " +
 			"instance's keys expire. If the leader cannot count the live keys, the finding gives the reason and " +
 			"the fix.",
-		Why: "the master is missing data that this instance has. The instance gets no client traffic. " +
+		Why: "the master may be missing data that this instance has. The instance gets no client traffic. " +
 			"It is not promoted automatically unless it is a member of the in-sync set",
-		Advice: "choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. " +
+		Advice: "check whether the master is missing data that you need. If so, copy the missing keys to the master, or make " +
+			"this instance the master. Both bring back any keys that clients have deleted since. If not, discard its data. " +
 			"Each command shows which data it would destroy, and asks for confirmation",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}",
 			"sentinelctl failover {master} --force --to {instance}",

@@ -17,7 +17,7 @@ func describeRestart(f *raftfsm.Failover) string {
 	if f.Durability != raftfsm.DurabilityUnspecified {
 		return "it restarted, and synchronous mode replaces a restarted master"
 	}
-	return "it came back from a restart with older data or none, so the restart guard replaced it"
+	return "it came back from a restart with no data or possibly older data, so the restart guard replaced it"
 }
 
 // restoreHint returns sentences that explain how to restore a backup, or "" if none of the

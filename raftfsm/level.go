@@ -32,6 +32,9 @@ const safeRestartSetupLevel = 15
 // linksLevel is the level from which the state records [Instance.Disconnected].
 const linksLevel = 15
 
+// cautiousReasonsLevel is the level from which the event of a quarantine claims only what its evidence shows.
+const cautiousReasonsLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	switch c.GetOp().(type) {

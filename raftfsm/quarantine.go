@@ -13,7 +13,7 @@ import (
 // restarts starts as a replica of the same address.
 var QuarantineAddr = Addr{Host: "127.0.0.1", Port: 1}
 
-// Quarantine is the evidence that an instance has significant data that the master never had.
+// Quarantine is the evidence that an instance may have significant data that the master never had.
 type Quarantine struct {
 	Cause QuarantineCause
 	// Keys is the instance's key count. MasterKeys is the count that Keys was compared with, which
@@ -84,20 +84,20 @@ func (s *State) MayQuarantine(m *Master, a Addr) bool {
 // Reason describes the evidence for operators, or returns "" for an unknown cause. The text is the
 // detail of an event, and so part of the state: rewording it needs a new feature level.
 func (q *Quarantine) Reason() string {
-	counts := fmt.Sprintf("key count %d, master %d", q.Keys, q.MasterKeys)
+	counts := q.counts()
 	switch q.Cause {
 	case QuarantineMoreKeys:
-		return "it has writes that the master never had (" + counts + ")"
+		return "it has more keys than the master started with (" + counts + ")"
 	case QuarantineDroppedWrites:
 		if q.Dropped == 0 {
-			return "it has writes that a failover dropped, over an unknown period (" + counts + ")"
+			return "it may have writes that a failover dropped, over an unknown period (" + counts + ")"
 		}
-		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)",
+		return fmt.Sprintf("it may have writes from the %v that a failover dropped (%s)",
 			q.Dropped.Round(time.Second), counts)
 	case QuarantineEmptyMaster:
 		return "it has data, and the master is empty (" + counts + ")"
 	case QuarantineMasterRestarted:
-		return "it is ahead of the restarted master, and could not be promoted (" + counts + ")"
+		return "it may be ahead of the restarted master, and was not promoted (" + counts + ")"
 	case QuarantineGuessedMaster:
 		return "the master was chosen by key count, and this copy may be newer (" + counts + ")"
 	case QuarantineRepaired:
@@ -111,6 +111,24 @@ func (q *Quarantine) Reason() string {
 	case raftlogv1.QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED:
 	}
 	return ""
+}
+
+func (q *Quarantine) counts() string { return fmt.Sprintf("key count %d, master %d", q.Keys, q.MasterKeys) }
+
+// reasonAt returns [Quarantine.Reason] as the nodes of the given feature level write it into the state.
+func (q *Quarantine) reasonAt(level uint32) string {
+	switch {
+	case level >= cautiousReasonsLevel:
+	case q.Cause == QuarantineMoreKeys:
+		return "it has writes that the master never had (" + q.counts() + ")"
+	case q.Cause == QuarantineDroppedWrites && q.Dropped == 0:
+		return "it has writes that a failover dropped, over an unknown period (" + q.counts() + ")"
+	case q.Cause == QuarantineDroppedWrites:
+		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)", q.Dropped.Round(time.Second), q.counts())
+	case q.Cause == QuarantineMasterRestarted:
+		return "it is ahead of the restarted master, and could not be promoted (" + q.counts() + ")"
+	}
+	return q.Reason()
 }
 
 // beginQuarantine marks a replica as a quarantined member, and removes its waiver. An existing
@@ -144,7 +162,7 @@ func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
 	if d.s.level < dataEvidenceLevel {
 		e.Guessed = false
 	}
-	d.emitOn(e, EventQuarantine, a, Event{Detail: q.Reason()})
+	d.emitOn(e, EventQuarantine, a, Event{Detail: q.reasonAt(d.s.level)})
 	return accept()
 }
 

@@ -18,7 +18,7 @@ func TestStatusExplainsAnUndoneRestore(t *testing.T) {
 	tier.Extended(t)
 	o := groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second}
 	t.Run("restart guard", func(t *testing.T) {
-		restoreTwice(newLab(t).newGroup("restore", o), "with older data or none")
+		restoreTwice(newLab(t).newGroup("restore", o), "with no data or possibly older data")
 	})
 	t.Run("synchronous mode", func(t *testing.T) {
 		restoreTwice(newLab(t).newSyncGroup("on", o).group, "synchronous mode replaces a restarted master")
