@@ -27,8 +27,8 @@ type Writes struct {
 	lastSave int64
 	// savedOffset is an offset up to which the RDB file is known to contain all writes, or -1.
 	savedOffset int64
-	// divergedAt is when the master was first seen in a new history that no replica has joined, or
-	// zero.
+	// divergedAt is when the master was first seen in a new history that no replica has joined, or with writes that
+	// its offset does not show. It is zero otherwise.
 	divergedAt time.Time
 }
 
@@ -106,7 +106,13 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if saved && !w.readAt.IsZero() {
 		w.savedOffset = w.offset
 	}
-	w.readAt, w.offset, w.written, w.divergedAt = now, i.Offset, i.Written, time.Time{}
+	switch {
+	case i.BacklogFrom > 0 || len(i.Replicas) > 0:
+		w.divergedAt = time.Time{}
+	case wrote && !w.readAt.IsZero() && w.divergedAt.IsZero(): // Without a backlog, writes do not advance the offset.
+		w.divergedAt = w.readAt.Add(elapsed / 2)
+	}
+	w.readAt, w.offset, w.written = now, i.Offset, i.Written
 	return w
 }
 
@@ -223,18 +229,17 @@ func (w Writes) ExpiriesPerByte(period time.Duration) float64 {
 	return float64(max(last.expired-first.expired, 0)) / float64(max(last.offset-first.offset, 1))
 }
 
-// ChangesPerSecond returns the rate of the clients' changes in about the given period before the last reading, or 0 if
-// it is unknown.
-func (w Writes) ChangesPerSecond(period time.Duration) float64 {
+// ChangesPerSecond returns the rate of the clients' changes in the last intervals that cover the given period. A save
+// resets the count, so an earlier interval replaces one with a save. The result known is false if there is no interval.
+func (w Writes) ChangesPerSecond(period time.Duration) (rate float64, known bool) {
 	var changes int64
 	var elapsed time.Duration
-	marks := w.recentMarks(period)
-	for n := 1; n < len(marks); n++ {
-		if was, now := marks[n-1], marks[n]; was.lastSave == now.lastSave { // A save resets the count.
+	for n := len(w.marks) - 1; n > 0 && elapsed < period; n-- {
+		if was, now := w.marks[n-1], w.marks[n]; was.lastSave == now.lastSave {
 			changes, elapsed = changes+now.changes-was.changes, elapsed+now.interval
 		}
 	}
-	return float64(max(changes, 0)) / max(elapsed, time.Second).Seconds()
+	return float64(max(changes, 0)) / max(elapsed, time.Second).Seconds(), elapsed > 0
 }
 
 // FirstWrite returns when the first write arrived that the record shows, or zero if the master has been idle.

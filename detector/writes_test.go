@@ -228,10 +228,27 @@ func TestRecentRatesSeparateChangesFromExpiries(t *testing.T) {
 		i.Role, i.ReplID = raftfsm.RoleMaster, "a"
 		w, now = w.Add(now, &i, &shortTimeout), now.Add(5*time.Second)
 	}
-	if got := w.ChangesPerSecond(10 * time.Second); got != 4 {
+	if got, _ := w.ChangesPerSecond(10 * time.Second); got != 4 {
 		t.Errorf("got %v changes per second, want 4", got)
 	}
 	if got := w.ExpiriesPerByte(10 * time.Second); got != 0.02 {
 		t.Errorf("got %v expiries per byte, want 0.02", got)
+	}
+}
+
+func TestRateOfChangesOutlastsSaves(t *testing.T) {
+	var w Writes
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, i := range []Info{
+		{Offset: 1000, Written: 100, LastSave: 1},
+		{Offset: 2000, Written: 140, LastSave: 1},
+		{Offset: 3000, Written: 10, LastSave: 2},
+		{Offset: 4000, Written: 20, LastSave: 3},
+	} {
+		i.Role, i.ReplID = raftfsm.RoleMaster, "a"
+		w, now = w.Add(now, &i, &shortTimeout), now.Add(10*time.Second)
+	}
+	if got, known := w.ChangesPerSecond(10 * time.Second); got != 4 || !known {
+		t.Errorf("got %v changes per second, known %v; want 4", got, known)
 	}
 }

@@ -35,6 +35,8 @@ type redis struct {
 	beganSize      int64     // its size at that time
 	backlog        bool      // without one, an RDB file has no replication id
 	commands       int       // numbers its writes
+	// offsetNeedsBacklog is set if writes advance the offset only while there is a backlog.
+	offsetNeedsBacklog bool
 	// writeSizes has the size in bytes of each write that it has accepted.
 	writeSizes map[string]int64
 	// startedWithRole is set if it has restarted as anything but a replica of [unusedAddr].
@@ -233,7 +235,10 @@ func (r *redis) command(bytes int64, keys func(write string) []batch) {
 		r.writeSizes = map[string]int64{}
 	}
 	r.writeSizes[write] = bytes
-	r.offset, r.written, r.bytes = r.offset+bytes, r.written+bytes, r.bytes+bytes
+	r.written, r.bytes = r.written+bytes, r.bytes+bytes
+	if r.backlog || !r.offsetNeedsBacklog {
+		r.offset += bytes
+	}
 	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) { // INFO no longer shows what it has loaded
 		r.emptyAt, r.unplacedAt, r.began = time.Time{}, r.started, max(r.began, r.keys)
 	}

@@ -114,6 +114,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.saves = true
 			case trait == "leftover RDB file":
 				r.leftover = true
+			case trait == "counts no writes without a backlog":
+				r.offsetNeedsBacklog = true
 			case trait == "read-only config file":
 				r.fixed = true
 			case trait == "restarts as a replica of an unused address":

@@ -176,7 +176,11 @@ func isUnsynced(s *detector.Start, i *detector.Info) bool {
 func lastReadLocation(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) location {
 	wasMaster := i.Role != raftfsm.RoleReplica || s.Loaded.Master // It may just have been demoted.
 	hasWritten := wasMaster && !v.NoWritesSinceStart(in.Addr, i)
-	return location{base: s.Before.Position, precision: lastRead, own: strayWritesIf(hasWritten), baseKeys: s.LeastKeys}
+	base := s.Before.Position
+	if s.Before.Master && !s.Before.Backlog { // Without a backlog, its writes did not advance its offset.
+		base.Offset = raftfsm.EndOfHistory
+	}
+	return location{base: base, precision: lastRead, own: strayWritesIf(hasWritten), baseKeys: s.LeastKeys}
 }
 
 // branchIncludes reports whether a branch began with all data up to a position in its parent

@@ -50,8 +50,10 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	// that have raised the earlier rate. Half of the tail stands for the latter, because their size is uncertain.
 	unread := max(parent.Offset-last.Offset, 0)
 	t.Expired += int64(o.Writes.ExpiriesPerByte(discard.LongestTail) * float64(unread+t.Bytes/2))
-	rate := o.Writes.ChangesPerSecond(discard.LongestTail)
-	t.ChangesInTail = int64(math.Ceil(rate * discard.LongestTail.Seconds()))
+	rate, known := o.Writes.ChangesPerSecond(discard.LongestTail)
+	if known {
+		t.ChangesInTail = max(int64(math.Ceil(rate*discard.LongestTail.Seconds())), 1)
+	}
 	t.ClientChanges = o.Info.ClientChanges() + int64(rate*max(end.Sub(o.InfoAt), 0).Seconds())
 	if last.AOFSize == 0 {
 		return t
