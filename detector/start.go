@@ -65,6 +65,12 @@ const (
 // Otherwise Loaded may be from long after At.
 func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
 
+// MayHaveServedUnseen reports whether the previous process may have accepted writes for longer than the given period
+// after this node lost contact with it.
+func (s *Start) MayHaveServedUnseen(period time.Duration) bool {
+	return s.TimedOut && s.At.Sub(s.Exited) > period
+}
+
 // WithInfo returns a copy of o with a new INFO reading that was taken at the given time. Only Info,
 // InfoAt, Start, FullResync and LastMasterInfo are updated.
 func (o *Observation) WithInfo(i *Info, at time.Time) Observation {

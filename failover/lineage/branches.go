@@ -162,12 +162,10 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	return b, ok
 }
 
-// wasReadInHistory reports whether this node has read the master at a in the history replID. The RDB file that a later
-// process has loaded does not count.
+// wasReadInHistory reports whether this node has read the current or the previous process at a in the history replID.
 func wasReadInHistory(v observed.View, a raftfsm.Addr, replID string) bool {
 	o, _ := v.Observe(a)
-	return o.Info != nil && observed.IsKnownID(replID) &&
-		(o.Info.ReplID == replID && o.LastMasterInfo != nil || o.Start.Before.ReplID == replID)
+	return o.Info != nil && observed.IsKnownID(replID) && (o.Info.ReplID == replID || o.Start.Before.ReplID == replID)
 }
 
 // AdoptedBranch returns the branch that the instance at a began when it was promoted outside the cluster, with

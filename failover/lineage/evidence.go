@@ -16,7 +16,7 @@ import (
 func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.Evidence {
 	master, _ := v.Observe(v.Master.Address)
 	c := Compare(v, in, i)
-	if c.outcome == undetermined && promotedFromUnknownHistory(v, c) && !promotedFromCurrentAOF(v, c) {
+	if c.outcome == undetermined && promotedFromUnknownHistory(v, c) {
 		c.outcome = diverged
 	}
 	e := discard.Evidence{
@@ -34,7 +34,8 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 		e.Position, e.Dropped = discard.Ahead, raftfsm.Dropped{}
 	}
 	reloaded, inherited := c.successor.Estimated && !e.Replaced, c.outcome.includesBase() && c.own == noWrites
-	if c.successor.Keys.Total > 0 && (reloaded || inherited) {
+	repointed := mayHaveBeenRepointed(v, in, i, c.successor)
+	if c.successor.Keys.Total > 0 && (reloaded || inherited || e.Replaced && repointed) {
 		e.MasterEmpty = false // The master began with the group's keys, so clients have deleted them since.
 	}
 	if reloaded && loadedOnlyExpiredKeys(master) {
@@ -47,14 +48,23 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	if formerMasterWithAOF {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
 	}
-	// A previous leader has repointed it, and may have had a reading from before the restart.
-	repointed := TargetsMaster(v.Master, i) && !RestartedAsReplica(in, i)
+	// The leader that has repointed it may have had a reading from before the restart.
 	unplaced := c.precision == recorded && !c.successor.Dropped.Known && !reloaded && !repointed
 	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !successorHasAllButTail(v, c, s)
 	if unplaced && (mayHaveLongTail || mayBeAheadOfSuccessor(v, c)) {
 		e.Position = discard.Ahead // Equal key counts would hide lost updates.
 	}
+	if !i.AOF && s.Estimated && s.MayHaveServedUnseen(discard.LongestTail) && wasReplacedByGuard(v, i.RunID) {
+		e.Position, e.Dropped = discard.Ahead, raftfsm.Dropped{} // Its RDB file may have the writes of a partition.
+	}
 	return e
+}
+
+// mayHaveBeenRepointed reports whether a leader may already have let the instance with the INFO i resync from the
+// branch b.
+func mayHaveBeenRepointed(v observed.View, in raftfsm.Instance, i *detector.Info, b raftfsm.Branch) bool {
+	committed := branches(v.Master.Lineage).includesID(b.ReplID)
+	return committed && TargetsMaster(v.Master, i) && !RestartedAsReplica(in, i)
 }
 
 // EvidenceForResync is [EvidenceOf] with the extra writes of the instance: their amount, and whether a file has them.

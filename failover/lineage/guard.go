@@ -180,7 +180,8 @@ func mayHaveWritesMissingFromFile(v observed.View, in raftfsm.Instance, i *detec
 	}
 	// A master that was partitioned has writes that the replica is missing, although the link seemed to be up.
 	replicated := aofSizeAt(i.Offset, s.Before, master.Info.Version, min(s.Loaded.AOFBaseSize, emptyBaseSize))
-	return s.TimedOut && s.Loaded.AOFSize <= replicated
+	rewritten := s.Loaded.AOFBaseSize > max(s.Before.AOFBaseSize, emptyBaseSize)
+	return s.TimedOut && !rewritten && s.Loaded.AOFSize <= replicated
 }
 
 // HasResynced reports whether a replica has the data of the master's new process. Redis changes its

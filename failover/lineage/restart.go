@@ -84,8 +84,10 @@ func MasterFileOutranks(v observed.View, a raftfsm.Addr) bool {
 	case !i.AOF: // Its RDB file has a position, but no reading of the master shows how old that position is.
 		return !s.Witnessed() && hasGroupDataInAOF(v, v.MasterRecord(), master.Info)
 	default:
-		maintained := s.Keys.Total > 0 && !master.IsVolatile() && !s.Volatile && !s.IsOutdated()
-		return maintained && HasAOFOfUnknownAge(in, i)
+		// A file without a position is from before the replica's sync, and nothing would protect the replica from it.
+		placed := masterBranches(v).includesID(s.Loaded.ReplID) && !s.IsOutdated()
+		maintained := s.Keys.Total > 0 && !master.IsVolatile() && !s.Volatile
+		return placed && maintained && HasAOFOfUnknownAge(in, i)
 	}
 }
 

@@ -35,10 +35,7 @@ func mayBeAheadOfSuccessor(v observed.View, c Comparison) bool {
 func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
 	l := masterBranches(v)
 	madeUpParent := l.index(c.successor.Parent.ReplID, len(l)) < 0
-	_, keptRunning := lastReceived(v, c.successor)
-	promoted, _ := v.Observe(c.successor.Master)
-	loadedAOF := !keptRunning && promoted.Start != nil && promoted.Start.Loaded.AOF
-	return c.successor.Failover && madeUpParent && loadedAOF && successorWasConnected(v, c)
+	return madeUpParent && successorWasConnected(v, c)
 }
 
 // successorHasAllButTail reports whether the successor of c is missing at most a short tail of the writes of the master
