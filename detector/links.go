@@ -19,7 +19,8 @@ func ChangedLinks(m *raftfsm.Master, observe func(raftfsm.Addr) (Observation, bo
 			continue
 		}
 		replica, _ := observe(in.Addr)
-		if disconnected, known := isDisconnected(in.Addr, master.Info, &replica); known && disconnected != in.Disconnected {
+		disconnected, known := isDisconnected(in.Addr, master.Info, &replica)
+		if known && disconnected != in.Disconnected {
 			links = append(links, &raftlogv1.ReplicaLink{Address: in.Addr.Proto(), Disconnected: disconnected})
 		}
 	}

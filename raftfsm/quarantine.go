@@ -113,7 +113,9 @@ func (q *Quarantine) Reason() string {
 	return ""
 }
 
-func (q *Quarantine) counts() string { return fmt.Sprintf("key count %d, master %d", q.Keys, q.MasterKeys) }
+func (q *Quarantine) counts() string {
+	return fmt.Sprintf("key count %d, master %d", q.Keys, q.MasterKeys)
+}
 
 // reasonAt returns [Quarantine.Reason] as the nodes of the given feature level write it into the state.
 func (q *Quarantine) reasonAt(level uint32) string {
@@ -124,7 +126,8 @@ func (q *Quarantine) reasonAt(level uint32) string {
 	case q.Cause == QuarantineDroppedWrites && q.Dropped == 0:
 		return "it has writes that a failover dropped, over an unknown period (" + q.counts() + ")"
 	case q.Cause == QuarantineDroppedWrites:
-		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)", q.Dropped.Round(time.Second), q.counts())
+		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)",
+			q.Dropped.Round(time.Second), q.counts())
 	case q.Cause == QuarantineMasterRestarted:
 		return "it is ahead of the restarted master, and could not be promoted (" + q.counts() + ")"
 	}
