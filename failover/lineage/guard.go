@@ -167,7 +167,8 @@ func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info,
 
 // mayHaveWritesMissingFromFile reports whether the master has loaded a file that has no position and is often out of
 // date, and the running replica in, with the INFO i, could take over. That file is an RDB file of Redis 6, or an AOF
-// whose last writes may not have reached the disk. A failover to an in-sync replica loses nothing, so it needs no proof.
+// whose last writes may not have reached the disk. The RDB file may instead have the writes of a partition, so
+// [EvidenceOf] keeps it after a long loss of contact.
 func mayHaveWritesMissingFromFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	master, _ := v.Observe(v.Master.Address)
 	s := master.Start
