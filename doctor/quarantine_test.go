@@ -77,12 +77,12 @@ func quarantineCases() []findingCase {
 		},
 		{
 			"quarantined and saved", masterFindings(saved, another), "quarantined/",
-			"(key count 1000, master 7); choose one",
+			"(key count 1000, master 7); check whether",
 		},
 		{
 			"quarantined with an AOF",
 			masterFindings(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another),
-			"quarantined/", "master 7); choose one",
+			"quarantined/", "master 7); check whether",
 		},
 		{
 			"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined/",

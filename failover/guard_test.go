@@ -49,9 +49,9 @@ func TestRestartGuardReplacesAMasterThatLostData(t *testing.T) {
 				i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1000, 1000, false, true
 			},
 		},
-		{name: "it has as many keys, and may have loaded them", master: func(i *detector.Info) {
+		{name: "it has as many keys, and may have loaded them from an old file", master: func(i *detector.Info) {
 			i.Keys, i.Written, i.Untouched = 1000, 1000, false
-		}},
+		}, replaced: true},
 		{
 			name: "it has as many keys, and a tenth of the data", master: sized(1<<20, func(*detector.Info) {}),
 			replicas: large, replaced: true,
