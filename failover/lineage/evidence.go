@@ -53,7 +53,7 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	}
 	// The leader that has repointed it may have had a reading from before the restart.
 	unplaced := c.precision == recorded && !c.successor.Dropped.Known && !reloaded && !repointed
-	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !successorHasAllButTail(v, c, s)
+	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !promotedFromCurrentAOF(v, c)
 	if unplaced && (mayHaveLongTail || mayBeAheadOfSuccessor(v, c)) {
 		e.Position = discard.Ahead // Equal key counts would hide lost updates.
 	}

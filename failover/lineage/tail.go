@@ -121,8 +121,9 @@ func replicatedUntil(v observed.View, failedAt time.Time) time.Time {
 	if f == nil || f.Switched {
 		return failedAt
 	}
-	received, known := candidateLastReceived(f)
-	if known && received.Sub(failedAt) < earliestLinkTimeout && outlastsFailure(v, received, failedAt) {
+	c := chosenCandidate(f)
+	received := time.UnixMilli(f.BegunAtMs - c.BehindMs)
+	if c.BehindMs >= 0 && received.Sub(failedAt) < earliestLinkTimeout && outlastsFailure(v, received, failedAt) {
 		return received
 	}
 	return failedAt

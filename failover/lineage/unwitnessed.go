@@ -1,10 +1,7 @@
 package lineage
 
 import (
-	"time"
-
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -46,32 +43,4 @@ func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
 	l := masterBranches(v)
 	madeUpParent := l.index(c.successor.Parent.ReplID, len(l)) < 0
 	return madeUpParent && successorWasConnected(v, c)
-}
-
-// successorHasAllButTail reports whether the successor of c is missing at most a short tail of the writes of the master
-// that it replaced, which has since restarted as described by old. That master's previous process has accepted no
-// write after the new one started.
-func successorHasAllButTail(v observed.View, c Comparison, old *detector.Start) bool {
-	received, keptRunning := lastReceived(v, c.successor)
-	if !keptRunning {
-		return promotedFromCurrentAOF(v, c)
-	}
-	return successorWasConnected(v, c) && old.At.Sub(received) <= discard.LongestTail
-}
-
-// lastReceived returns when the process that a failover promoted to begin the branch b had last had a link to its
-// master. It returns false if that process never had one, because it had restarted.
-func lastReceived(v observed.View, b raftfsm.Branch) (time.Time, bool) {
-	for _, f := range v.Failovers() {
-		if f.Switched && chosenCandidate(f).RunID == b.RunID {
-			return candidateLastReceived(f)
-		}
-	}
-	return time.Time{}, false
-}
-
-// candidateLastReceived returns when the candidate of f had last received data, if it had ever had a link.
-func candidateLastReceived(f *raftfsm.Failover) (time.Time, bool) {
-	c := chosenCandidate(f)
-	return time.UnixMilli(f.BegunAtMs - c.BehindMs), c.BehindMs >= 0
 }
