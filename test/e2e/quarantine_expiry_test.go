@@ -139,6 +139,7 @@ func expireFieldsInRestart(t *testing.T, path string) {
 	s.configureInFile(master, "appendonly", "yes", "repl-diskless-sync-delay", "5")
 	s.writeKeys(master, "lasting:", 1000, 0)
 	s.waitInfo(master, waitLimit, "persistence", "aof_rewrite_in_progress", "0")
+	s.waitDataKnown(master) // An AOF counts as outdated if the nodes last saw it turned off.
 
 	expiry := time.Now().Add(3 * time.Second)
 	_, err := master.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
@@ -152,7 +153,7 @@ func expireFieldsInRestart(t *testing.T, path string) {
 	s.must(errors.Join(err, master.Stop()))
 	s.eventually("the fields expire", waitLimit, func(ctx context.Context) error {
 		if fields, err := replica.Client.HKeys(ctx, "hash:0").Result(); err != nil || len(fields) > 0 {
-			return fmt.Errorf("got the fields %q, %w", fields, err)
+			return errors.Join(err, fmt.Errorf("the fields %q are live", fields))
 		}
 		return nil
 	})
@@ -160,7 +161,7 @@ func expireFieldsInRestart(t *testing.T, path string) {
 	s.eventually("the replica resyncs", 2*waitLimit, func(ctx context.Context) error {
 		want := master.Client.DBSize(ctx).Val()
 		if got, err := replica.Client.DBSize(ctx).Result(); err != nil || got != want || want >= 2000 {
-			return fmt.Errorf("the replica has %d keys, and the master %d: %w", got, want, err)
+			return errors.Join(err, fmt.Errorf("the replica has %d keys, and the master %d", got, want))
 		}
 		return nil
 	})
