@@ -19,6 +19,9 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	if c.outcome == undetermined && promotedFromUnknownHistory(v, c) {
 		c.outcome = diverged
 	}
+	if c.outcome == diverged && restartedWithMasterFromAOF(v, c, i) {
+		c.outcome = undetermined
+	}
 	e := discard.Evidence{
 		Data: i.Dataset(), Position: c.position(i), Baseline: c.baseline, Replaced: c.wasReplaced(),
 		MasterEmpty: WouldEmpty(v, i, master.Info), Guessed: v.Master.PredatesGuess(in),

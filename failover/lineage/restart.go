@@ -72,20 +72,23 @@ func HasAOFOfUnknownAge(in raftfsm.Instance, i *detector.Info) bool {
 	return in.Disconnected && i != nil && i.AOF && i.HasNoPosition()
 }
 
-// MasterFileOutranks reports whether the committed master has restarted from an RDB file that it has kept up to date, and
-// the replica at a has only an AOF of unknown age.
+// MasterFileOutranks reports whether the committed master and the replica at a have both restarted, and the master's file
+// is the better one, although the replica's has a better [Relation].
 func MasterFileOutranks(v observed.View, a raftfsm.Addr) bool {
 	master, _ := v.Observe(v.Master.Address)
 	in, _ := v.Master.Instance(a)
 	i, _ := v.Info(a)
-	if !HasAOFOfUnknownAge(in, i) || i.MasterLinkDown >= 0 {
+	switch s := master.Start; {
+	case i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkDown >= 0:
 		return false
+	case !i.AOF: // Its RDB file has a position, but no reading of the master shows how old that position is.
+		return !s.Witnessed() && hasGroupDataInAOF(v, v.MasterRecord(), master.Info)
+	default:
+		// A file without a position is from before the replica's sync, and nothing would protect the replica from it.
+		placed := masterBranches(v).includesID(s.Loaded.ReplID) && !s.IsOutdated()
+		maintained := s.Keys.Total > 0 && !master.IsVolatile() && !s.Volatile
+		return placed && maintained && HasAOFOfUnknownAge(in, i)
 	}
-	s := master.Start
-	// A file without a position is from before the replica's sync, and nothing would protect the replica from it.
-	placed := masterBranches(v).includesID(s.Loaded.ReplID) && !s.IsOutdated()
-	maintained := s.Keys.Total > 0 && !master.IsVolatile() && !s.Volatile
-	return placed && maintained
 }
 
 // EmptyWhileOthersHaveKeys reports whether an instance has no keys while another member that is not

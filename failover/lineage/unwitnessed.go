@@ -1,7 +1,9 @@
 package lineage
 
 import (
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // If all nodes restart together with the master, no reading shows how far its successor lagged. The functions here
@@ -23,6 +25,16 @@ func mayBeAheadOfSuccessor(v observed.View, c Comparison) bool {
 		return false
 	}
 	return c.base.ReplID != "" && c.outcome == diverged || c.own == announcedWrites
+}
+
+// restartedWithMasterFromAOF reports whether the master has restarted from its AOF, and the replica with the INFO
+// i has restarted too. Redis 8 continues at the offset of that AOF, which must not pass for the position of an old RDB file.
+func restartedWithMasterFromAOF(v observed.View, c Comparison, i *detector.Info) bool {
+	master, _ := v.Observe(v.Master.Address)
+	l, b := masterBranches(v), c.successor
+	madeUpParent := l.index(b.Parent.ReplID, len(l)) < 0
+	reloaded := b.RunID == master.Info.RunID && master.Start.Loaded.AOF && madeUpParent && !c.wasReplaced()
+	return reloaded && i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0
 }
 
 // promotedFromCurrentAOF reports whether the successor of c began with an AOF, and was connected to the master that it
