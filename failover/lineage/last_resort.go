@@ -67,12 +67,12 @@ func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 
 // NoneHasData reports whether no instance of the group can have any data. Each one was empty when
 // it was last read and is not loading, or has exited without persisting anything. Quarantined
-// instances are ignored.
+// instances and unrelated masters are ignored.
 func NoneHasData(v observed.View) bool {
 	for _, in := range v.Instances() {
 		o, _ := v.Observe(in.Addr)
 		loading := v.Responds(in.Addr) && o.Info != nil && o.Info.Loading
-		seenEmpty := o.Info != nil && o.Info.Keys == 0
+		seenEmpty := o.Info != nil && o.Info.Keys == 0 || IsUnrelatedMaster(v, in, o.Info)
 		if loading || !IsGoneWithoutData(v, in.Addr) && !seenEmpty {
 			return false
 		}
