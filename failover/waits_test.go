@@ -199,15 +199,17 @@ func (c *cluster) hasReloaded(head *redis) bool {
 	sawOffset := start != nil && start.Witnessed() && start.Before.ReplID == head.hadID
 	fromRDB := head.rdb != nil && head.rdb.offset == head.hadOffset && head.rdb.id == head.hadID &&
 		detector.IsRedis7OrLater(head.version) && sawOffset
+	fromAOF := head.aof && (start == nil || head.loadedKeys >= start.Before.Keys)
 	return head.formerRunID == c.master().Sync.MasterRunID && head.keys > 0 && c.hasAcknowledgedWrites(head) &&
-		(head.aof || fromRDB)
+		(fromAOF || fromRDB)
 }
 
 // permitPromotion applies if a failover keeps choosing a replica that rejects REPLICAOF NO ONE, because
 // no other one with the same history may be promoted.
 func permitPromotion(c *cluster) string {
 	f := c.master().Failover
-	if last := c.master().LatestFailover(); last != nil && c.master().IsODown() && last.Kind == raftfsm.KindAutomatic {
+	hasNoMaster := c.master().IsODown() || c.server(c.master().Address).role != raftfsm.RoleMaster
+	if last := c.master().LatestFailover(); last != nil && hasNoMaster && last.Kind == raftfsm.KindAutomatic {
 		f = last // The wait continues between two attempts.
 	}
 	if f == nil || f.Switched || !c.server(f.To).unfit {
@@ -390,7 +392,9 @@ func (c *cluster) blockersOfReappointment(head *redis) []*redis {
 	if !slices.Contains(c.promotable(), head) {
 		return nil
 	}
-	return slices.DeleteFunc(c.remoteReplicasAhead(head), func(r *redis) bool { return r.keys == 0 })
+	return slices.DeleteFunc(c.remoteReplicasAhead(head), func(r *redis) bool {
+		return r.keys == 0 && !r.flushed
+	})
 }
 
 // isMember reports whether a replica is the process that the in-sync set names, and has not resynced

@@ -96,6 +96,11 @@ func observedDroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Droppe
 	if o.Info == nil || lineage.WouldUndoRestore(v, replica) {
 		return raftfsm.Dropped{}
 	}
+	// An operator can force a failover to a replica that is in sync with another server.
+	in, _ := v.Master.Instance(replica)
+	if o.Info.MasterLinkUp && lineage.Classify(v, in, o.Info).Relation == lineage.None {
+		return raftfsm.Dropped{}
+	}
 	missing, known := MissingWrites(v, replica)
 	position, _ := o.LastPosition()
 	missing = lineage.CautiousLag(v, missing, position, o.InfoAt)

@@ -29,7 +29,9 @@ func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 // complete its last resync, or is empty while others have keys. A quarantine or any other objection
 // of [checkInfo] is a warning: a detail without a code.
 func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
-	_, detail = checkInfo(v, in, i)
+	objection, detail := checkInfo(v, in, i)
+	// Clients may have deleted the keys that the master has loaded from an old file.
+	replacesOldFile := objection == "" && v.MasterIsReplica()
 	if in.Quarantine != nil {
 		detail = "it is quarantined, and promoting it replaces the data of all other instances"
 	}
@@ -41,7 +43,7 @@ func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (cod
 		return RejectLoading, "it is loading its data"
 	case i.SyncInProgress:
 		return RejectSyncing, "a full resync is replacing its data"
-	case lineage.EmptyWhileOthersHaveKeys(v, in.Addr, i):
+	case lineage.EmptyWhileOthersHaveKeys(v, in.Addr, i) && !replacesOldFile:
 		return RejectNeverSynced, "it is empty, but other instances have data"
 	case linkBroke && i.Offset <= 1 && lineage.MasterOffset(v, i) > 1:
 		return RejectNeverSynced, "its last full resync did not complete"

@@ -169,7 +169,9 @@ func mayHaveObsoleteFile(v observed.View, l branches, s *detector.Start, i *dete
 
 // isUnsynced reports whether the instance has not resynced since its restart or promotion.
 func isUnsynced(s *detector.Start, i *detector.Info) bool {
-	return i.Role != raftfsm.RoleReplica || i.ReplID == s.Loaded.ReplID
+	// Redis changes the replication ID of a master for its first replica, so a demoted master may have a new one.
+	wasOnlyDemoted := s.Loaded.Master && i.MasterLinkDown < 0
+	return i.Role != raftfsm.RoleReplica || i.ReplID == s.Loaded.ReplID || wasOnlyDemoted
 }
 
 // lastReadLocation locates a restarted instance at this node's last reading of its previous process.
@@ -195,12 +197,15 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
-// hasServedSinceRestart reports whether the process with the INFO i has been the committed master, and another
-// instance has continued its history. The reading from before its restart then no longer shows where its data is,
-// although Redis has changed its replication ID after repl-backlog-ttl.
-func hasServedSinceRestart(l branches, in raftfsm.Instance, i *detector.Info) bool {
+// hasServedSinceLastReading reports whether an instance has been the committed master since this node last read its
+// previous process, and another instance has continued its history. That reading then no longer shows where its data is.
+func hasServedSinceLastReading(l branches, in raftfsm.Instance, s *detector.Start) bool {
 	n, served := l.lastServed(in)
-	return served && l[n].RunID == i.RunID && l.departure(l[n].ReplID) >= 0
+	if !served || l.departure(l[n].ReplID) < 0 {
+		return false
+	}
+	readBeforePromotion := s.Before.ReplID != l[n].ReplID && l[:n+1].includesID(s.Before.ReplID) && !s.Before.Master
+	return l[n].RunID == s.RunID || l[n].RunID == s.BeforeRunID && readBeforePromotion
 }
 
 // locate returns the location of an instance with the start s. It uses the best available evidence: the instance's
@@ -219,7 +224,7 @@ func locate(v observed.View, l branches, in raftfsm.Instance, i *detector.Info, 
 	case l.includesID(i.ReplID2) && (!i.AOF || s.Source == detector.SourceOffsets || !s.Witnessed()):
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 		return location{base: base, precision: exact, own: strayWritesIf(i.Offset > base.Offset), baseKeys: ownStart}
-	case l.includesID(s.Before.ReplID) && unsynced && !hasServedSinceRestart(l, in, i):
+	case l.includesID(s.Before.ReplID) && unsynced && !hasServedSinceLastReading(l, in, s):
 		at := lastReadLocation(v, in, i, s)
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
