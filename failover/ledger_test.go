@@ -21,6 +21,8 @@ type ledger struct {
 	replacements []replacement
 	// lastInRole has the last time at which each instance was a replica, or served a majority as the committed master.
 	lastInRole map[*redis]processAt
+	// readAsMaster has the run ID of each process that a leader has read while it was a master.
+	readAsMaster map[string]bool
 	// exposures has an entry for each replica that a leader could isolate now.
 	exposures map[*redis]exposure
 	// repoints has an entry for each replica that a leader has repointed, until the evidence changes.
@@ -48,6 +50,7 @@ func newLedger() ledger {
 	return ledger{
 		writes: map[string]origin{}, lastInRole: map[*redis]processAt{}, exposures: map[*redis]exposure{},
 		repoints: map[*redis]evidence{}, waivers: map[*redis]waiver{}, exceptions: map[exception]int{},
+		readAsMaster: map[string]bool{},
 	}
 }
 
@@ -114,12 +117,14 @@ type evidence struct {
 	quarantine bool
 	// limitsTail is set if the group limits the tail, and masterEmpty if the master has no keys.
 	limitsTail, masterEmpty bool
-	keptCopies              int
+	// keptCopies counts the quarantined instances with data, unless the leader has lost contact with them.
+	keptCopies int
 	// masterKeys is set only if nothing but key counts can place the instance.
 	masterKeys int64
 }
 
-// exposure is a period in which one leader could read a replica and its master, and neither of them changed.
+// exposure is a period in which one leader could read a replica and its master, neither of them changed, and no step
+// was interrupted.
 type exposure struct {
 	leader     *node
 	generation uint64
@@ -135,7 +140,7 @@ func (c *cluster) updateLedger() {
 	head := c.server(c.master().Address)
 	c.recordMaster(head)
 	c.recordHistory(head)
-	kept := c.countKeptCopies()
+	kept := c.countKeptCopies(func(r *redis) bool { return r.up || r.aof })
 	for _, r := range c.servers {
 		c.recordInstance(r, head)
 		c.recordExposure(r, head, kept)
@@ -191,6 +196,7 @@ func (c *cluster) recordInstance(r, head *redis) {
 	}
 	if i := c.obs[r.addr].Info; i != nil && i.RunID == r.runID && !i.Loading {
 		r.unread = false
+		l.readAsMaster[r.runID] = l.readAsMaster[r.runID] || i.Role == raftfsm.RoleMaster
 	}
 	undiscovered := r.of == head.addr && head.role != raftfsm.RoleMaster && c.master().InstanceRef(r.addr) == nil
 	l.unsafe = l.unsafe || r.startedWithRole || undiscovered
@@ -208,7 +214,8 @@ func (c *cluster) recordExposure(r, head *redis, kept int) {
 	switch {
 	case c.obstacleToIsolation(r, head) != noException:
 		delete(l.exposures, r)
-	case was.leader != is.leader || was.generation != is.generation || was.turns != is.turns, kept < was.keptCopies:
+	case was.leader != is.leader || was.generation != is.generation || was.turns != is.turns, kept < was.keptCopies,
+		l.interruptedAt.After(was.since):
 		l.exposures[r] = is
 	case kept > was.keptCopies:
 		was.keptCopies = kept
@@ -221,7 +228,7 @@ func (c *cluster) evidenceFor(r, master *redis) evidence {
 	e := evidence{
 		master: master, turns: [2]int{r.turns, master.turns}, generation: m.Generation,
 		quarantine: m.Options.Quarantine, limitsTail: c.reasonForUnlimitedTail() == noException,
-		masterEmpty: master.keys == 0, keptCopies: c.countKeptCopies(),
+		masterEmpty: master.keys == 0, keptCopies: c.countKeptCopies(c.isInContact),
 	}
 	if r.id != master.id && c.wasPromotedTwice(r) {
 		e.masterKeys = master.keys
@@ -229,12 +236,17 @@ func (c *cluster) evidenceFor(r, master *redis) evidence {
 	return e
 }
 
-func (c *cluster) countKeptCopies() (n int) {
+// isInContact reports whether the leader reaches r, or did so a moment ago.
+func (c *cluster) isInContact(r *redis) bool {
+	return c.reaches(c.leader, r) || c.now.Sub(c.obs[r.addr].InfoAt) <= c.view().MaxInfoAge()
+}
+
+func (c *cluster) countKeptCopies(counts func(*redis) bool) (n int) {
 	for _, in := range c.master().Instances {
 		if in.Quarantine == nil {
 			continue
 		}
-		if r := c.server(in.Addr); r.keys > 0 && (r.up || r.aof) {
+		if r := c.server(in.Addr); r.keys > 0 && counts(r) {
 			n++
 		}
 	}

@@ -43,6 +43,7 @@ const (
 // In these cases, the cluster cannot see the loss.
 const (
 	restartedAsMaster exception = "no evidence: writes to an instance that had restarted as a master"
+	promotedUnseen    exception = "no evidence: a replica was promoted and restarted between two readings"
 	offsetsLost       exception = "no evidence: the data has passed through a file without offsets"
 	unknownHistory    exception = "no evidence: no leader has read the replication history"
 	promotedTwice     exception = "no evidence: the master was promoted twice"

@@ -220,6 +220,9 @@ func (c *cluster) rememberMembers(was *raftfsm.Master) {
 	case len(was.Sync.Members()) > 0:
 		c.lastMembers = was.Sync.Members()
 	}
+	if c.hasUnfinishedRestore() {
+		c.lastMembers = nil // A restore takes its replica out of the set, and replaces its data.
+	}
 }
 
 // looksUnrelated reports whether r is a master with keys and without a position in any history of the group, as after

@@ -404,7 +404,10 @@ var events = []event{
 		c.discard(w.redis(0))
 	}},
 	{form("an operator sets W to W"), func(c *cluster, w eventArgs) { c.set(w.text...) }},
-	{form("an operator resets the group"), func(c *cluster, _ eventArgs) { c.reset() }},
+	{form("an operator resets the group"), func(c *cluster, _ eventArgs) {
+		c.reset()
+		c.forgetHeldPasswords()
+	}},
 	{form("an operator removes the group and monitors I"), func(c *cluster, w eventArgs) {
 		c.monitorAgain(w.redis(0))
 	}},

@@ -127,6 +127,8 @@ func (c *cluster) excuseLongTail(r *redis, had *data, master *redis, late []stri
 		return limitedTail
 	case last.runID != last.lastInRole.runID:
 		return restartedAsMaster
+	case !last.announced && last.runID != last.by.runID && !c.ledger.readAsMaster[last.runID]:
+		return promotedUnseen
 	case last.by == r && r.aof && master.unplacedAt.Before(first.lastInRole.at):
 		return noException // The size of the AOF shows the writes.
 	}

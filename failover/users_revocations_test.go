@@ -78,9 +78,11 @@ type heldPassword struct {
 	hash     string
 }
 
-// noteHeldPasswords records the committed passwords of a server that a round has read or written. It forgets those
-// that are no longer committed, and the instances that have left the group.
-func (c *cluster) noteHeldPasswords(r *redis) {
+// forgetHeldPasswords forgets the passwords that are no longer committed, and the instances that have left the group.
+func (c *cluster) forgetHeldPasswords() {
+	if c.users == nil {
+		return
+	}
 	m := c.master()
 	for held, name := range c.users.held {
 		if m.RedisUsers == nil || m.InstanceRef(held.instance) == nil ||
@@ -88,6 +90,12 @@ func (c *cluster) noteHeldPasswords(r *redis) {
 			delete(c.users.held, held)
 		}
 	}
+}
+
+// noteHeldPasswords records the committed passwords of a server that a round has read or written.
+func (c *cluster) noteHeldPasswords(r *redis) {
+	c.forgetHeldPasswords()
+	m := c.master()
 	if m.RedisUsers == nil {
 		return
 	}
