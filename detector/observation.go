@@ -72,6 +72,8 @@ type Observation struct {
 	FirstReading FirstReading
 	// Start describes the data at the last restart or promotion. It is nil only if Info is nil.
 	Start *Start
+	// Checkpoint is what this node's previous process has stored about the instance, or nil.
+	Checkpoint *Checkpoint
 	// LastMasterInfo is the last reading in which the current process served as a master, or nil.
 	LastMasterInfo *Info
 	// FullResync records the full resyncs of the current process.

@@ -16,11 +16,15 @@ type Start struct {
 	At time.Time
 	// Promoted is set if the process was a replica until At. Otherwise it was started.
 	Promoted bool
+	// AOFSizeAsReplica is the size of the AOF at the last reading before a promotion, or 0.
+	AOFSizeAsReplica int64
 	// Before is the last reading of the previous process, BeforeAt is the time of that reading, and
 	// Exited is when that process stopped responding. They are zero after a promotion, and if this
 	// node never read the previous process.
 	Before           Dataset
 	BeforeAt, Exited time.Time
+	// BeforeAsMaster is the whole reading of Before, if the previous process was a master.
+	BeforeAsMaster *Info
 	// BeforeRunID is the run ID of the process that Before describes.
 	BeforeRunID string
 	// Crashed is set if this node saw the previous process exit, as opposed to losing contact.
@@ -30,6 +34,8 @@ type Start struct {
 	TimedOut bool
 	// Volatile is set if the previous process had neither an AOF nor save points.
 	Volatile bool
+	// checkpoint describes an earlier process, if this node has restarted since it read that process.
+	checkpoint *Checkpoint
 
 	// Loaded is the first reading since At, plus the keys of an AOF that had expired by then. Source is where
 	// its data came from.
@@ -123,9 +129,15 @@ func (o *Observation) startOfNewProcess(i *Info) *Start {
 		// The previous process has not changed the files, and its own predecessor shows more about them.
 		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
 		s.BeforeRunID, s.Volatile, s.TimedOut = o.Start.BeforeRunID, o.Start.Volatile, o.Start.TimedOut
+		s.BeforeAsMaster, s.checkpoint = o.Start.BeforeAsMaster, o.Start.checkpoint
+	case o.Info == nil && o.Checkpoint != nil && o.Checkpoint.RunID != i.RunID:
+		s.checkpoint = o.Checkpoint
 	case o.Info != nil && !o.Info.Loading:
 		s.Before, s.BeforeAt, s.Exited, s.BeforeRunID = o.Info.Dataset(), o.InfoAt, o.InfoAt, o.Info.RunID
 		s.Volatile = o.IsVolatile()
+		if s.Before.Master {
+			s.BeforeAsMaster = o.Info
+		}
 		if o.Outage.Since.After(s.Exited) {
 			s.Exited, s.Crashed = o.Outage.Since, o.Outage.Crash
 			s.TimedOut = !o.Outage.Crash && !o.Outage.Closed
@@ -166,6 +178,8 @@ func (s Start) withFirstReading(i *Info, began time.Time) *Start {
 	reportsPosition := namesParent || i.Role == raftfsm.RoleReplica && !i.HasNoPosition()
 	loadsReplID := IsRedis7OrLater(i.Version) || i.Role == raftfsm.RoleReplica
 	switch older := (raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}); {
+	case !reportsPosition && s.checkpoint.showsOutdatedAOF(s.Loaded):
+		s.Parent = raftfsm.Position{ReplID: s.checkpoint.Data.ReplID, Offset: -1}
 	case reportsPosition || !s.Witnessed():
 		s.Parent = i.parentPosition()
 	case s.Source == SourceFile && !i.AOF && loadsReplID && s.Before.Backlog:
@@ -208,9 +222,11 @@ func (s *Start) fileIsOutdated() bool {
 
 // AOFHasShrunk reports whether the process has loaded a smaller AOF than its predecessor last had, and no larger
 // base file shows that a rewrite is the reason.
-func (s *Start) AOFHasShrunk() bool {
-	rewritten := s.Loaded.AOFBaseSize > max(s.Before.AOFBaseSize, emptyAOFSize)
-	return s.Loaded.AOFSize > 0 && s.Loaded.AOFSize < s.Before.AOFSize && !rewritten
+func (s *Start) AOFHasShrunk() bool { return s.Loaded.aofHasShrunkSince(s.Before) }
+
+func (d Dataset) aofHasShrunkSince(before Dataset) bool {
+	rewritten := d.AOFBaseSize > max(before.AOFBaseSize, emptyAOFSize)
+	return d.AOFSize > 0 && d.AOFSize < before.AOFSize && !rewritten
 }
 
 // IsOutdated reports whether the instance is known to have begun with older data than its previous process had,
@@ -264,6 +280,7 @@ func sourceOf(i *Info) Source {
 func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 	next := &Start{
 		RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition(),
+		AOFSizeAsReplica: was.AOFSize,
 	}
 	// Clients may have written since the promotion, so the lower of the two counts is the safe one.
 	// The keys that it has expired since then still count, as they do on the replicas.

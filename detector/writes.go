@@ -209,6 +209,11 @@ func (w Writes) RateBefore(p raftfsm.Position, end time.Time, period time.Durati
 	return int64(math.Ceil(float64(bytes) / elapsed.Seconds()))
 }
 
+// TailBytes returns how much the master writes in [LongestTail], at its rate before it reached p at the time end.
+func (w Writes) TailBytes(p raftfsm.Position, end time.Time) int64 {
+	return w.RateBefore(p, end, LongestTail) * int64(LongestTail/time.Second)
+}
+
 // recentMarks returns the last marks, which cover at least the given period if the record is that long.
 func (w Writes) recentMarks(period time.Duration) []writeMark {
 	n := 0

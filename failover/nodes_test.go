@@ -26,6 +26,8 @@ type node struct {
 	readAt map[raftfsm.Addr]uint64          // the group's revision at the last reading of an instance
 	tracks map[raftfsm.Addr]*detector.Track // for the outages of the instances
 	turned map[raftfsm.Addr]time.Time       // when an instance was last seen to change its role
+	// checkpoints stands for the file in which the node keeps its readings across a restart.
+	checkpoints map[raftfsm.Addr]*detector.Checkpoint
 }
 
 func newNode(id string, now time.Time) *node {
@@ -34,10 +36,28 @@ func newNode(id string, now time.Time) *node {
 	return n
 }
 
+// restart replaces the node's process. Only its checkpoints remain.
+func (n *node) restart(now time.Time) {
+	stored := n.checkpoints
+	n.forget(now)
+	n.checkpoints = stored
+	for a, checkpoint := range stored {
+		n.obs[a] = detector.Observation{Addr: a, Checkpoint: checkpoint}
+	}
+}
+
+// start begins a new process of the node, which reaches every instance.
+func (n *node) start(now time.Time) {
+	stored := n.checkpoints
+	*n = *newNode(n.id, now)
+	n.checkpoints = stored
+	n.restart(now)
+}
+
 // forget resets the node's observations, as if it had just started.
 func (n *node) forget(now time.Time) {
 	n.began, n.obs, n.synced = now, map[raftfsm.Addr]detector.Observation{}, map[raftfsm.Addr]string{}
-	n.tracks = map[raftfsm.Addr]*detector.Track{}
+	n.tracks, n.checkpoints = map[raftfsm.Addr]*detector.Track{}, map[raftfsm.Addr]*detector.Checkpoint{}
 	n.asked, n.readAt, n.turned = map[raftfsm.Addr]bool{}, map[raftfsm.Addr]uint64{}, map[raftfsm.Addr]time.Time{}
 }
 
@@ -132,6 +152,7 @@ func (n *node) probe(r *redis, c *cluster) {
 		}
 		o = o.WithInfo(i, c.now)
 		o.Writes = o.Writes.Add(c.now, i, &c.master().Options)
+		n.checkpoints[r.addr] = n.checkpoints[r.addr].Next(&o)
 		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
 			n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
 		}

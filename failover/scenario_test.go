@@ -331,15 +331,16 @@ var events = []event{
 		c.elect()
 	}},
 	{form("node n crashes"), func(c *cluster, w eventArgs) { c.dies(w.node(0)) }},
+	{form("node n loses its checkpoints"), func(_ *cluster, w eventArgs) { clear(w.node(0).checkpoints) }},
 	{form("node n becomes the leader"), func(c *cluster, w eventArgs) { c.leads(w.node(0)) }},
 	{form("node n starts"), func(c *cluster, w eventArgs) {
-		*w.node(0) = *newNode(w.text[0], c.now)
+		w.node(0).start(c.now)
 		if !c.leader.up || c.leader == w.node(0) {
 			c.leads(w.node(0))
 		}
 	}},
 	{form("node n starts and becomes the leader"), func(c *cluster, w eventArgs) {
-		*w.node(0) = *newNode(w.text[0], c.now)
+		w.node(0).start(c.now)
 		c.leads(w.node(0))
 	}},
 	{form("node n cannot reach I"), func(_ *cluster, w eventArgs) { w.node(0).unreached[w.redis(1).addr] = true }},

@@ -73,7 +73,7 @@ func (t *userTerm) request(name string, perform func() error) error {
 		c.logf("the leader restarts before %s", name)
 		t.hasCrashed = true
 		c.elect()
-		t.node.forget(c.now)
+		t.node.restart(c.now)
 		return errUserTermEnded
 	default:
 		c.logf("the leader is deposed before %s", name)

@@ -42,6 +42,8 @@ type Options struct {
 	Dialer  redisconn.Dialer
 	// Observer disables probing and voting.
 	Observer bool
+	// CheckpointPath is the path of the [CheckpointFile]. If it is empty, no reading outlasts a restart.
+	CheckpointPath string
 	// OnMassFailure, if set, is called soon after [Fleet.InMassFailure] has changed. Calls do not overlap.
 	OnMassFailure func(ongoing bool)
 	Log           *slog.Logger
@@ -69,6 +71,8 @@ type Fleet struct {
 	overdue     atomic.Int64
 	downMasters downMasters
 	routine     routineQueue
+	// checkpoints are those of this node's previous process. They do not change after the start of Run.
+	checkpoints checkpoints
 
 	loop             watchdog.Loop // loop monitors the goroutine that runs [Fleet.followState].
 	probers          proberSet
@@ -124,6 +128,10 @@ func (f *Fleet) Run(ctx context.Context) error {
 	now := time.Now()
 	f.origin = now.Add(-time.Duration(now.UnixNano() % int64(gridStep)))
 	var duties sync.WaitGroup
+	if f.opts.CheckpointPath != "" {
+		f.loadCheckpoints()
+		duties.Go(func() { f.saveCheckpoints(ctx) })
+	}
 	duties.Go(func() { f.detectPauses(ctx) })
 	duties.Go(func() { f.runRoutineProbes(ctx) })
 	duties.Go(func() { f.voteReporter.run(ctx) })

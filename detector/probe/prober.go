@@ -104,7 +104,7 @@ func newProber(f *Fleet, p *plan) *prober {
 		woken: make(chan struct{}, 1), loans: make(chan *loan, 1), plan: p, cancelConn: func() {},
 	}
 	pr.ctx, pr.cancel = context.WithCancel(context.Background())
-	pr.published.obs.Addr, pr.published.plan = pr.addr, p
+	pr.published.obs, pr.published.plan = detector.Observation{Addr: pr.addr, Checkpoint: f.checkpoints[pr.addr]}, p
 	return pr
 }
 

@@ -85,7 +85,7 @@ func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	return dropped
 }
 
-// DropsOnlyShortTail reports whether a failover to a replica is known to drop at most [discard.LongestTail] of writes.
+// DropsOnlyShortTail reports whether a failover to a replica is known to drop at most [detector.LongestTail] of writes.
 func DropsOnlyShortTail(v observed.View, replica raftfsm.Addr) bool {
 	return discard.IsShortTail(DroppedWrites(v, replica))
 }

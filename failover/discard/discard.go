@@ -4,14 +4,9 @@
 package discard
 
 import (
-	"time"
-
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
-
-// LongestTail is the longest period of writes before a master's failure that a failover may discard.
-const LongestTail = 10 * time.Second
 
 // Evidence is everything that the decision depends on. The instance's zone, priority and maintenance mode
 // are deliberately not part of it.
@@ -25,7 +20,7 @@ type Evidence struct {
 	Replaced bool
 	Dropped  raftfsm.Dropped
 
-	// LongTail is set if the instance has more extra writes than [LongestTail] explains at its earlier write rate.
+	// LongTail is set if the instance has more extra writes than [detector.LongestTail] explains at its earlier write rate.
 	LongTail bool
 	// MasterEmpty is set if the master has no keys now, and no client has deleted those of the instance.
 	MasterEmpty bool
@@ -124,12 +119,12 @@ func (e Evidence) showsNoDifference() bool {
 	return e.Position == Unknown && !e.InSyncSet && !e.hasDroppedWrites() && !e.Data.Exceeds(e.Baseline)
 }
 
-// IsShortTail reports whether a period of dropped writes is known to be at most [LongestTail].
-func IsShortTail(d raftfsm.Dropped) bool { return d.Known && d.Period <= LongestTail }
+// IsShortTail reports whether a period of dropped writes is known to be at most [detector.LongestTail].
+func IsShortTail(d raftfsm.Dropped) bool { return d.Known && d.Period <= detector.LongestTail }
 
-func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped.Period > LongestTail }
+func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped.Period > detector.LongestTail }
 
-// hasDroppedWrites reports whether the instance may have writes from more than [LongestTail] before a failure.
+// hasDroppedWrites reports whether the instance may have writes from more than [detector.LongestTail] before a failure.
 // The period is unknown if the leader did not see how long the promoted replica had been disconnected, as after a
 // power failure.
 func (e Evidence) hasDroppedWrites() bool {

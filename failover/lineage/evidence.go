@@ -53,11 +53,12 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	}
 	// The leader that has repointed it may have had a reading from before the restart.
 	unplaced := c.precision == recorded && !c.successor.Dropped.Known && !reloaded && !repointed
-	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !promotedFromCurrentAOF(v, c)
+	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !promotedFromCurrentAOF(v, c) &&
+		!aofEndsAtSuccessor(c.successor.Tail, i)
 	if unplaced && (mayHaveLongTail || mayBeAheadOfSuccessor(v, c)) {
 		e.Position = discard.Ahead // Equal key counts would hide lost updates.
 	}
-	if !i.AOF && s.Estimated && s.MayHaveServedUnseen(discard.LongestTail) && wasReplacedByGuard(v, i.RunID) {
+	if !i.AOF && s.Estimated && s.MayHaveServedUnseen(detector.LongestTail) && wasReplacedByGuard(v, i.RunID) {
 		e.Position, e.Dropped = discard.Ahead, raftfsm.Dropped{} // Its RDB file may have the writes of a partition.
 	}
 	return e

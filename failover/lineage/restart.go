@@ -60,7 +60,7 @@ func AOFHasWritesMissedBy(v observed.View, a raftfsm.Addr) bool {
 		return false
 	}
 	last, restarted := replica.LastPosition()
-	if its := replica.Start; restarted && its.Before.Linked && s.Exited.Sub(its.Exited) <= discard.LongestTail {
+	if its := replica.Start; restarted && its.Before.Linked && s.Exited.Sub(its.Exited) <= detector.LongestTail {
 		return false // Its last reading may only be older than the master's.
 	}
 	return !replica.InSyncUntil(s.Exited) && last.ReplID == s.Before.ReplID && last.Offset < s.Before.Offset

@@ -19,7 +19,7 @@ import (
 func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Tail {
 	o, _ := v.Observe(a)
 	if o.Info == nil {
-		return raftfsm.Tail{}
+		return withCheckpoint(raftfsm.Tail{}, o.Checkpoint, parent)
 	}
 	mayBeWithMaster := func(r detector.ReplicaLine) bool { return !v.RespondedRecently(r.Addr) }
 	t := raftfsm.Tail{
@@ -39,20 +39,20 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 		last, failedAt = s.Before, s.Exited
 	case !o.Info.History().PromotedFrom(parent.ReplID):
 		// Otherwise it has failed so soon after its own promotion that its successor never replicated from it.
-		return t
+		return withCheckpoint(t, o.Checkpoint, parent)
 	}
 	reached := last.Position
 	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, last.ReplID, failedAt))
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
 	end := replicatedUntil(v, failedAt)
-	t.Bytes = max(tailBytes(o.Writes, reached, end), reached.Offset-parent.Offset)
+	t.Bytes = max(o.Writes.TailBytes(reached, end), reached.Offset-parent.Offset)
 	// Later expiries are subtracted from the extra writes. That must include neither the replicated ones, nor those
 	// that have raised the earlier rate. Half of the tail stands for the latter, because their size is uncertain.
 	unread := max(parent.Offset-last.Offset, 0)
-	t.Expired += int64(o.Writes.ExpiriesPerByte(discard.LongestTail) * float64(unread+t.Bytes/2))
-	rate, known := o.Writes.ChangesPerSecond(discard.LongestTail)
+	t.Expired += int64(o.Writes.ExpiriesPerByte(detector.LongestTail) * float64(unread+t.Bytes/2))
+	rate, known := o.Writes.ChangesPerSecond(detector.LongestTail)
 	if known {
-		t.ChangesInTail = max(int64(math.Ceil(rate*discard.LongestTail.Seconds())), 1)
+		t.ChangesInTail = max(int64(math.Ceil(rate*detector.LongestTail.Seconds())), 1)
 	}
 	t.ClientChanges = o.Info.ClientChanges() + int64(rate*max(end.Sub(o.InfoAt), 0).Seconds())
 	if last.AOFSize == 0 {
@@ -136,15 +136,10 @@ func outlastsFailure(v observed.View, received, failedAt time.Time) bool {
 	return received.Sub(failedAt) > v.ProbePeriod()+time.Second
 }
 
-// tailBytes returns how much a master writes in [discard.LongestTail], at its rate before it reached p at the time end.
-func tailBytes(w detector.Writes, p raftfsm.Position, end time.Time) int64 {
-	return w.RateBefore(p, end, discard.LongestTail) * int64(discard.LongestTail/time.Second)
-}
-
 // markerSize is the most that the leader adds to the stream of a master when it tries to save its writes.
 const markerSize = 128
 
-// hasLongTail reports whether an instance has more extra writes than [discard.LongestTail] explains.
+// hasLongTail reports whether an instance has more extra writes than [detector.LongestTail] explains.
 func hasLongTail(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	o, _ := v.Observe(in.Addr)
 	if i.Role == raftfsm.RoleReplica && o.NextMasterInfo(i) != nil {
@@ -191,7 +186,8 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 		return exceedsTailOf(l.withLongestTail(n), i.Offset, pings)
 	}
 	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
-		return hasLongOwnHistory(v, l, in, i)
+		o, _ := v.Observe(in.Addr)
+		return hasLongOwnHistory(v, l, i, o.WithInfo(i, o.InfoAt).Start.At)
 	}
 	switch {
 	case !wasMaster:
@@ -278,8 +274,8 @@ func (l branches) withLongestTail(n int) raftfsm.Branch {
 }
 
 // hasLongOwnHistory is [exceedsShortTail] for an instance that has left a history of the group, in a promotion or in a
-// restart from an RDB file, and for the replicas of such an instance.
-func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) bool {
+// restart from an RDB file, and for the replicas of such an instance. began is about when it left that history.
+func hasLongOwnHistory(v observed.View, l branches, i *detector.Info, began time.Time) bool {
 	left, reached := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}, i.Offset
 	if i.Untouched { // A master that loads expired keys adds their deletions to its stream.
 		reached = left.Offset
@@ -293,21 +289,47 @@ func hasLongOwnHistory(v observed.View, l branches, in raftfsm.Instance, i *dete
 		return false
 	}
 	master, _ := v.Observe(v.Master.Address)
-	o, _ := v.Observe(in.Addr)
-	began := o.WithInfo(i, o.InfoAt).Start.At
-	return exceedsTail(reached-left.Offset, tailBytes(master.Writes, left, began), mostPings)
+	return exceedsTail(reached-left.Offset, master.Writes.TailBytes(left, began), mostPings)
 }
 
-// formerReplicaHasGrown is [exceedsShortTail] for a replica that has restarted from an RDB file of an unknown history.
-// It was promoted before that restart, and its offset has continued from this node's last reading.
+// formerReplicaHasGrown is [exceedsShortTail] for a replica that has restarted, and reports no history of the group. It
+// may have been promoted before or after that restart.
 func formerReplicaHasGrown(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) bool {
 	o, _ := v.Observe(in.Addr)
 	s := o.WithInfo(i, o.InfoAt).Start
-	if i.AOF || !isUnsynced(s, i) || l.includesID(i.ReplID) || !l.includesID(s.Before.ReplID) {
+	switch was := s.BeforeAsMaster; {
+	case !isUnsynced(s, i) || l.includesID(i.ReplID):
+		return false
+	case i.AOF && was != nil && !l.includesID(was.ReplID) && l.includesID(was.ReplID2):
+		return hasLongOwnHistory(v, l, was, s.BeforeAt)
+	case i.AOF:
+		return i.Role == raftfsm.RoleMaster && secondMasterAOFHasGrown(v, in, i, s)
+	case !l.includesID(s.Before.ReplID):
+		return false
+	}
+	// The offset in an RDB file has continued from this node's last reading.
+	master, _ := v.Observe(v.Master.Address)
+	return exceedsTail(i.Offset-s.Before.Offset, master.Writes.TailBytes(s.Before.Position, s.BeforeAt), mostPings)
+}
+
+// secondMasterAOFHasGrown is [exceedsShortTail] for a replica that has restarted from its AOF, and has become a master
+// before it resynced. It has no backlog, so its writes do not advance its offset.
+func secondMasterAOFHasGrown(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) bool {
+	wasPromoted := observed.IsKnownID(i.ReplID2)
+	if i.Untouched || !wasPromoted && v.NoWritesSinceStart(in.Addr, i) || s.Loaded.AOFSize == 0 {
 		return false
 	}
 	master, _ := v.Observe(v.Master.Address)
-	return exceedsTail(i.Offset-s.Before.Offset, tailBytes(master.Writes, s.Before.Position, s.BeforeAt), mostPings)
+	tail, loaded := master.Writes.TailBytes(master.Info.Dataset().Position, master.InfoAt), s.Loaded.AOFSize
+	// The first reading as a master may already include writes.
+	switch {
+	case s.AOFSizeAsReplica > 0:
+		loaded = min(loaded, s.AOFSizeAsReplica)
+	case s.Before.AOFSize > 0: // It may have received about a tail of the master's writes after that reading.
+		tail = master.Writes.TailBytes(s.Before.Position, s.BeforeAt)
+		loaded = min(loaded, s.Before.AOFSize+tail+emptyBaseSize)
+	}
+	return i.AOFSize-loaded-i.Removed*deletionSize > tail
 }
 
 // deletionSize is a generous estimate of the bytes that the expiry of a key adds to an AOF.
@@ -347,7 +369,7 @@ func hasLongServedUnseen(i *detector.Info) bool {
 }
 
 func hasLongBeenMaster(i *detector.Info) bool {
-	return i.Role == raftfsm.RoleMaster && i.Uptime > discard.LongestTail
+	return i.Role == raftfsm.RoleMaster && i.Uptime > detector.LongestTail
 }
 
 // exceedsTailOf reports whether the given offset in the parent history of b is more than a short tail ahead of b.

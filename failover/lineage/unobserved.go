@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/discard"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // MayHaveUnobservedWrites reports whether the master may have accepted writes for more than
-// [discard.LongestTail] after its last reply to this node, because the quorum lost the master much later. A
+// [detector.LongestTail] after its last reply to this node, because the quorum lost the master much later. A
 // replica that was partitioned together with this node then appears to be in sync, however far it lags.
 func MayHaveUnobservedWrites(v observed.View) bool {
 	m := v.Master
@@ -22,13 +21,13 @@ func MayHaveUnobservedWrites(v observed.View) bool {
 	if DownByCrash(m) && master.CurrentCause() != raftfsm.CauseRefused {
 		detectionTime = min(detectionTime, m.Options.CrashAfter)
 	}
-	return detectedAt(v).Sub(master.LastReply) > detectionTime+discard.LongestTail
+	return detectedAt(v).Sub(master.LastReply) > detectionTime+detector.LongestTail
 }
 
 // CautiousLag corrects the estimated lag of the position h, which was read at the given time, before the lag decides
 // whether writes may be discarded. The master is read only every 10 s, so the estimate can be 5 s too low.
 func CautiousLag(v observed.View, estimate time.Duration, h detector.History, read time.Time) time.Duration {
-	if estimate == 0 || estimate.Truncate(time.Millisecond) > discard.LongestTail { // The log stores milliseconds.
+	if estimate == 0 || estimate.Truncate(time.Millisecond) > detector.LongestTail { // The log stores milliseconds.
 		return estimate
 	}
 	master, _ := v.Observe(v.Master.Address)

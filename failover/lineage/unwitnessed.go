@@ -7,7 +7,7 @@ import (
 )
 
 // If all nodes restart together with the master, no reading shows how far its successor lagged. The functions here
-// judge that successor by the facts in the state.
+// judge that successor by the facts in the state, and by the checkpoint that the leader has kept.
 
 // successorWasConnected reports whether the successor of c was receiving the writes of the master that it replaced, when
 // the nodes last saw that master. It is false if the successor is a restart of that master.
@@ -43,4 +43,25 @@ func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
 	l := masterBranches(v)
 	madeUpParent := l.index(c.successor.Parent.ReplID, len(l)) < 0
 	return madeUpParent && successorWasConnected(v, c)
+}
+
+// withCheckpoint completes the tail of a master that this node has not read since its own restart. The result is t
+// unless the successor began near the checkpoint, because the stream can have any number of messages that the AOF does
+// not have.
+func withCheckpoint(t raftfsm.Tail, c *detector.Checkpoint, parent raftfsm.Position) raftfsm.Tail {
+	if c == nil || c.Data.ReplID != parent.ReplID {
+		return t
+	}
+	unread := parent.Offset - c.Data.Offset
+	if -unread > c.TailBytes || exceedsTail(unread, 2*c.TailBytes, mostPings) {
+		return t
+	}
+	t.Bytes, t.MinAOFSize = c.TailBytes, c.MinAOFSize()
+	t.AOFSize = max(c.Data.AOFSize+unread+emptyBaseSize, 1)
+	return t
+}
+
+// aofEndsAtSuccessor reports whether the size of a former master's AOF shows that its successor has all of its writes.
+func aofEndsAtSuccessor(t raftfsm.Tail, i *detector.Info) bool {
+	return t.MinAOFSize > 0 && t.MinAOFSize <= i.AOFSize && i.AOFSize <= t.AOFSize
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rdbfile"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/discard"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -27,7 +26,7 @@ type position struct {
 	// Master is set if the pod was the master at its last probe.
 	Master bool `json:"master"`
 	// Exact is set if the volume has no writes beyond Offset. Otherwise it may have those of up to
-	// [discard.LongestTail].
+	// [detector.LongestTail].
 	Exact bool `json:"exact"`
 	// Ahead is set once a comparison has shown that the volume has writes that the master never received. Later
 	// comparisons could miss that, because the pods remember only their last promotions.
@@ -176,7 +175,7 @@ func parsePosition(content []byte) *position {
 // checkPosition corrects the record before Redis starts, or deletes it if it does not describe the AOF.
 func (f dataFiles) checkPosition() error {
 	p, recordedAt, writtenAt := f.readPosition(), modifiedAt(f.position), f.aofModifiedAt()
-	if p == nil || !f.appendOnly || writtenAt.IsZero() || writtenAt.Sub(recordedAt) > discard.LongestTail {
+	if p == nil || !f.appendOnly || writtenAt.IsZero() || writtenAt.Sub(recordedAt) > detector.LongestTail {
 		return os.RemoveAll(f.position)
 	}
 	p.Exact = p.Exact && !writtenAt.After(recordedAt)

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -323,7 +324,7 @@ func (d *Daemon) wire(o Options) error {
 	var err error
 	d.fleet, err = probe.New(probe.Options{
 		Cluster: self, Dialer: o.Dialer, Observer: d.config.NodeRole == config.RoleObserver, Log: d.log,
-		OnMassFailure: o.OnMassFailure,
+		CheckpointPath: filepath.Join(d.config.Dir, probe.CheckpointFile), OnMassFailure: o.OnMassFailure,
 	})
 	if err != nil {
 		return err
