@@ -20,8 +20,11 @@ func successorWasConnected(v observed.View, c Comparison) bool {
 // has left at a point that nothing shows to be its end. A master that has restarted from its own AOF is trusted.
 func mayBeAheadOfSuccessor(v observed.View, c Comparison) bool {
 	l := masterBranches(v)
-	loadedRDB := l.index(c.successor.Parent.ReplID, len(l)) >= 0
-	if c.outcome == undetermined || !c.wasReplaced() && !loadedRDB || successorWasConnected(v, c) {
+	knownParent := l.index(c.successor.Parent.ReplID, len(l)) >= 0
+	// Offsets can show that the successor's master had itself left the instance's history behind.
+	inAbandonedHistory := knownParent && c.own == announcedWrites
+	if c.outcome == undetermined || !c.wasReplaced() && !knownParent ||
+		successorWasConnected(v, c) && !inAbandonedHistory {
 		return false
 	}
 	return c.base.ReplID != "" && c.outcome == diverged || c.own == announcedWrites
