@@ -122,7 +122,9 @@ func (e Evidence) showsNoDifference() bool {
 // IsShortTail reports whether a period of dropped writes is known to be at most [detector.LongestTail].
 func IsShortTail(d raftfsm.Dropped) bool { return d.Known && d.Period <= detector.LongestTail }
 
-func (e Evidence) droppedLongPeriod() bool { return e.Dropped.Known && e.Dropped.Period > detector.LongestTail }
+func (e Evidence) droppedLongPeriod() bool {
+	return e.Dropped.Known && e.Dropped.Period > detector.LongestTail
+}
 
 // hasDroppedWrites reports whether the instance may have writes from more than [detector.LongestTail] before a failure.
 // The period is unknown if the leader did not see how long the promoted replica had been disconnected, as after a
