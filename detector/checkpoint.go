@@ -12,8 +12,9 @@ import (
 type Checkpoint struct {
 	RunID string
 	Data  Dataset
-	// TailBytes is how much the master wrote in [LongestTail] before the reading.
+	// TailBytes is how much the master wrote in [LongestTail] before the reading, and Share is the part in its AOF.
 	TailBytes int64
+	Share     AOFShare
 }
 
 // LongestTail is the longest period of writes before a master's failure that a failover may discard.
@@ -28,7 +29,9 @@ func (c *Checkpoint) Next(o *Observation) *Checkpoint {
 		return nil
 	}
 	data := o.Info.Dataset()
-	return &Checkpoint{RunID: o.Info.RunID, Data: data, TailBytes: o.Writes.TailBytes(data.Position, o.InfoAt)}
+	return &Checkpoint{
+		RunID: o.Info.RunID, Data: data, TailBytes: o.Writes.TailBytes(data.Position, o.InfoAt), Share: o.Writes.AOFShare(),
+	}
 }
 
 // HasSameFile reports whether c and other describe the same AOF. Their offsets can differ by PINGs.
@@ -36,12 +39,8 @@ func (c *Checkpoint) HasSameFile(other *Checkpoint) bool {
 	return c.RunID == other.RunID && c.Data.ReplID == other.Data.ReplID && c.Data.AOFSize == other.Data.AOFSize
 }
 
-// MinAOFSize returns the smallest size that the AOF can have without a rewrite. A power failure loses the writes since
-// the last fsync.
-func (c *Checkpoint) MinAOFSize() int64 { return max(c.Data.AOFSize-c.TailBytes, 1) }
-
-// showsOutdatedAOF reports whether a later process has loaded an AOF that is missing more than a short tail. c may be
-// nil.
+// showsOutdatedAOF reports whether a later process has loaded an AOF that is missing more writes than a power failure
+// explains. c may be nil.
 func (c *Checkpoint) showsOutdatedAOF(loaded Dataset) bool {
-	return c != nil && loaded.aofHasShrunkSince(c.Data) && loaded.AOFSize < c.MinAOFSize()
+	return c != nil && loaded.aofHasShrunkSince(c.Data) && loaded.AOFSize < c.Data.MinAOFSize(c.Share.Of(c.TailBytes))
 }

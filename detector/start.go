@@ -16,8 +16,8 @@ type Start struct {
 	At time.Time
 	// Promoted is set if the process was a replica until At. Otherwise it was started.
 	Promoted bool
-	// AOFSizeAsReplica is the size of the AOF at the last reading before a promotion, or 0.
-	AOFSizeAsReplica int64
+	// AsReplica is the last reading before a promotion, or nil.
+	AsReplica *Info
 	// Before is the last reading of the previous process, BeforeAt is the time of that reading, and
 	// Exited is when that process stopped responding. They are zero after a promotion, and if this
 	// node never read the previous process.
@@ -224,11 +224,6 @@ func (s *Start) fileIsOutdated() bool {
 // base file shows that a rewrite is the reason.
 func (s *Start) AOFHasShrunk() bool { return s.Loaded.aofHasShrunkSince(s.Before) }
 
-func (d Dataset) aofHasShrunkSince(before Dataset) bool {
-	rewritten := d.AOFBaseSize > max(before.AOFBaseSize, emptyAOFSize)
-	return d.AOFSize > 0 && d.AOFSize < before.AOFSize && !rewritten
-}
-
 // IsOutdated reports whether the instance is known to have begun with older data than its previous process had,
 // and the position of that data is unknown.
 func (s *Start) IsOutdated() bool { return s != nil && s.Parent.ReplID != "" && s.Parent.Offset < 0 }
@@ -280,7 +275,7 @@ func sourceOf(i *Info) Source {
 func (s *Start) afterPromotion(was, i *Info, at time.Time) *Start {
 	next := &Start{
 		RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parentPosition(),
-		AOFSizeAsReplica: was.AOFSize,
+		AsReplica: was,
 	}
 	// Clients may have written since the promotion, so the lower of the two counts is the safe one.
 	// The keys that it has expired since then still count, as they do on the replicas.

@@ -46,6 +46,7 @@ type writeMark struct {
 	maxPings       int64 // maxPings is the maximum number of PINGs that can follow the last write.
 	// expired, changes and lastSave are [Info.Removed], [Info.ClientChanges] and [Info.LastSave] of the reading.
 	expired, changes, lastSave int64
+	aofSize                    int64
 }
 
 // maxMarks limits the marks that are kept for one master. See [withMark].
@@ -93,7 +94,7 @@ func (w Writes) Add(now time.Time, i *Info, o *raftfsm.Options) Writes {
 	if w.readAt.IsZero() || wrote || i.Written != w.written { // An RDB save resets the counter.
 		m := writeMark{
 			readAt: now, writtenAt: now, previousOffset: -1, offset: i.Offset, maxPings: maxPingsWithin(elapsed),
-			expired: i.Removed, changes: i.ClientChanges(), lastSave: i.LastSave,
+			expired: i.Removed, changes: i.ClientChanges(), lastSave: i.LastSave, aofSize: i.AOFSize,
 		}
 		if !w.readAt.IsZero() {
 			m.writtenAt, m.interval = w.readAt.Add(elapsed/2), elapsed

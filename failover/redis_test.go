@@ -88,6 +88,10 @@ type redis struct {
 	// overwritten is the data that a full resync has just replaced, until the cluster has checked it.
 	overwritten *data
 
+	// aofBase is the size of its AOF after the last rewrite, and compacted is by how much rewrites have shrunk the file.
+	aofBase, compacted int64
+	// messageSize is the size of the messages that clients publish with each write.
+	messageSize int64
 	// formerRunID, hadID and hadOffset describe its previous process.
 	formerRunID, hadID string
 	hadOffset          int64
@@ -212,6 +216,12 @@ func (r *redis) start(now time.Time) {
 	r.began, r.beganSize, r.backlog = r.keys, r.size(), r.role == raftfsm.RoleMaster && r.former != ""
 }
 
+// rewriteAOF replaces the AOF with one that has each key once.
+func (r *redis) rewriteAOF() {
+	r.aofBase = r.keys
+	r.compacted = 1 + r.bytes - r.aofBase
+}
+
 // stop shuts the process down cleanly.
 func (r *redis) stop() {
 	if r.saves {
@@ -237,7 +247,7 @@ func (r *redis) command(bytes int64, keys func(write string) []batch) {
 	r.writeSizes[write] = bytes
 	r.written, r.bytes = r.written+bytes, r.bytes+bytes
 	if r.backlog || !r.offsetNeedsBacklog {
-		r.offset += bytes
+		r.offset += bytes + r.messageSize
 	}
 	if r.unread && (r.aof || !detector.IsRedis7OrLater(r.version)) { // INFO no longer shows what it has loaded
 		r.emptyAt, r.unplacedAt, r.began = time.Time{}, r.started, max(r.began, r.keys)
@@ -459,7 +469,7 @@ func (r *redis) unlink(now time.Time) {
 
 func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
-	r.needs, r.noPosition, r.bytes = m.needs, false, m.bytes
+	r.needs, r.noPosition, r.bytes, r.compacted, r.aofBase = m.needs, false, m.bytes, 0, 0
 	r.keys, r.flushed, r.offset, r.lastIO = m.keys, m.flushed, m.offset, now
 	r.writes, r.batches, r.backlog, r.beyondBacklog = m.writes, m.batches, true, false
 	r.libraries, r.previous, r.unplacedAt, r.emptyAt, r.volatile = m.libraries, m.previous, m.unplacedAt, m.emptyAt, nil
@@ -486,7 +496,10 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		i.BacklogFrom, i.BacklogSize, i.BacklogLimit = r.backlogStart+1, max(0, r.offset-r.backlogStart), backlogLimit
 	}
 	if i.AOFComplete {
-		i.AOFSize = 1 + r.bytes
+		i.AOFSize = 1 + r.bytes - r.compacted
+		if detector.IsRedis7OrLater(r.version) {
+			i.AOFBaseSize = r.aofBase
+		}
 	}
 	if r.noPosition {
 		i.Offset = 1

@@ -92,6 +92,10 @@ type Tail struct {
 	AOFSize int64
 	// MinAOFSize is the smallest size that the AOF can have after a short tail, or 0 if it is unknown.
 	MinAOFSize int64
+	// AOFBaseSize is the last reading of the size of the AOF's base file. It is set together with MinAOFSize.
+	AOFBaseSize int64
+	// AOFBytes is the growth of the AOF in a short tail. Unlike Bytes, it includes no published messages.
+	AOFBytes int64
 	// Removed is a lower limit of the keys and hash fields that had been expired or evicted at the last reading, and
 	// where the successor began.
 	Removed int64
@@ -117,6 +121,7 @@ func (t Tail) proto() *raftlogv1.Tail {
 		Bytes: t.Bytes, AofSize: t.AOFSize, Changes: t.Changes, Limited: t.Limited,
 		LastSave: t.LastSave, Expired: t.Expired, Removed: t.Removed, MinAofSize: t.MinAOFSize,
 		ClientChanges: t.ClientChanges, Stopped: t.Stopped, ChangesInTail: t.ChangesInTail,
+		AofBaseSize: t.AOFBaseSize, AofBytes: t.AOFBytes,
 	}
 }
 
@@ -126,6 +131,7 @@ func tailOf(p *raftlogv1.Tail) Tail {
 		Limited: p.GetLimited(), LastSave: p.GetLastSave(), Expired: p.GetExpired(),
 		Removed: p.GetRemoved(), MinAOFSize: p.GetMinAofSize(),
 		ClientChanges: p.GetClientChanges(), Stopped: p.GetStopped(), ChangesInTail: p.GetChangesInTail(),
+		AOFBaseSize: p.GetAofBaseSize(), AOFBytes: p.GetAofBytes(),
 	}
 }
 

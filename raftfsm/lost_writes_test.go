@@ -70,7 +70,7 @@ func TestEvidenceOfLostWritesIsStoredFromLevel15(t *testing.T) {
 		branch := l.branch("m", "h2")
 		tail := raftfsm.Tail{
 			Bytes: 1, AOFSize: 2, Changes: 3, Limited: true, Removed: 4, MinAOFSize: 5, ClientChanges: 6, Stopped: true,
-			ChangesInTail: 7,
+			ChangesInTail: 7, AOFBaseSize: 8, AOFBytes: 9,
 		}
 		branch.GetStateFacts().Branch.Tail = raftfsm.Branch{Tail: tail}.Proto().GetTail()
 		l.ok(branch)

@@ -16,7 +16,7 @@ import (
 )
 
 // CheckpointFile is the name of the file in the data directory that stores each [detector.Checkpoint]. A node works
-// without it, but a restart of all nodes then ends in a quarantine more often.
+// without it. After a restart of all nodes, an outdated AOF then goes unnoticed, and a current one may be quarantined.
 const CheckpointFile = "checkpoints"
 
 // checkpointInterval is how often the file is written while clients write to a master with an AOF.

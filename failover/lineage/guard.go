@@ -180,7 +180,8 @@ func mayHaveWritesMissingFromFile(v observed.View, in raftfsm.Instance, i *detec
 		return true
 	}
 	// A master that was partitioned has writes that the replica is missing, although the link seemed to be up.
-	replicated := aofSizeAt(i.Offset, s.Before, master.Info.Version, min(s.Loaded.AOFBaseSize, emptyBaseSize))
+	emptyBase := min(s.Loaded.AOFBaseSize, emptyBaseSize)
+	replicated := aofSizeAt(i.Offset, s.Before, master.Writes.AOFShare(), master.Info.Version, emptyBase)
 	rewritten := s.Loaded.AOFBaseSize > max(s.Before.AOFBaseSize, emptyBaseSize)
 	return s.TimedOut && !rewritten && s.Loaded.AOFSize <= replicated
 }

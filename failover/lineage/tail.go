@@ -58,41 +58,16 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 	if last.AOFSize == 0 {
 		return t
 	}
-	t.AOFSize = aofSizeAt(parent.Offset, last, o.Info.Version, emptyBaseSize)
-	if hasRestarted := last.ReplID != o.Info.ReplID; !hasRestarted && !isRewriteDue(last, t.Bytes) {
-		t.MinAOFSize = max(last.AOFSize-t.Bytes, 0) // A power failure loses the writes since the last fsync.
+	share := o.Writes.AOFShare()
+	t.AOFSize, t.AOFBytes = aofSizeAt(parent.Offset, last, share, o.Info.Version, emptyBaseSize), share.Of(t.Bytes)
+	if hasRestarted := last.ReplID != o.Info.ReplID; !hasRestarted && !isRewriteDue(last, t.AOFBytes) {
+		t.MinAOFSize, t.AOFBaseSize = last.MinAOFSize(t.AOFBytes), last.AOFBaseSize
 	}
 	return t
 }
 
 // smallestDeletionSize is the size of the deletion of a key with one byte.
 const smallestDeletionSize = 20
-
-// autoRewriteSize is the default of auto-aof-rewrite-min-size.
-const autoRewriteSize = 64 << 20
-
-// isRewriteDue reports whether Redis may rewrite an AOF with its default settings, in the writes between the reading
-// last and the failure, or in a tail of the given size.
-func isRewriteDue(last detector.Dataset, tail int64) bool {
-	return last.AOFSize+2*tail >= max(autoRewriteSize, 2*last.AOFBaseSize)
-}
-
-// emptyBaseSize is a limit on the size of an AOF's base file without data.
-const emptyBaseSize = 128
-
-// aofSizeAt estimates how large a master's AOF was at the given offset, from the last reading of its data.
-// emptyBase is the size of a base file without data.
-func aofSizeAt(offset int64, last detector.Dataset, version string, emptyBase int64) int64 {
-	unread := offset - last.Offset
-	switch {
-	case !detector.IsRedis7OrLater(version):
-		unread += max(unread, 0) // The AOF has a second command for each write that sets a TTL.
-	case last.AOFBaseSize == 0:
-		unread += emptyBase // The process that has created the base file does not count it, but the next one does.
-	}
-	// A rewrite may have made the file smaller than the writes that the successor is missing.
-	return max(last.AOFSize+unread, 1)
-}
 
 // replicatedBefore returns the highest offset in the history replID of a replica that has received nothing since its
 // master's last reply at failedAt, or 0.
@@ -212,7 +187,7 @@ func (l branches) replacementOf(own int) raftfsm.Branch {
 	next := l[own+1]
 	if n := l.departure(l[own].ReplID); n >= 0 {
 		b := l.withLongestTail(n)
-		next.Tail.Bytes = b.Tail.Bytes
+		next.Tail.Bytes, next.Tail.AOFBytes = b.Tail.Bytes, max(next.Tail.AOFBytes, b.Tail.AOFBytes)
 		b.Tail = next.Tail // Only the failover that replaced this master has read its files.
 		return b
 	}
@@ -267,7 +242,7 @@ func (l branches) withLongestTail(n int) raftfsm.Branch {
 	b := l[n]
 	for _, other := range l {
 		if other.Parent.ReplID == b.Parent.ReplID {
-			b.Tail.Bytes = max(b.Tail.Bytes, other.Tail.Bytes)
+			b.Tail.Bytes, b.Tail.AOFBytes = max(b.Tail.Bytes, other.Tail.Bytes), max(b.Tail.AOFBytes, other.Tail.AOFBytes)
 		}
 	}
 	return b
@@ -312,26 +287,6 @@ func formerReplicaHasGrown(v observed.View, l branches, in raftfsm.Instance, i *
 	return exceedsTail(i.Offset-s.Before.Offset, master.Writes.TailBytes(s.Before.Position, s.BeforeAt), mostPings)
 }
 
-// secondMasterAOFHasGrown is [exceedsShortTail] for a replica that has restarted from its AOF, and has become a master
-// before it resynced. It has no backlog, so its writes do not advance its offset.
-func secondMasterAOFHasGrown(v observed.View, in raftfsm.Instance, i *detector.Info, s *detector.Start) bool {
-	wasPromoted := observed.IsKnownID(i.ReplID2)
-	if i.Untouched || !wasPromoted && v.NoWritesSinceStart(in.Addr, i) || s.Loaded.AOFSize == 0 {
-		return false
-	}
-	master, _ := v.Observe(v.Master.Address)
-	tail, loaded := master.Writes.TailBytes(master.Info.Dataset().Position, master.InfoAt), s.Loaded.AOFSize
-	// The first reading as a master may already include writes.
-	switch {
-	case s.AOFSizeAsReplica > 0:
-		loaded = min(loaded, s.AOFSizeAsReplica)
-	case s.Before.AOFSize > 0: // It may have received about a tail of the master's writes after that reading.
-		tail = master.Writes.TailBytes(s.Before.Position, s.BeforeAt)
-		loaded = min(loaded, s.Before.AOFSize+tail+emptyBaseSize)
-	}
-	return i.AOFSize-loaded-i.Removed*deletionSize > tail
-}
-
 // deletionSize is a generous estimate of the bytes that the expiry of a key adds to an AOF.
 const deletionSize = 128
 
@@ -344,14 +299,14 @@ func formerMasterHasGrown(own, successor raftfsm.Branch, i *detector.Info) bool 
 		return true
 	case t.Stopped && !sameProcess && !hasLongBeenMaster(i): // It has taken no writes, whatever happened to its files.
 		return false
-	case i.AOFSize > 0 && i.AOFSize < t.MinAOFSize: // A rewrite hides any number of updates.
+	case mayHaveRewrittenAOF(t, i):
 		return !sameProcess || hasChangedSince(t, i)
 	case t.AOFSize > 0 && i.AOFSize > 0 && sameProcess:
-		return i.AOFSize-t.AOFSize > t.Bytes
+		return i.AOFSize-t.AOFSize > t.AOFBytes
 	case t.AOFSize > 0 && i.AOFSize > 0 && hasLongBeenMaster(i): // A generous estimate would hide its own writes.
-		return i.AOFSize-t.AOFSize-i.Removed*smallestDeletionSize > t.Bytes
+		return i.AOFSize-t.AOFSize-i.Removed*smallestDeletionSize > t.AOFBytes
 	case t.AOFSize > 0 && i.AOFSize > 0:
-		return i.AOFSize-t.AOFSize-i.Removed*deletionSize > t.Bytes
+		return i.AOFSize-t.AOFSize-i.Removed*deletionSize > t.AOFBytes
 	case sameProcess: // Without a backlog, writes do not advance the offset.
 		return hasChangedSince(t, i)
 	}

@@ -49,8 +49,7 @@ func promotedFromCurrentAOF(v observed.View, c Comparison) bool {
 }
 
 // withCheckpoint completes the tail of a master that this node has not read since its own restart. The result is t
-// unless the successor began near the checkpoint, because the stream can have any number of messages that the AOF does
-// not have.
+// unless the successor began near the checkpoint, because the mix of writes and published messages may have changed.
 func withCheckpoint(t raftfsm.Tail, c *detector.Checkpoint, parent raftfsm.Position) raftfsm.Tail {
 	if c == nil || c.Data.ReplID != parent.ReplID {
 		return t
@@ -59,12 +58,8 @@ func withCheckpoint(t raftfsm.Tail, c *detector.Checkpoint, parent raftfsm.Posit
 	if -unread > c.TailBytes || exceedsTail(unread, 2*c.TailBytes, mostPings) {
 		return t
 	}
-	t.Bytes, t.MinAOFSize = c.TailBytes, c.MinAOFSize()
-	t.AOFSize = max(c.Data.AOFSize+unread+emptyBaseSize, 1)
+	t.Bytes, t.AOFBytes = c.TailBytes, c.Share.Of(c.TailBytes)
+	t.AOFSize = max(c.Data.AOFSize+c.Share.Of(unread)+emptyBaseSize, 1)
+	t.MinAOFSize, t.AOFBaseSize = c.Data.MinAOFSize(t.AOFBytes), c.Data.AOFBaseSize
 	return t
-}
-
-// aofEndsAtSuccessor reports whether the size of a former master's AOF shows that its successor has all of its writes.
-func aofEndsAtSuccessor(t raftfsm.Tail, i *detector.Info) bool {
-	return t.MinAOFSize > 0 && t.MinAOFSize <= i.AOFSize && i.AOFSize <= t.AOFSize
 }

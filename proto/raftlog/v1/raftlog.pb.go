@@ -5511,6 +5511,10 @@ type Tail struct {
 	Stopped bool `protobuf:"varint,10,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// The number of its clients' changes in a short tail, or 0 if that is unknown.
 	ChangesInTail int64 `protobuf:"varint,11,opt,name=changes_in_tail,json=changesInTail,proto3" json:"changes_in_tail,omitempty"`
+	// The growth of its AOF in a short tail. The stream also has published messages.
+	AofBytes int64 `protobuf:"varint,12,opt,name=aof_bytes,json=aofBytes,proto3" json:"aof_bytes,omitempty"`
+	// The last reading of the size of its AOF's base file. It is set together with min_aof_size.
+	AofBaseSize   int64 `protobuf:"varint,13,opt,name=aof_base_size,json=aofBaseSize,proto3" json:"aof_base_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5618,6 +5622,20 @@ func (x *Tail) GetStopped() bool {
 func (x *Tail) GetChangesInTail() int64 {
 	if x != nil {
 		return x.ChangesInTail
+	}
+	return 0
+}
+
+func (x *Tail) GetAofBytes() int64 {
+	if x != nil {
+		return x.AofBytes
+	}
+	return 0
+}
+
+func (x *Tail) GetAofBaseSize() int64 {
+	if x != nil {
+		return x.AofBaseSize
 	}
 	return 0
 }
@@ -9553,7 +9571,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04size\x18\f \x01(\x03R\x04size\x12\x1c\n" +
 	"\tlibraries\x18\r \x01(\x03R\tlibraries\x12$\n" +
 	"\x04tail\x18\x0e \x01(\v2\x10.raftlog.v1.TailR\x04tailB\r\n" +
-	"\v_dropped_ms\"\xc7\x02\n" +
+	"\v_dropped_ms\"\x88\x03\n" +
 	"\x04Tail\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x19\n" +
 	"\baof_size\x18\x02 \x01(\x03R\aaofSize\x12\x18\n" +
@@ -9567,7 +9585,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eclient_changes\x18\t \x01(\x03R\rclientChanges\x12\x18\n" +
 	"\astopped\x18\n" +
 	" \x01(\bR\astopped\x12&\n" +
-	"\x0fchanges_in_tail\x18\v \x01(\x03R\rchangesInTail\"\xde\x01\n" +
+	"\x0fchanges_in_tail\x18\v \x01(\x03R\rchangesInTail\x12\x1b\n" +
+	"\taof_bytes\x18\f \x01(\x03R\baofBytes\x12\"\n" +
+	"\raof_base_size\x18\r \x01(\x03R\vaofBaseSize\"\xde\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
