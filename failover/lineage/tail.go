@@ -349,6 +349,12 @@ func IsSavedInFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 		return false
 	}
 	from, known := divergenceOffset(v, i)
+	// The file begins where the master diverged when it was saved. The master may have gone back to older data since.
+	for _, b := range v.Master.Lineage {
+		if b.Parent.ReplID == i.ReplID && b.Parent.Offset != raftfsm.EndOfHistory {
+			from = max(from, b.Parent.Offset+1)
+		}
+	}
 	return known && MasterHasWritesBefore(v, in, i, from)
 }
 
