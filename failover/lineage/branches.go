@@ -158,7 +158,7 @@ func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (r
 	if mayHaveLaterWrites && promoted.AOF && branches(v.Master.Lineage).hasUnknownParent(b) {
 		b.Parent = raftfsm.Position{ReplID: replaced, Offset: -1}
 	}
-	b.Tail = tailOf(v, f.From, b.Parent)
+	b.Tail = tailOf(v, f.From, b)
 	return b, ok
 }
 
@@ -191,6 +191,6 @@ func AdoptedBranch(v observed.View, a raftfsm.Addr) (raftfsm.Branch, bool) {
 	if discard.IsShortTail(b.Dropped) && (MayHaveUnobservedWrites(v) || master.Writes.MayBeOlder(first)) {
 		return raftfsm.Branch{}, false
 	}
-	b.Tail = tailOf(v, v.Master.Address, b.Parent)
+	b.Tail = tailOf(v, v.Master.Address, b)
 	return b, true
 }

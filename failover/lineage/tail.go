@@ -15,9 +15,10 @@ import (
 // therefore compared with its earlier write rate. For a replica, no rule in this file depends on the current time, so the
 // decision to repoint an instance does not change while it waits for its resync.
 
-// tailOf describes the last writes of the master at a, whose successor begins at the position parent.
-func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Tail {
+// tailOf describes the last writes of the master at a, which the branch successor replaces.
+func tailOf(v observed.View, a raftfsm.Addr, successor raftfsm.Branch) raftfsm.Tail {
 	o, _ := v.Observe(a)
+	parent := successor.Parent
 	if o.Info == nil {
 		return withCheckpoint(raftfsm.Tail{}, o.Checkpoint, parent)
 	}
@@ -27,7 +28,7 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 		Limited: o.Info.LimitsWrites && !slices.ContainsFunc(o.Info.Replicas, mayBeWithMaster),
 	}
 	t.Removed = max(o.Info.Removed-max(o.Info.Offset-parent.Offset, 0)/smallestDeletionSize, 0)
-	last, failedAt := o.Info.Dataset(), o.LastReply
+	last, readAt, failedAt := o.Info.Dataset(), o.InfoAt, o.LastReply
 	f := v.Master.Failover
 	_, exited := o.HasExited()
 	t.Stopped = exited || f != nil && f.Kind == raftfsm.KindPlanned
@@ -36,13 +37,18 @@ func tailOf(v observed.View, a raftfsm.Addr, parent raftfsm.Position) raftfsm.Ta
 		return t
 	case last.ReplID == parent.ReplID:
 	case s.Before.ReplID == parent.ReplID: // It has restarted before the failover.
-		last, failedAt = s.Before, s.Exited
+		last, readAt, failedAt = s.Before, s.BeforeAt, s.Exited
 	case !o.Info.History().PromotedFrom(parent.ReplID):
 		// Otherwise it has failed so soon after its own promotion that its successor never replicated from it.
 		return withCheckpoint(t, o.Checkpoint, parent)
 	}
 	reached := last.Position
 	reached.Offset = max(parent.Offset, last.Offset, replicatedBefore(v, last.ReplID, failedAt))
+	if successor.Estimated { // It has restarted too, so no offset shows the writes since the last reading.
+		rate := o.Writes.RateBefore(last.Position, readAt, detector.LongestTail)
+		unread := failedAt.Sub(readAt) + v.ProbePeriod()
+		reached.Offset = max(reached.Offset, last.Offset+int64(float64(rate)*unread.Seconds()))
+	}
 	// The age of the writes before the failure is known, so their amount does not matter: see [raftfsm.Dropped].
 	end := replicatedUntil(v, failedAt)
 	t.Bytes = max(o.Writes.TailBytes(reached, end), reached.Offset-parent.Offset)
