@@ -52,7 +52,8 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
 	}
 	// The leader that has repointed it may have had a reading from before the restart.
-	unplaced := c.precision == recorded && !c.successor.Dropped.Known && !reloaded && !repointed
+	hasNoOffsets := c.precision == recorded || c.outcome == undetermined
+	unplaced := hasNoOffsets && !c.successor.Dropped.Known && !reloaded && !repointed
 	mayHaveLongTail := formerMasterWithAOF && c.successor.Failover && !promotedFromCurrentAOF(v, c) &&
 		!aofEndsAtSuccessor(c.successor.Tail, i)
 	if unplaced && (mayHaveLongTail || mayBeAheadOfSuccessor(v, c)) {
