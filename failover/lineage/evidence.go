@@ -37,16 +37,16 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 		e.Position, e.Dropped = discard.Ahead, raftfsm.Dropped{}
 	}
 	reloaded, inherited := c.successor.Estimated && !e.Replaced, c.outcome.includesBase() && c.own == noWrites
-	repointed := mayHaveBeenRepointed(v, in, i, c.successor)
+	o, _ := v.Observe(in.Addr)
+	s := o.WithInfo(i, o.InfoAt).Start
+	repointed := mayHaveBeenRepointed(v, in, i, s, c.successor)
 	if c.successor.Keys.Total > 0 && (reloaded || inherited || e.Replaced && repointed) {
 		e.MasterEmpty = false // The master began with the group's keys, so clients have deleted them since.
 	}
 	if reloaded && loadedOnlyExpiredKeys(master) {
 		e.Baseline.Keys = raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring}
 	}
-	o, _ := v.Observe(in.Addr)
 	restarted := c.predecessor.RunID != i.RunID || wasReplacedByGuard(v, i.RunID)
-	s := o.WithInfo(i, o.InfoAt).Start
 	formerMasterWithAOF := i.AOF && restarted && !s.Promoted && e.Replaced && c.predecessor.Master == in.Addr
 	if formerMasterWithAOF {
 		e.KeysFromAOF, e.SuccessorKeys = min(i.Keys, s.Keys.Total), c.successor.Keys.Total
@@ -65,11 +65,17 @@ func EvidenceOf(v observed.View, in raftfsm.Instance, i *detector.Info) discard.
 	return e
 }
 
-// mayHaveBeenRepointed reports whether a leader may already have let the instance with the INFO i resync from the
-// branch b.
-func mayHaveBeenRepointed(v observed.View, in raftfsm.Instance, i *detector.Info, b raftfsm.Branch) bool {
+// mayHaveBeenRepointed reports whether a leader may already have let the instance with the INFO i and the start s
+// resync from the branch b.
+func mayHaveBeenRepointed(
+	v observed.View,
+	in raftfsm.Instance,
+	i *detector.Info,
+	s *detector.Start,
+	b raftfsm.Branch,
+) bool {
 	committed := branches(v.Master.Lineage).includesID(b.ReplID)
-	return committed && TargetsMaster(v.Master, i) && !RestartedAsReplica(in, i)
+	return committed && TargetsMaster(v.Master, i) && (s.Loaded.Master || !RestartedAsReplica(in, i))
 }
 
 // EvidenceForResync is [EvidenceOf] with the extra writes of the instance: their amount, and whether a file has them.
