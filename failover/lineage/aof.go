@@ -45,7 +45,9 @@ func mayHaveRewrittenAOF(t raftfsm.Tail, i *detector.Info) bool {
 	if t.MinAOFSize == 0 || i.AOFSize == 0 || detector.IsRedis7OrLater(i.Version) && i.AOFBaseSize < smallestBaseWithData {
 		return false
 	}
-	return i.AOFSize < t.MinAOFSize || i.AOFBaseSize > t.AOFBaseSize
+	// After an upgrade from Redis 6, the whole file becomes the base file.
+	wasUpgraded := t.AOFBaseSize == 0 && i.AOFBaseSize >= t.MinAOFSize
+	return i.AOFSize < t.MinAOFSize || i.AOFBaseSize > t.AOFBaseSize && !wasUpgraded
 }
 
 // aofEndsAtSuccessor reports whether the size of a former master's AOF shows that its successor has all of its writes.
