@@ -30,7 +30,8 @@ func (c *Checkpoint) Next(o *Observation) *Checkpoint {
 	}
 	data := o.Info.Dataset()
 	return &Checkpoint{
-		RunID: o.Info.RunID, Data: data, TailBytes: o.Writes.TailBytes(data.Position, o.InfoAt), Share: o.Writes.AOFShare(),
+		RunID: o.Info.RunID, Data: data,
+		TailBytes: o.Writes.TailBytes(data.Position, o.InfoAt), Share: o.Writes.AOFShare(),
 	}
 }
 

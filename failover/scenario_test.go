@@ -242,7 +242,9 @@ var events = []event{
 	{form("I frees its replication backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
 	{form("I receives FLUSHALL"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
 	{form("I rewrites its AOF"), func(_ *cluster, w eventArgs) { w.redis(0).rewriteAOF() }},
-	{form("I publishes N bytes with each write"), func(_ *cluster, w eventArgs) { w.redis(0).messageSize = w.number(1) }},
+	{form("I publishes N bytes with each write"), func(_ *cluster, w eventArgs) {
+		w.redis(0).messageSize = w.number(1)
+	}},
 	{form("I publishes a message"), func(_ *cluster, w eventArgs) { w.redis(0).offset += 37 }},
 	{form("the settings of I cannot be read for T"), func(c *cluster, w eventArgs) {
 		w.redis(0).settingsReadAt = c.now.Add(w.duration(1))

@@ -42,7 +42,8 @@ func aofSizeAt(offset int64, last detector.Dataset, share detector.AOFShare, ver
 // mayHaveRewrittenAOF reports whether the AOF of a former master may have been rewritten since the reading that t
 // describes. Since Redis 7.0, an empty base file shows that a smaller AOF has only lost its end.
 func mayHaveRewrittenAOF(t raftfsm.Tail, i *detector.Info) bool {
-	if t.MinAOFSize == 0 || i.AOFSize == 0 || detector.IsRedis7OrLater(i.Version) && i.AOFBaseSize < smallestBaseWithData {
+	hasEmptyBase := detector.IsRedis7OrLater(i.Version) && i.AOFBaseSize < smallestBaseWithData
+	if t.MinAOFSize == 0 || i.AOFSize == 0 || hasEmptyBase {
 		return false
 	}
 	// After an upgrade from Redis 6, the whole file becomes the base file.
