@@ -248,7 +248,8 @@ func (l branches) withLongestTail(n int) raftfsm.Branch {
 	b := l[n]
 	for _, other := range l {
 		if other.Parent.ReplID == b.Parent.ReplID {
-			b.Tail.Bytes, b.Tail.AOFBytes = max(b.Tail.Bytes, other.Tail.Bytes), max(b.Tail.AOFBytes, other.Tail.AOFBytes)
+			b.Tail.Bytes = max(b.Tail.Bytes, other.Tail.Bytes)
+			b.Tail.AOFBytes = max(b.Tail.AOFBytes, other.Tail.AOFBytes)
 		}
 	}
 	return b
