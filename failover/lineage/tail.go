@@ -356,18 +356,18 @@ func IsSavedInFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 		return false
 	}
 	from, known := divergenceOffset(v, i)
-	// The file begins where the master diverged when it was saved. The master may have gone back to older data since.
-	for _, b := range v.Master.Lineage {
-		if b.Parent.ReplID == i.ReplID && b.Parent.Offset != raftfsm.EndOfHistory {
-			from = max(from, b.Parent.Offset+1)
-		}
-	}
 	return known && MasterHasWritesBefore(v, in, i, from)
 }
 
 // MasterHasWritesBefore reports whether the master's data descends from all writes of an instance before the given
 // offset. Only then is a file of the later writes a complete copy.
 func MasterHasWritesBefore(v observed.View, in raftfsm.Instance, i *detector.Info, offset int64) bool {
+	// The state does not record where a file begins, and the master may have gone back to older data since it was saved.
+	for _, b := range v.Master.Lineage {
+		if b.Parent.ReplID == i.ReplID && b.Parent.Offset != raftfsm.EndOfHistory {
+			offset = max(offset, b.Parent.Offset+1)
+		}
+	}
 	earlier := *i
 	earlier.Offset, earlier.SecondOffset = offset-1, min(i.SecondOffset, offset)
 	c := Compare(v, in, &earlier)
