@@ -24,7 +24,7 @@ var scheduleMutants = []mutant{
 		"m.Lineage = slices.Concat(kept, Lineage{b})", "_ = slices.Concat(kept, Lineage{b})",
 	},
 	{
-		"a failover may discard 60 s of writes", "failover/discard/discard.go",
+		"a failover may discard 60 s of writes", "detector/checkpoint.go",
 		"const LongestTail = 10 * time.Second", "const LongestTail = 60 * time.Second",
 	},
 	{
