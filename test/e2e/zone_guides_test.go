@@ -242,9 +242,7 @@ func recoverSiteAndReturn(t *testing.T, diverged bool) {
 		s.waitSettled(interim)
 		s.waitKey("east:0")
 	} else {
-		// The recovered node has never read the old master, whose AOF may therefore have newer values.
-		s.waitFinding("quarantined", former.At)
-		s.sentinelctl("quarantine", "discard", s.Name, former.At, "--yes")
+		// The recovered node's checkpoint shows that the old master's AOF has no further write.
 		s.waitSettled(interim)
 	}
 	s.run(back[3])
