@@ -254,10 +254,10 @@ var masterEntries = map[string]Entry{
 		Effect:   effectNone,
 		Condition: "The master was failed over automatically within the last hour. The finding shows the time, the cause " +
 			"and the lost writes of each failover. Drills are not reported. If the master was replaced because it " +
-			"restarted with older data or none, the finding also explains how to " +
-			"[restore a backup on purpose](../concepts/restart-without-data.md). Synchronous mode replaces a " +
-			"restarted master even if it has all its data, so the finding then gives these steps without " +
-			"reporting older data.",
+			"restarted with older data or none, the finding also explains how to [restore a backup on purpose]" +
+			"(../concepts/operator-waits.md#restore-an-older-rdb-file-or-empty-a-master-on-purpose). " +
+			"Synchronous mode replaces a restarted master even if it has all its data, so the finding then gives " +
+			"these steps without reporting older data.",
 		Why:      "the fault may happen again, and the failover may have lost acknowledged writes",
 		Advice:   "check the Redis log of the former master. The warning disappears an hour after the failover",
 		Commands: run("sentinelctl history {master}"),

@@ -83,14 +83,19 @@ var guides = map[string][]string{
 	"[Replicas and announced proxies](../guides/proxy.md#send-sentinel-clients-to-the-proxy)": {
 		"replica_through_proxy", "replica_behind_proxy",
 	},
-	"[Lost writes](../guides/lost-writes.md)":   {"lost_writes", "lost_writes_denied", "replica_written"},
-	"[Quarantine](../guides/quarantine.md)":     {"quarantined"},
-	"[Split-brain](../concepts/split-brain.md)": {"held", "fence_denied", "replication_client"},
+	"[Lost writes](../guides/lost-writes.md)": {"lost_writes", "lost_writes_denied", "replica_written"},
+	"[Quarantine](../guides/quarantine.md)":   {"quarantined"},
+	"[Resolve a held master](../concepts/operator-waits.md#resolve-a-held-master)": {
+		"held",
+	},
+	"[Split-brain](../concepts/data-safety.md#split-brain)": {
+		"fence_denied", "replication_client",
+	},
 	"[Failure detection](../concepts/failure-detection.md)": {
 		"master_down", "failovers_repeat", "verdicts_withheld",
 	},
-	"[Replica selection](../concepts/replica-selection.md)":       {"no_promotable"},
-	"[Restart without data](../concepts/restart-without-data.md)": {"restart_unsafe"},
+	"[Replica selection](../concepts/replica-selection.md)":     {"no_promotable"},
+	"[Restart guard](../concepts/data-safety.md#restart-guard)": {"restart_unsafe"},
 	"[Safe restarts](../guides/safe-restarts.md)": {
 		"safe_restarts_missing", "save_rules_damaged",
 	},

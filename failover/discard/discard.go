@@ -59,7 +59,7 @@ const (
 // Reason is why the data of an instance may be discarded.
 type Reason uint8
 
-// The reasons. docs/concepts/overwriting-data.md explains them to operators.
+// The reasons. docs/concepts/data-safety.md#when-a-resync-may-overwrite-data explains them to operators.
 const (
 	// None means that the data must be kept.
 	None Reason = iota

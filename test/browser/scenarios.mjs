@@ -67,10 +67,10 @@ const scenarios = {
     if (pictures) await page.screenshot({ path: `${pictures}/site-home.png` })
     await page.getByRole("textbox", { name: "Search" }).pressSequentially("split-brain")
     const first = page.locator(".md-search-result__link").first()
-    await first.and(page.locator('[href*="/concepts/split-brain/"]')).waitFor()
+    await first.and(page.locator('[href*="/concepts/data-safety/"]')).waitFor()
     if (pictures) await page.screenshot({ path: `${pictures}/site-search.png` })
     await first.click()
-    await page.getByRole("heading", { level: 1, name: "Split-brain" }).first().waitFor()
+    await page.getByRole("heading", { level: 2, name: "Split-brain" }).first().waitFor()
 
     await page.goto(url + "reference/findings/#master_down")
     await page.locator("h3:target", { hasText: "master_down" }).waitFor()
