@@ -343,6 +343,9 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	if st.GetHealthy() || len(st.GetProblems()) != 2 || st.GetMastersSdown() != 1 {
 		t.Errorf("problems %q; want an unhealthy cluster with 2 problems and one master in SDOWN", st.GetProblems())
 	}
+	if code := st.GetProblemDetails()[0].GetCode(); code != "master_sdown" {
+		t.Errorf("got the problem %s first, want master_sdown", code)
+	}
 	withholding := newHarness(t, func(o *Options) { o.Fleet = braked{} })
 	if st, _ = withholding.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() ||
 		!strings.Contains(st.GetProblems()[0], "node a is withholding its down votes: 12 of 12 masters") {

@@ -9,7 +9,7 @@ import (
 )
 
 func announcedAddressCases() []findingCase {
-	const code = "announced_address_unusable/"
+	const code = "announced_address_unusable"
 	wildcardProxy := func(s *scene) {
 		s.state = applied(stateWithZones("", "", ""), &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{
 			Monitor: &raftlogv1.Monitor{Name: "m", Address: at("r1").Proto(), Options: s.Options.Values()},

@@ -9,14 +9,14 @@ import (
 )
 
 // blockerRule describes how one code of [failover.Readiness] is reported. With the zero value, a
-// blocker is a failover_blocked finding, and a warning appears only in a status's warnings.
+// blocker is a failover_blocked finding, and a warning is left to another check.
 type blockerRule struct {
 	// finding replaces the code failover_blocked, and format replaces the default message.
 	finding, format string
 	// checkedElsewhere is set if another check reports the condition, including its effect on health.
 	checkedElsewhere bool
-	// explained reports whether another finding explains the blocker, which then only makes the
-	// cluster unhealthy. It may be nil.
+	// explained reports whether another finding explains the blocker, whose own finding is then
+	// redundant. It may be nil.
 	explained func(MasterView) bool
 	// whileDown is set if the blocker is also reported while the master is down. Other blockers then
 	// only affect the master_down finding.
@@ -67,17 +67,6 @@ var blockerRules = map[string]blockerRule{
 	failover.BlockMinimumSuspended: {warning: "min_replicas_suspended"},
 }
 
-// warningCodes is the set of findings that report a readiness warning and leave the cluster healthy.
-var warningCodes = func() map[string]bool {
-	codes := map[string]bool{}
-	for _, rule := range blockerRules {
-		if _, unhealthy := problemCodes[rule.warning]; rule.warning != "" && !unhealthy {
-			codes[rule.warning] = true
-		}
-	}
-	return codes
-}()
-
 func alwaysExplained(MasterView) bool { return true }
 
 func (w MasterView) hasNoMajority() bool { return !w.Ready.Quorum.MajorityOK }
@@ -103,15 +92,12 @@ func reportBlocker(rep *reporter, w MasterView, b failover.Blocker, down bool) {
 	case down:
 		f := rep.add(rule.finding, "%s", b.Detail)
 		f.Advice = "follow the advice of the master_down finding first, then check each replica"
-		f.Exception = VerdictOnly // master_down already makes the cluster unhealthy.
+		f.Unhealthy = false // master_down already makes the cluster unhealthy.
 	default:
-		code, exception := cmp.Or(rule.finding, "failover_blocked"), NoException
-		if rule.explained != nil && rule.explained(w) {
-			code, exception = "failover_blocked", ProblemOnly
-		}
+		code := cmp.Or(rule.finding, "failover_blocked")
 		f := rep.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code,
 			cmp.Or(rule.format, "master %s is not ready for a failover: %s"), m.Name, b.Detail)
-		f.Settling, f.Exception = rule.transient, exception
+		f.Settling, f.Redundant = rule.transient, rule.explained != nil && rule.explained(w)
 		adviseOnBlocker(f, rep, w, b)
 	}
 }
@@ -157,7 +143,6 @@ func reportReadinessWarning(rep *reporter, w MasterView, b failover.Blocker) {
 	switch m, code := w.Master, blockerRules[b.Code].warning; {
 	case code == "":
 		// Another check lists the fault in its own words.
-		rep.add("", "%s", b.Detail).Exception = WarningOnly
 	case b.Code == failover.BlockWritesRefused:
 		// The leader resolves this by removing the lost replica from the fence, down to the operator's minimum.
 		canLower := m.OwnMinimum(m.Address) == 0 ||

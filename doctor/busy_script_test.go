@@ -18,7 +18,7 @@ func runScript(o *detector.Observation) {
 func busyMaster(s *scene) { runScript(&s.master) }
 
 func busyScriptCases() []findingCase {
-	const silent = "master_silent/master_silent~"
+	const silent = "master_silent!~"
 	return []findingCase{
 		{
 			"a busy master", masterFindings(busyMaster), silent,
@@ -34,11 +34,11 @@ func busyScriptCases() []findingCase {
 		}), silent, "SHUTDOWN NOSAVE; "},
 		{"a busy master without a successor", masterFindings(busyMaster, func(s *scene) {
 			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoReplica}}
-		})[1:2], "master_down/master_down", "only a shutdown stops it. The following command destroys"},
+		})[1:2], "master_down!", "only a shutdown stops it. The following command destroys"},
 		{"a busy replica", masterFindings(func(s *scene) {
 			runScript(&s.replica)
 			s.replica.Down, s.replica.Cause = true, raftfsm.CauseError
-		}), "instance_silent/", "redis-cli -h r2 -p 6379 SCRIPT KILL"},
+		}), "instance_silent", "redis-cli -h r2 -p 6379 SCRIPT KILL"},
 	}
 }
 

@@ -17,9 +17,9 @@ type Entry struct {
 	Condition           string
 	Effect, Why, Advice string
 	Commands            []string
-	// Brief and ClientsFailing are the defaults for those fields of a [Finding].
-	Brief          string
-	ClientsFailing bool
+	// These are the defaults for the fields of a [Finding] with the same names.
+	Brief                     string
+	ClientsFailing, Unhealthy bool
 }
 
 // These texts describe the impact of a finding on clients.
@@ -93,6 +93,7 @@ var supersededBy = map[string][]string{
 	"restart_unsafe":        {"sync_restart_unsafe", "start_role_unsafe"},
 	"safe_restarts_missing": {"restart_unsafe"},
 	"master_silent":         {"master_down"},
+	"failover_open":         {"failover_stuck"},
 	"rights_unknown":        {"master_loading", "writes_blocked"},
 	"master_unseen":         {"master_silent"},
 	"login_rejected":        {"tls_refused", "certificate_expired"},

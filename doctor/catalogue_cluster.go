@@ -62,7 +62,7 @@ var clusterEntries = map[string]Entry{
 		Advice:    "finish the upgrade, one node at a time",
 	},
 	"feature_level_blocked": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem, Effect: effectNoFailover, Unhealthy: true,
 		Condition: "The cluster's feature level is below that of the previous release, and a member has not been " +
 			"started with a version that supports that level. This happens if a node is missing after all nodes were " +
 			"stopped for an upgrade.",

@@ -27,6 +27,7 @@ var instanceEntries = map[string]Entry{
 	},
 	"login_rejected": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectRejected,
 		Condition: "An instance rejects sentineld's credentials. The finding also appears if the instance requires a password, but no password is configured in sentineld for the group.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
@@ -35,6 +36,7 @@ var instanceEntries = map[string]Entry{
 	},
 	"tls_refused": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectNoFailover,
 		Condition: "An instance accepts connections, but the TLS handshake with it fails.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",

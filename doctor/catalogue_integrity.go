@@ -15,7 +15,7 @@ const (
 // integrityEntries describes the findings about the nodes' copies of the replicated state.
 var integrityEntries = map[string]Entry{
 	"node_diverged": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity: Problem, Effect: effectSomeClients, Unhealthy: true,
 		Condition: "A node's copy of the cluster state differs from the copy that a majority of the voters has.",
 		Why: "the node serves no master lookups or proxy clients, and does not lead, until it is repaired. " +
 			"It still votes in Raft",
@@ -24,7 +24,7 @@ var integrityEntries = map[string]Entry{
 		Commands: run("sentinelctl nodes"),
 	},
 	"node_damaged": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity: Problem, Effect: effectSomeClients, Unhealthy: true,
 		Condition: "A node's Raft log, term, vote or snapshot is damaged. The finding names the file.",
 		Why: "the node serves no master lookups or proxy clients, and cannot vote, until it is repaired. " +
 			"It cannot report the status of the other nodes either",
@@ -34,7 +34,7 @@ var integrityEntries = map[string]Entry{
 		Commands: run("journalctl -u sentineld -n 50"),
 	},
 	"node_not_repaired": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity: Problem, Effect: effectSomeClients, Unhealthy: true,
 		Condition: "A diverged or damaged node does not repair itself, because it was already repaired within " +
 			"the previous hour, has no data directory, or knows no other node.",
 		Why: "the node serves no master lookups or proxy clients until an operator acts. Repeated damage " +
@@ -44,7 +44,7 @@ var integrityEntries = map[string]Entry{
 		Commands: run("journalctl -u sentineld -n 50"),
 	},
 	"state_disputed": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity: Problem, Effect: effectSomeClients, Unhealthy: true,
 		Condition: "The nodes have different copies of the cluster state, and no copy has a majority of the voters. " +
 			"The finding lists the nodes that have each copy.",
 		Why: "all nodes keep serving, so clients may get different master addresses from different nodes. A leader " +

@@ -3,15 +3,16 @@ package doctor
 // masterEntries describes the findings about a master's availability and replication.
 var masterEntries = map[string]Entry{
 	"quorum_unreachable": {
-		Severity: Problem, Effect: effectNoFailover,
+		Severity: Problem, Effect: effectNoFailover, Unhealthy: true,
 		Condition: "The quorum of a master is higher than the number of voters.",
 		Why:       "the master can never be marked objectively down (ODOWN), so it is never failed over",
 		Advice:    "add voters, or lower the quorum to a majority of the voters",
 		Commands:  run("sentinelctl set {master} quorum={value}"),
 	},
 	"quorum_unheard": {
-		Severity: Problem,
-		Effect:   effectNoFailover,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoFailover,
 		Condition: "A majority of the voters is reachable, but a master's quorum requires more. For example, the " +
 			"quorum is 3, and only two of three voters are reachable.",
 		Why:      "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
@@ -26,8 +27,9 @@ var masterEntries = map[string]Entry{
 		Commands:  run("sentinelctl set {master} quorum={value}"),
 	},
 	"held": {
-		Severity: Problem,
-		Effect:   effectLostWrites,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectLostWrites,
 		Condition: "The actual roles or data of a group's instances conflict with what the cluster has recorded. " +
 			"For example, two instances accept writes as masters (split-brain). " +
 			"The cluster puts the group into the `held` state, and stops reconfiguring the instances until an operator chooses the master. " +
@@ -70,6 +72,7 @@ var masterEntries = map[string]Entry{
 	},
 	"master_down": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectNoWrites,
 		Condition: "A master is considered down by at least one node (SDOWN), or by a quorum of nodes (ODOWN). If the failover is blocked, the finding gives the reason.",
 		Why:       "the group accepts no writes until the master recovers or is failed over",
@@ -79,7 +82,7 @@ var masterEntries = map[string]Entry{
 		ClientsFailing: true,
 	},
 	"master_unseen": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity: Problem, Effect: effectNoWrites, Unhealthy: true,
 		Condition: "No node has ever reached a Redis server at the address of a master.",
 		Why:       "clients are sent to an address where no node has found a Redis server",
 		Advice:    "start Redis at that address, or check the address, the port and the firewall",
@@ -88,13 +91,13 @@ var masterEntries = map[string]Entry{
 		ClientsFailing: true,
 	},
 	"failover_open": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning, Effect: effectNone, Unhealthy: true,
 		Condition: "A failover or switchover is in progress, and is within its expected duration.",
 		Why:       "until the failover or switchover finishes, some replicas do not replicate from the new master",
 		Advice:    "wait for the failover or switchover to finish",
 	},
 	"failover_stuck": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity: Problem, Effect: effectNoWrites, Unhealthy: true,
 		Condition: "A failover has not switched to the new master within 10 seconds, or a switchover has not done so " +
 			"within 10 seconds plus its `--max-wait`. The finding also appears if the replicas are not " +
 			"reconfigured within `failover-timeout` after the switch.",
@@ -127,6 +130,7 @@ var masterEntries = map[string]Entry{
 	},
 	"address_conflict": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectAfterFailover,
 		Condition: "A master reports a replica, but sentineld already monitors the same address as part of another master's group.",
 		Why:       "an instance that belongs to two groups would receive conflicting commands",
@@ -196,8 +200,9 @@ var masterEntries = map[string]Entry{
 		Advice:    "start another Redis instance, and run REPLICAOF on it. The cluster discovers the new replica automatically",
 	},
 	"no_promotable": {
-		Severity: Problem,
-		Effect:   effectNoFailover,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoFailover,
 		Condition: "A master has replicas, but none is eligible for promotion. " +
 			"For example, they are down, have `replica-priority 0`, or have a different replication history.",
 		Why: "there is no eligible replica to fail over to",
@@ -206,8 +211,9 @@ var masterEntries = map[string]Entry{
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"failover_blocked": {
-		Severity: Problem,
-		Effect:   effectNoFailover,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoFailover,
 		Condition: "A master is up, but something currently prevents a failover, such as a cooldown after recent failovers. " +
 			"This code is used only if no more specific finding code applies. " +
 			"The finding names the reason.",
@@ -216,7 +222,7 @@ var masterEntries = map[string]Entry{
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"replica_syncing": {
-		Severity: Warning, Effect: effectNoFailover,
+		Severity: Warning, Effect: effectNoFailover, Unhealthy: true,
 		Condition: "No replica is eligible for promotion yet, but one will be when its full resync finishes.",
 		Why:       "there is no replica to fail over to until a full resync finishes",
 		Advice:    "wait. INFO replication on the replica shows the progress",
@@ -232,8 +238,9 @@ var masterEntries = map[string]Entry{
 		Commands: run("{redis-cli} INFO replication"),
 	},
 	"replication_down": {
-		Severity: Problem,
-		Effect:   effectNoFailover,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoFailover,
 		Condition: "No replica is keeping up with the master. " +
 			"On each replica, either the replication link has been down for more than 10 seconds, or the replication lag is too high. " +
 			"The lag limit is 10 seconds or `max-failover-loss-milliseconds`, whichever is lower.",
@@ -274,7 +281,7 @@ var masterEntries = map[string]Entry{
 		Commands: run(switchoverCommand),
 	},
 	"master_silent": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity: Problem, Effect: effectNoWrites, Unhealthy: true,
 		Condition: "A master has sent no valid reply for more than 5 seconds, but is not considered down yet. " +
 			"The finding also appears if a master did not respond to a health check. If a script or function is " +
 			"blocking the master, the finding shows the commands that stop it.",

@@ -4,6 +4,7 @@ package doctor
 var nodeEntries = map[string]Entry{
 	"node_silent": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectNone,
 		Condition: "A member does not respond on its gRPC port.",
 		Why:       "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
@@ -26,33 +27,34 @@ var nodeEntries = map[string]Entry{
 		Advice:    "give the applications the new password, or restore the Secret. Then restart the pods",
 	},
 	"node_unheard": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem, Effect: effectNone, Unhealthy: true,
 		Condition: "The leader has had no recent Raft contact with a member.",
 		Why:       "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
 		Advice:    "check the network between the leader and the Raft port of node {node}",
 		Commands:  run("sentinelctl nodes"),
 	},
 	"node_lagging": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem, Effect: effectNone, Unhealthy: true,
 		Condition: "A member is reachable, but its Raft log lags behind the leader's.",
 		Why:       "the node does not count toward a majority until its log has caught up",
 		Advice:    "if this persists, check the disk and the sentineld log on the host of node {node}",
 		Commands:  run("journalctl -u sentineld -n 50"),
 	},
 	"node_joining": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning, Effect: effectNone, Unhealthy: true,
 		Condition: "A new member has joined, but is not a voter yet.",
 		Why:       "the node does not count toward any quorum yet",
 		Advice:    "wait for the node to catch up",
 	},
 	"node_awaited": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning, Effect: effectNone, Unhealthy: true,
 		Condition: "The cluster has just formed, but one of its initial nodes has not become a member yet.",
 		Why:       "the cluster tolerates fewer failures than you planned for",
 		Advice:    "wait. If this persists, check the log of node {node}",
 	},
 	"foreign_node": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectNone,
 		Condition: "An address in `cluster-peers` belongs to a node of a different sentineld cluster.",
 		Why:       "two sentineld clusters may be managing the same masters. If so, they may promote different replicas in the next failover",
@@ -63,6 +65,7 @@ var nodeEntries = map[string]Entry{
 	},
 	"leader_unanswered": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectNone,
 		Condition: "The queried node requested the leader's findings, and the leader did not respond within half a second.",
 		Why:       "the list of findings is incomplete. It omits the leader's checks of the Redis instances, and does not show whether the masters can be failed over",
@@ -70,14 +73,14 @@ var nodeEntries = map[string]Entry{
 		Commands:  run("sentinelctl nodes"),
 	},
 	"node_unregistered": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem, Effect: effectNone, Unhealthy: true,
 		Condition: "A node is a Raft member, but has not registered its name and addresses with the cluster.",
 		Why:       "the node's addresses are unknown, so it cannot be queried, but it still counts as a voter",
 		Advice:    "check the sentineld log on the node's host",
 		Commands:  run("journalctl -u sentineld -n 50"),
 	},
 	"node_no_cluster": {
-		Severity: Problem, Effect: effectSomeClients,
+		Severity: Problem, Effect: effectSomeClients, Unhealthy: true,
 		Condition: "A node is running, but has not formed or joined a cluster yet.",
 		Why:       "the node takes no part in monitoring or failovers",
 		Advice:    "check cluster-peers and bootstrap-expect. The node's log shows what it is waiting for",
@@ -85,6 +88,7 @@ var nodeEntries = map[string]Entry{
 	},
 	"node_removed": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectSomeClients,
 		Condition: "A node was removed from the cluster, and is still running.",
 		Why:       "the node monitors no masters and rejects master lookups",
@@ -93,6 +97,7 @@ var nodeEntries = map[string]Entry{
 	},
 	"node_no_leader": {
 		Severity:  Problem,
+		Unhealthy: true,
 		Effect:    effectSomeClients,
 		Condition: "A node does not know which node is the leader, or has had no contact with the leader for more than 3 seconds.",
 		Why:       "the node may return stale master addresses. If it detects that a master is down, its vote does not count toward the quorum",
@@ -115,14 +120,15 @@ var nodeEntries = map[string]Entry{
 		Commands: run("sentinelctl node undrain {node}"),
 	},
 	"node_loading": {
-		Severity: Warning, Effect: effectSomeClients,
+		Severity: Warning, Effect: effectSomeClients, Unhealthy: true,
 		Condition: "A node has not caught up with the cluster state since it started.",
 		Why:       "the node does not serve master lookups until it has caught up",
 		Advice:    "wait. If this persists, check the node's connection to the leader's Raft port",
 	},
 	"verdicts_withheld": {
-		Severity: Problem,
-		Effect:   effectNone,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNone,
 		Condition: "A node suspects a fault on its own host or network, so it does not vote that unresponsive " +
 			"instances are down. If many masters become unresponsive at the same time, the node assumes that " +
 			"it is partitioned (see `failover-brake`), and withholds its votes for all masters. If the node " +
@@ -134,8 +140,9 @@ var nodeEntries = map[string]Entry{
 		Commands: run("sentinelctl masters"),
 	},
 	"node_not_probing": {
-		Severity: Problem,
-		Effect:   effectNone,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNone,
 		Condition: "A node is still waiting for the results of its first probes of some masters, so it does not know " +
 			"yet whether those masters are up.",
 		Why:      "if one of these masters fails, the node does not detect the failure, and does not count toward the quorum for a failover",
@@ -236,8 +243,9 @@ var nodeEntries = map[string]Entry{
 		Advice:    "check time synchronization on the node's host",
 	},
 	"clock_wrong": {
-		Severity: Problem,
-		Effect:   effectNone,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNone,
 		Condition: "The clock of a node differs from the clock of the queried node by 1 minute or more, after " +
 			"allowing for network delay. Clocks are normally compared during health checks. The leader also " +
 			"reports this finding between health checks if a node's clock is more than 5 minutes off its own.",

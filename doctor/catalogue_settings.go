@@ -184,7 +184,7 @@ var settingsEntries = map[string]Entry{
 			"sentinelctl lost-writes copy {master} {instance}"),
 	},
 	"min_replicas_unmet": {
-		Severity: Problem, Effect: effectNoWrites,
+		Severity: Problem, Effect: effectNoWrites, Unhealthy: true,
 		Condition: "The master has fewer replicas in sync than its `min-replicas-to-write` requires. " +
 			"The finding also appears if `min-replicas-to-write` on the master or on a replica is higher than the total number of replicas in the group.",
 		Why: "whenever this instance is the master, it rejects writes (NOREPLICAS) because it has too few replicas",

@@ -3,8 +3,9 @@ package doctor
 // syncEntries describes the findings about synchronous mode.
 var syncEntries = map[string]Entry{
 	"sync_no_member": {
-		Severity: Problem,
-		Effect:   effectNoFailover,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoFailover,
 		Condition: "A master has `sync-replication on`, and its in-sync set has no member. For the first 10 seconds, " +
 			"the finding is marked as resolving automatically if a replica could still join.",
 		Why: "the master continues alone, so only the master is sure to have the writes that it acknowledges. " +
@@ -13,8 +14,9 @@ var syncEntries = map[string]Entry{
 		Commands: run("sentinelctl replicas {master}"),
 	},
 	"sync_strict_no_member": {
-		Severity: Problem,
-		Effect:   effectNoReplies,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoReplies,
 		Condition: "A master has `sync-replication strict`, and its in-sync set has no member, or only members " +
 			"that have stopped acknowledging. For the first 10 seconds without a member, the finding " +
 			"is marked as resolving automatically if a replica could still join.",
@@ -30,8 +32,9 @@ var syncEntries = map[string]Entry{
 			"the master loses its data",
 	},
 	"sync_no_suitable_member": {
-		Severity: Problem,
-		Effect:   effectNoFailover,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoFailover,
 		Condition: "A master is in synchronous mode, and every member of its in-sync set is unsuitable: see " +
 			"`sync_replica_unsuitable` and `sync_resync_needed`. Replies continue, also with " +
 			"`sync-replication strict`. The finding shows the command for a forced failover.",
@@ -78,8 +81,9 @@ var syncEntries = map[string]Entry{
 		Commands: run(slowMemberCommand),
 	},
 	"sync_master_restarted": {
-		Severity: Problem,
-		Effect:   effectNoReplies,
+		Severity:  Problem,
+		Unhealthy: true,
+		Effect:    effectNoReplies,
 		Condition: "A master in synchronous mode has restarted, and has been neither replaced nor accepted yet. This " +
 			"state lasts if the members of the in-sync set are unreachable or need a manual failover, or if the " +
 			"master is paused.",

@@ -115,7 +115,7 @@ func TestEachClientProblemProducesOneFinding(t *testing.T) {
 		if c.code == "" && len(found) == 0 {
 			continue
 		}
-		if len(found) != 1 || found[0].Code != c.code || problemCodeOf(found[0]) != "" ||
+		if len(found) != 1 || found[0].Code != c.code || found[0].Unhealthy ||
 			!strings.Contains(found[0].Text+strings.Join(found[0].Commands, ""), c.wantText) {
 			t.Errorf("%s: got %+v, want only %q with %q", c.name, found, c.code, c.wantText)
 		}

@@ -36,14 +36,13 @@ func checkMasterDown(rep *reporter, w MasterView, blockers []failover.Blocker) b
 		return false
 	}
 	count := fmt.Sprintf("%s, quorum %d", text.Count(votes, "vote"), m.Options.Quorum)
-	exception, how := subjectivelyDown, "is subjectively down (SDOWN): "+count
+	how := "is subjectively down (SDOWN): " + count
 	if m.IsODown() {
-		exception, how = NoException, "is down: "+count
+		how = "is down: " + count
 	} else if votes == 0 {
 		how = fmt.Sprintf("appears down to node %s, which has not voted yet", w.Node)
 	}
 	f := rep.addVerbatim(m.Address, "master_down", "master %s at %s %s", m.Name, m.Address, how)
-	f.Exception = exception
 	f.ClientsFailing = w.isDownForMostClients()
 	f.What += faultSuffix(seen)
 	if len(blockers) > 0 {

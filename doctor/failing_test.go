@@ -74,11 +74,11 @@ func revertedPromotionCases() []findingCase {
 		})
 	}
 	return []findingCase{
-		{"a reverted promotion", reverted(time.Minute, 0), "promotion_reverted/", "no writes were dropped"},
+		{"a reverted promotion", reverted(time.Minute, 0), "promotion_reverted", "no writes were dropped"},
 		{
 			"a reverted promotion with writes",
 			reverted(time.Minute, 54),
-			"promotion_reverted/",
+			"promotion_reverted",
 			"the 54 bytes of writes",
 		},
 		{"an old reverted promotion", reverted(time.Hour, 54), "", ""},

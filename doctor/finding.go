@@ -67,8 +67,10 @@ type Finding struct {
 	Settling bool
 	// Remembered is set if the finding comes from the leader's last examination.
 	Remembered bool
-	// Exception is set if Code alone does not determine the finding's effect on health.
-	Exception Exception
+	// Unhealthy is set if the finding makes it unsafe to stop a node.
+	Unhealthy bool
+	// Redundant is set if another finding describes the same cause, so that a [List] omits this one.
+	Redundant bool
 }
 
 // setAdvice replaces the catalogue's advice and commands with ones that fit the specific cause.
@@ -176,17 +178,14 @@ func (rep *reporter) addForInstance(a raftfsm.Addr, code, format string, args ..
 const maxWordBytes = 300
 
 // addVerbatim adds a finding whose message is used without a prefix, so the message must name the
-// subject itself. a may be zero. The severity, effect and advice come from the catalogue. If code is
-// not in the catalogue, the severity is 0, and a [List] does not show the finding.
+// subject itself. a may be zero. The severity, effect and advice come from the catalogue.
 func (rep *reporter) addVerbatim(a raftfsm.Addr, code, format string, args ...any) *Finding {
 	entry, what := Catalogue[code], text.ShortenWords(fmt.Sprintf(format, args...), maxWordBytes)
 	f := Finding{
 		Severity: entry.Severity, Code: code, Subject: rep.subject, Instance: a, What: what, Text: what,
 		Effect: entry.Effect, ClientsFailing: entry.ClientsFailing, Why: entry.Why,
 		Advice: rep.expand(a, entry.Advice), Brief: entry.Brief,
-	}
-	if rep.report.examination {
-		f.Exception = VerdictOnly
+		Unhealthy: entry.Unhealthy && !rep.report.examination,
 	}
 	f.Commands = rep.expandCommands(a, entry.Commands...)
 	rep.report.findings = append(rep.report.findings, f)

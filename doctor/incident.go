@@ -1,7 +1,5 @@
 package doctor
 
-import "slices"
-
 // Relation describes how a finding belongs to the incident of another finding, its cause.
 type Relation uint8
 
@@ -56,7 +54,7 @@ func Relate(cause, f Finding) Relation {
 	switch {
 	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):
 		return Related // an unreachable node affects the quorum of every master
-	case f.Code == "quorum_unheard" && slices.Contains(damageCodes, cause.Code):
+	case f.Code == "quorum_unheard" && IsDamage(cause.Code):
 		return Related
 	case f.Subject != cause.Subject:
 		return Unrelated

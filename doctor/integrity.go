@@ -49,13 +49,6 @@ func (in Integrity) IsDamaged() bool { return in.DamagedFile != "" }
 // derived from the state of such a node.
 func (in Integrity) NeedsRepair() bool { return in.Diverged || in.IsDamaged() }
 
-// damageCodes are the findings that explain why a node may take no part in Raft, and
-// damageSymptoms are the findings that the leader then reports about that node.
-var (
-	damageCodes    = []string{"node_damaged", "node_not_repaired"}
-	damageSymptoms = []string{"node_unheard", "node_lagging", "node_joining"}
-)
-
 // reportPendingRepair adds the one finding about a node that is diverged or damaged.
 func reportPendingRepair(r *report, node string, in Integrity) {
 	code, fact := "node_diverged", fmt.Sprintf("the state of node %s differs from that of the majority", node)
@@ -115,22 +108,5 @@ func checkSetAside(r *report, node string, in Integrity) {
 	}
 }
 
-// WithoutIntegrityDuplicates returns the result of [List.HealthFindings] without the symptoms of
-// damaged nodes, and with at most one report of a dispute. Their causes remain, so the health of
-// the cluster is the same.
-func WithoutIntegrityDuplicates(found []Finding) []Finding {
-	damaged := map[Subject]bool{}
-	for _, f := range found {
-		if slices.Contains(damageCodes, f.Code) {
-			damaged[f.Subject] = true
-		}
-	}
-	disputes := 0
-	return slices.DeleteFunc(slices.Clone(found), func(f Finding) bool {
-		if f.Code == "state_disputed" {
-			disputes++
-			return disputes > 1
-		}
-		return damaged[f.Subject] && slices.Contains(damageSymptoms, f.Code)
-	})
-}
+// IsDamage reports whether findings with the code explain why a node may take no part in Raft.
+func IsDamage(code string) bool { return code == "node_damaged" || code == "node_not_repaired" }

@@ -12,16 +12,16 @@ func integrityCases() []findingCase {
 		s := NodeStatus{NodeID: "b", LeaderID: leader, Loading: in.NeedsRepair(), Integrity: in}
 		return append(CheckRaftStatus(st, s), CheckLeader(s)...)
 	}
-	const notRepaired = "node_not_repaired/node_not_repaired"
+	const notRepaired = "node_not_repaired!"
 	return []findingCase{
-		{"diverged", member("a", Integrity{Diverged: true}), "node_diverged/node_diverged~", "state of node b differs"},
+		{"diverged", member("a", Integrity{Diverged: true}), "node_diverged!~", "state of node b differs"},
 		{
 			"diverged without a leader", member("", Integrity{Diverged: true, RepairObstacle: "no leader"}),
-			"node_diverged/node_diverged no_leader/", "cannot repair itself yet: no leader",
+			"node_diverged! no_leader", "cannot repair itself yet: no leader",
 		},
 		{
 			"damaged", member("", Integrity{DamagedFile: "/d/raft.db", Damage: "bad entry", RepairObstacle: "busy"}),
-			"node_damaged/node_damaged", "/d/raft.db (bad entry)",
+			"node_damaged!", "/d/raft.db (bad entry)",
 		},
 		{
 			"damaged again", member("", Integrity{DamagedFile: "/d/raft.db", RepairNeedsOperator: true, Dir: "/d"}),
@@ -33,11 +33,11 @@ func integrityCases() []findingCase {
 		},
 		{
 			"disputed", member("a", Integrity{Disputed: [][]string{{"d", "c"}, {"b", "a"}}}),
-			"state_disputed/state_disputed", "one state on a, b; another on c, d",
+			"state_disputed!", "one state on a, b; another on c, d",
 		},
 		{
 			"repaired", member("a", Integrity{RepairedAt: now, SetAside: "/my dir/set-aside-1"}),
-			"node_repaired/", "rm -r '/my dir/set-aside-1'",
+			"node_repaired", "rm -r '/my dir/set-aside-1'",
 		},
 		{"repaired and cleaned up", member("a", Integrity{RepairedAt: now}), "", ""},
 	}
@@ -62,6 +62,6 @@ func TestClosedRaftPortOfADamagedNodeIsNotReported(t *testing.T) {
 	f := healthyFacts()
 	f.Nodes[1].Damaged, f.Nodes[0].Ports[0].DialError = true, "refused"
 	if found := CheckNodes(f); slices.ContainsFunc(found, func(f Finding) bool { return f.Severity != OK }) {
-		t.Errorf("got %s, want only passed checks", codePairs(found))
+		t.Errorf("got %s, want only passed checks", codesOf(found))
 	}
 }

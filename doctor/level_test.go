@@ -38,7 +38,7 @@ func TestNodesThatKeepTheLevelDownAreOneProblem(t *testing.T) {
 	const old = raftfsm.MinLevel - 1
 	leader := NodeStatus{Role: "leader", LeaderID: "a"}
 	found := CheckRaftStatus(stateAtLevel(old, map[string]uint32{"a": raftfsm.Level, "b": old, "c": 0}), leader)
-	if len(found) != 1 || found[0].Code != "feature_level_blocked" || !found[0].makesUnhealthy() {
+	if len(found) != 1 || found[0].Code != "feature_level_blocked" || !found[0].Unhealthy {
 		t.Fatalf("got %+v; want only feature_level_blocked, which makes the cluster unhealthy", found)
 	}
 	want := []string{"sentinelctl nodes", "sentinelctl node remove node-b", "sentinelctl node remove c"}

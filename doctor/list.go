@@ -21,35 +21,13 @@ type List struct {
 	OmittedFailing []string
 	// CommonCauses holds the results of [List.FindCommonCauses].
 	CommonCauses []Finding
-	// health holds the result of [List.HealthFindings].
-	health []Finding
 }
 
-// Add adds the findings of one node or one examination, without sorting.
+// Add adds the findings of one node or one examination, without sorting. It skips a redundant finding, and
+// one with the same code, subject and instance as a finding that the list already had. Within one call,
+// duplicates are kept unless they make the cluster unhealthy. It also skips findings about a master if their
+// code is counted in Omitted.
 func (l *List) Add(found []Finding) {
-	for _, f := range found {
-		if f.makesUnhealthy() || f.IsFailoverWarning() {
-			l.health = append(l.health, f)
-		}
-	}
-	l.show(found)
-}
-
-// Merge adds the findings of another list, but not its counts of omitted findings.
-func (l *List) Merge(other *List) {
-	l.health = append(l.health, other.health...)
-	l.show(other.Findings)
-}
-
-// HealthFindings returns the added findings that make the cluster unhealthy or are failover
-// warnings, in the order in which they were added. It includes those that Findings omits because
-// they are unlisted, duplicates, superseded or truncated, so presentation cannot change health.
-func (l *List) HealthFindings() []Finding { return l.health }
-
-// show appends the listed findings to Findings. It skips a finding if the list already had one with
-// the same code, subject and instance. Within one call, duplicates are kept unless they make the
-// cluster unhealthy. It also skips findings about a master if their code is counted in Omitted.
-func (l *List) show(found []Finding) {
 	type key struct {
 		findingKey
 		instance raftfsm.Addr
@@ -61,11 +39,11 @@ func (l *List) show(found []Finding) {
 	for _, f := range found {
 		k := key{findingKey{f.Code, f.Subject}, f.Instance}
 		// A finding about a master may already be counted among the omitted ones.
-		if !f.IsListed() || there[k] || l.Omitted[f.Code] > 0 && f.Subject.Master != "" {
+		if f.Redundant || there[k] || l.Omitted[f.Code] > 0 && f.Subject.Master != "" {
 			continue
 		}
 		// Other findings may repeat within one call, once for each vote or blocker.
-		there[k] = f.makesUnhealthy()
+		there[k] = f.Unhealthy
 		l.Findings = append(l.Findings, f)
 	}
 }

@@ -198,36 +198,39 @@ func adviseOnPriority(f *Finding, rep *reporter, w MasterView, excluded raftfsm.
 // majorityArg returns the smallest majority of the given number of voters, as a command argument.
 func majorityArg(voters int) string { return strconv.Itoa(voters/2 + 1) }
 
-// checkOpenFailover reports a failover that is still in progress, as stuck if it is overdue.
+// checkOpenFailover reports a failover that is still in progress, and also as stuck if it is overdue.
 func checkOpenFailover(rep *reporter, w MasterView, blockers []failover.Blocker) {
 	m, f := w.Master, w.Master.Failover
 	if f == nil {
 		return
 	}
-	for _, b := range blockers {
-		if b.Code == failover.BlockInProgress {
-			stuck := rep.addVerbatim(raftfsm.Addr{}, "failover_stuck",
-				"master %s has still not been replaced: %s", m.Name, b.Detail)
-			stuck.ClientsFailing = !f.Switched
-			if w.Ready.PromotionFailed {
-				stuck.setAdvice("fix the error on "+f.To.String()+". If it is NOPERM, grant the permission to "+
-					"sentineld's user, and persist it "+text.HowToPersistACL(rep.allowsConfigRewrite())+
-					". The failover then continues",
-					rep.withACLRules("replicaof", "slaveof").expand(f.To, "{redis-cli} ACL SETUSER {value}"))
-				stuck.Brief = "if the error is NOPERM, grant the permission, so that the failover continues"
-			}
-		}
-	}
-	what, code, exception := "failover", "failover_open", NoException
+	kind := "failover"
 	if f.Kind == raftfsm.KindPlanned {
-		what = "switchover"
+		kind = "switchover"
 	}
+	what := fmt.Sprintf("%s %d of master %s is still in progress", kind, f.Epoch, m.Name)
 	if w.failoverOverdue() {
-		code, exception = "failover_stuck", stillOpen
+		reportStuckFailover(rep, w, blockers, what)
 	}
-	open := rep.addVerbatim(raftfsm.Addr{}, code, "%s %d of master %s is still in progress", what, f.Epoch, m.Name)
-	open.Settling, open.Exception = !w.failoverOverdue(), exception
-	open.ClientsFailing = w.failoverOverdue() && !f.Switched
+	rep.addVerbatim(raftfsm.Addr{}, "failover_open", "%s", what).Settling = !w.failoverOverdue()
+}
+
+// reportStuckFailover reports an overdue failover. what describes it, unless a blocker gives the cause.
+func reportStuckFailover(rep *reporter, w MasterView, blockers []failover.Blocker, what string) {
+	m, f := w.Master, w.Master.Failover
+	i := slices.IndexFunc(blockers, func(b failover.Blocker) bool { return b.Code == failover.BlockInProgress })
+	if i >= 0 {
+		what = fmt.Sprintf("master %s has still not been replaced: %s", m.Name, blockers[i].Detail)
+	}
+	stuck := rep.addVerbatim(raftfsm.Addr{}, "failover_stuck", "%s", what)
+	stuck.ClientsFailing = !f.Switched
+	if i >= 0 && w.Ready.PromotionFailed {
+		stuck.setAdvice("fix the error on "+f.To.String()+". If it is NOPERM, grant the permission to "+
+			"sentineld's user, and persist it "+text.HowToPersistACL(rep.allowsConfigRewrite())+
+			". The failover then continues",
+			rep.withACLRules("replicaof", "slaveof").expand(f.To, "{redis-cli} ACL SETUSER {value}"))
+		stuck.Brief = "if the error is NOPERM, grant the permission, so that the failover continues"
+	}
 }
 
 // failoverOverdue reports whether the open failover is taking too long: more than usualFailoverTime

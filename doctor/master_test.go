@@ -15,7 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// findingCase holds the findings of one test case. want is the expected result of codePairs,
+// findingCase holds the findings of one test case. want is the expected result of codesOf,
 // and wantText is part of the first finding's text, advice or commands.
 type findingCase struct {
 	name           string
@@ -25,7 +25,7 @@ type findingCase struct {
 
 func TestFindingCodesAndAdvice(t *testing.T) {
 	for _, c := range slices.Concat(masterCases(), memberCases(), syncCases(), zoneCases(), integrityCases()) {
-		if got := codePairs(c.found); got != c.want {
+		if got := codesOf(c.found); got != c.want {
 			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
 		} else if c.wantText != "" {
 			if all := fmt.Sprintf("%s; %s; %s", c.found[0].Text, c.found[0].Advice,
@@ -117,7 +117,7 @@ func masterCases() []findingCase {
 			func(s *scene) { s.master.Info = i })[:1]
 	}
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
-	const dead = "master_down/master_down"
+	const dead = "master_down!"
 	others := slices.Concat(quarantineCases(), proxiedReplicaCases(), portlessClientCases(), busyScriptCases(),
 		announcedAddressCases(), revertedPromotionCases())
 	return append(others, []findingCase{
@@ -128,10 +128,10 @@ func masterCases() []findingCase {
 				Role: raftfsm.RoleMaster, Loading: true, LoadedPercent: 40, LoadingLeft: 30 * time.Second,
 				Uptime: 20 * time.Second,
 			}
-		}), "master_loading/", "(40% done, about 30s left), and rejects commands with LOADING"},
+		}), "master_loading", "(40% done, about 30s left), and rejects commands with LOADING"},
 		{"a master that cannot save", masterFindings(func(s *scene) {
 			s.master.Refusal = detector.ReplyMisconf
-		}), "saving_fails/", "MISCONF"},
+		}), "saving_fails", "MISCONF"},
 		{
 			"died while loading", masterFindings(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }),
 			dead, "",
@@ -148,13 +148,13 @@ func masterCases() []findingCase {
 						Loss:  raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 300},
 					},
 				}
-			}), "recent_failover/",
+			}), "recent_failover",
 			"master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; 300 bytes of writes lost);",
 		},
 		{"just down", masterFindings(down(time.Second)), dead + "~", ""},
 		{
 			"just down, and no replica", masterFindings(down(time.Second), withBlocker("no_replica")),
-			dead + " no_replica/",
+			dead + " no_replica",
 			"start Redis on r1:6379",
 		},
 		{
@@ -165,7 +165,7 @@ func masterCases() []findingCase {
 		{
 			"a lasting blocker precedes a cooldown",
 			masterFindings(down(time.Second), withBlocker("cooldown"), withBlocker("lineage")),
-			dead + " no_promotable/", "failover is blocked: lineage",
+			dead + " no_promotable", "failover is blocked: lineage",
 		},
 		{
 			"down with an AOF", downWithInfo(&detector.Info{AOF: true, AOFComplete: true}), dead,
@@ -177,7 +177,7 @@ func masterCases() []findingCase {
 		})[:1], dead, "do not kill it"},
 		{"a replica that cannot save", masterFindings(func(s *scene) {
 			s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf
-		}), "saving_fails/", ""},
+		}), "saving_fails", ""},
 		{
 			"down with an old RDB file", downWithInfo(&detector.Info{HasRDB: true, Written: 7}), dead,
 			"only if it saved its data on shutdown",
@@ -194,7 +194,7 @@ func masterCases() []findingCase {
 		},
 		{"down before this node started", downWithInfo(nil), dead, "start Redis on r1:6379 only if it has an AOF"},
 		{
-			"down and paused", masterFindings(down(time.Second), paused, withBlocker("paused")), dead + " paused/",
+			"down and paused", masterFindings(down(time.Second), paused, withBlocker("paused")), dead + " paused",
 			"fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'",
 		},
 		{
@@ -205,85 +205,85 @@ func masterCases() []findingCase {
 		{
 			"a restore that has not paused yet", masterFindings(func(s *scene) {
 				s.Instances[1].Maintenance = &raftfsm.Pause{Actor: "eve", Reason: RestoreMaintenanceReason}
-			}), "restore_unfinished/", "sentinelctl data restore --cancel m",
+			}), "restore_unfinished", "sentinelctl data restore --cancel m",
 		},
-		{"paused", masterFindings(paused, withBlocker("paused")), "/failover_blocked paused/", ""},
+		{"paused", masterFindings(paused, withBlocker("paused")), "(failover_blocked)! paused", ""},
 		{
 			"held", masterFindings(func(s *scene) {
 				s.Hold, s.replica.Info = &raftfsm.Pause{}, &detector.Info{Role: raftfsm.RoleMaster, Keys: 1}
-			}, withBlocker("held")), "held/held",
+			}, withBlocker("held")), "held!",
 			"resume m --adopt r2:6379; sentinelctl explain m; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb",
 		},
-		{"never reached", masterFindings(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
+		{"never reached", masterFindings(func(s *scene) { s.master.Info = nil }), "master_unseen!", ""},
 		{
 			"no replica can be promoted", masterFindings(withBlocker("no_good_replica")),
-			"no_promotable/failover_blocked",
+			"no_promotable!",
 			"replica-priority 100",
 		},
 		{
 			"the only replica has a wildcard address",
 			masterFindings(withBlocker("no_good_replica"), func(s *scene) { s.Instances[1].Addr = at("0.0.0.0") }),
-			"no_promotable/failover_blocked announced_address_unusable/", "replica-announce-ip",
+			"no_promotable! announced_address_unusable", "replica-announce-ip",
 		},
-		{"no replica", masterFindings(withBlocker("no_replica")), "no_replica/", ""},
+		{"no replica", masterFindings(withBlocker("no_replica")), "no_replica", ""},
 		{
-			"a replica is missing a module", masterFindings(withWarning("module_missing")), "module_missing/",
+			"a replica is missing a module", masterFindings(withWarning("module_missing")), "module_missing",
 			"loadmodule",
 		},
-		{"first full resync", masterFindings(withBlocker("syncing")), "replica_syncing/failover_blocked~", ""},
+		{"first full resync", masterFindings(withBlocker("syncing")), "replica_syncing!~", ""},
 		{
-			"replication is down", masterFindings(withBlocker("replication")), "replication_down/failover_blocked",
+			"replication is down", masterFindings(withBlocker("replication")), "replication_down!",
 			"has no up-to-date replica",
 		},
-		{"failed over just now", masterFindings(withBlocker("cooldown")), "failover_blocked/failover_blocked~", ""},
+		{"failed over just now", masterFindings(withBlocker("cooldown")), "failover_blocked!~", ""},
 		{"repeated failovers explain the cooldown", masterFindings(withBlocker("cooldown"), func(s *scene) {
 			s.History = threeRecentFailovers()
-		}), "recent_failover/ /failover_blocked~", ""},
+		}), "recent_failover (failover_blocked)!~", ""},
 		{
 			"a voter that the quorum needs is unreachable", masterFindings(withBlocker("voters_unheard")),
-			"quorum_unheard/failover_blocked",
+			"quorum_unheard!",
 			"sentinelctl set m quorum=2",
 		},
 		{
 			"quorum above the voters", masterFindings(func(s *scene) { s.Options.Quorum = 4 }),
-			"quorum_unreachable/quorum_impossible", "quorum=2",
+			"quorum_unreachable!", "quorum=2",
 		},
 		{
 			"recently started failover",
 			masterFindings(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})),
-			dead + "~ failover_open/failover_open~", "",
+			dead + "~ failover_open!~", "",
 		},
 		{
 			"stuck failover", masterFindings(down(time.Minute), open(raftfsm.Failover{BegunAtMs: ago(time.Minute)})),
-			dead + " failover_stuck/failover_open", "",
+			dead + " failover_stuck! failover_open!", "",
 		},
 		{
 			"a switchover within its max-wait",
 			masterFindings(open(raftfsm.Failover{BegunAtMs: ago(time.Minute), MaxWaitMs: 60_000})),
-			"failover_open/failover_open~", "",
+			"failover_open!~", "",
 		},
 		{
 			"replicas are still being reconfigured",
 			masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Minute)})),
-			"failover_open/failover_open~", "",
+			"failover_open!~", "",
 		},
 		{
 			"reconfiguration is overdue",
 			masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Hour)})),
-			"failover_stuck/failover_open", "",
+			"failover_stuck! failover_open!", "",
 		},
 		{"a dead replica", masterFindings(func(s *scene) {
 			s.replica.Down, s.replica.Cause = true, raftfsm.CauseRefused
-		}), "instance_silent/", "redis-cli -h r2 -p 6379 PING"},
+		}), "instance_silent", "redis-cli -h r2 -p 6379 PING"},
 		{"a replica of another master", masterFindings(func(s *scene) {
 			s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}}
-		}), "address_conflict/address_conflict", "r9:6379 is listed"},
-		{"a suspended minimum", masterFindings(withWarning("minimum_suspended")), "min_replicas_suspended/", ""},
+		}), "address_conflict!", "r9:6379 is listed"},
+		{"a suspended minimum", masterFindings(withWarning("minimum_suspended")), "min_replicas_suspended", ""},
 		{
 			"warnings that do not block a failover",
 			masterFindings(withWarning("replication"), withWarning("former_login"), withWarning("copied_address"),
 				withWarning("writes_limited"), withWarning("writes_refused")),
-			"replica_link_down/ former_login/ copied_address/ min_replicas_at_risk/ min_replicas_unmet/writes_refused",
+			"replica_link_down former_login copied_address min_replicas_at_risk min_replicas_unmet!",
 			"",
 		},
 	}...)
@@ -296,89 +296,89 @@ func memberCases() []findingCase {
 	emptyDisk := node("b").Disk
 	const expired = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 2026-11-28T12:00:00Z is after 2026-11-27T10:00:00Z"
 	return []findingCase{
-		{"no leader", member(NodeStatus{}), "node_no_leader/node_no_leader no_leader/", ""},
+		{"no leader", member(NodeStatus{}), "node_no_leader! no_leader", ""},
 		{
 			"a removed node does not report no_leader", member(NodeStatus{Role: "removed"}),
-			"node_removed/node_removed", "",
+			"node_removed!", "",
 		},
 		{
 			"a node without a cluster does not report no_leader", member(NodeStatus{Waiting: "1 of 3"}),
-			"node_no_cluster/node_no_cluster", "1 of 3",
+			"node_no_cluster!", "1 of 3",
 		},
 		{
 			"an old node keeps the feature level down",
 			CheckRaftStatus(stateAtLevel(4, map[string]uint32{"a": raftfsm.Level, "b": 4}),
 				NodeStatus{Role: "leader", LeaderID: "a"}),
-			"feature_level_blocked/feature_level_blocked", "waiting for node-b",
+			"feature_level_blocked!", "waiting for node-b",
 		},
-		{"loading", member(NodeStatus{Loading: true, LeaderID: "a"}), "node_loading/node_loading", ""},
+		{"loading", member(NodeStatus{Loading: true, LeaderID: "a"}), "node_loading!", ""},
 		{
 			"the leader's findings about members",
 			member(NodeStatus{
 				Role: "leader", LeaderID: "a", Heard: []string{"a", "b"}, Joining: []string{"a"},
 				Lagging: []string{"b"}, Awaited: []string{"d"}, ForeignNodes: []string{"x"},
 			}),
-			"node_awaited/node_awaited foreign_node/foreign_node node_joining/node_joining node_lagging/node_lagging node_unheard/node_unheard",
+			"node_awaited! foreign_node! node_joining! node_lagging! node_unheard!",
 			"",
 		},
 		{
 			"probes", CheckProbes("a", 3, 9, "12 of 12"),
-			"node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9",
+			"node_not_probing! verdicts_withheld!", "3 of 9",
 		},
 		{
 			"a different cluster secret",
 			CheckResponses(Responses{State: st, Silent: map[string]string{"b": frozen.SecretsDiffer}}),
-			"node_silent/ cluster_secret_differs/", "",
+			"node_silent cluster_secret_differs", "",
 		},
 		{"DNS works", CheckDNS("a", nil), "", ""},
 		{
 			"DNS fails", CheckDNS("a", map[string]error{"r1": errors.New("timeout"), "r2": errors.New("refused")}),
-			"dns_unavailable/", "DNS is failing for 2 host names: timeout",
+			"dns_unavailable", "DNS is failing for 2 host names: timeout",
 		},
-		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
+		{"not examined", []Finding{NotExamined(2)}, "not_examined~", "2 masters"},
 		{
 			"lost writes", CheckFiles("b", Files{Disk: emptyDisk, LostWrites: []string{"/my dir/m"}}, now),
-			"lost_writes/",
+			"lost_writes",
 			"lost-writes replay '/my dir/m'",
 		},
 		{
 			"lost writes may be on two nodes", CheckFiles("b", Files{Disk: emptyDisk, LostWrites: []string{"/m"}}, now),
-			"lost_writes/", "replay only the largest copy",
+			"lost_writes", "replay only the largest copy",
 		},
 		{
 			"this node's certificate has expired", CheckFiles("b", Files{Disk: emptyDisk, CertificateExpiry: now}, now),
-			"node_certificate_expired/", "expired on 2026-11-28 12:00 UTC",
+			"node_certificate_expired", "expired on 2026-11-28 12:00 UTC",
 		},
 		{
 			"an overwritten Secret",
 			CheckFiles("b", Files{Disk: emptyDisk, OverwrittenSecrets: []string{"password"}}, now),
-			"secret_overwritten/", "without a rotation: password",
+			"secret_overwritten", "without a rotation: password",
 		},
 		{
 			"the advice names the certificate files",
 			CheckFiles("b", Files{Disk: emptyDisk, CertificateExpiry: now, Certificates: []string{"/b.crt"}}, now),
-			"node_certificate_expired/", "Node b reads /b.crt",
+			"node_certificate_expired", "Node b reads /b.crt",
 		},
 		{
 			"another node's certificate has expired",
 			CheckResponses(Responses{State: st, Silent: map[string]string{"b": expired}})[1:],
-			"node_certificate_expired/", "expired on 2026-11-27 10:00 UTC",
+			"node_certificate_expired", "expired on 2026-11-27 10:00 UTC",
 		},
 		{
 			"the leader is unresponsive", CheckResponses(Responses{State: st, Asker: NodeStatus{LeaderID: "a"}}),
-			"leader_unanswered/leader_unanswered", "",
+			"leader_unanswered!", "",
 		},
 		{
 			"one node is down, and one has a full disk",
 			CheckResponses(Responses{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
-			"no_majority/", "the disk is full on b; down or unreachable: a; start sentineld on a,",
+			"no_majority", "the disk is full on b; down or unreachable: a; start sentineld on a,",
 		},
 		{
 			"the node with a full disk still writes",
 			CheckResponses(Responses{
 				State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full,
 			}),
-			"node_silent/", "systemctl start sentineld",
+			"node_silent", "systemctl start sentineld",
 		},
 	}
 }

@@ -88,7 +88,7 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 		r.addForNode(self, "node_no_leader", "node %s knows of no leader", self)
 	case status.LastContact < 0 || status.LastContact > StaleContact:
 		r.addForNode(self, "node_no_leader", "node %s has had no recent contact with the leader %s",
-			self, st.NodeName(status.LeaderID)).Exception = leaderKnown
+			self, st.NodeName(status.LeaderID))
 	}
 	checkDispute(&r, status.Integrity.Disputed)
 	checkSetAside(&r, self, status.Integrity)
@@ -248,7 +248,7 @@ func CheckResponses(a Responses) []Finding {
 		case silent:
 			// The leader's node_unheard finding, or the lack of a leader, makes the cluster unhealthy.
 			r.addForNode(n.NodeID, "node_silent", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why).
-				Exception = VerdictOnly
+				Unhealthy = false
 		}
 		if registered && strings.Contains(why, frozen.SecretsDiffer) {
 			r.addForNode(n.NodeID, "cluster_secret_differs", "nodes %s and %s have different cluster secrets",

@@ -18,7 +18,7 @@ func portlessClientCases() []findingCase {
 		s.master.Info.Role, s.replica.Info.Role = s.replica.Info.Role, s.master.Info.Role
 	}
 	return []findingCase{
-		{"a lasting replication client", masterFindings(onlineFor(time.Minute)), "replication_client/", "on 10.0.0.9"},
+		{"a lasting replication client", masterFindings(onlineFor(time.Minute)), "replication_client", "on 10.0.0.9"},
 		{"a brief replication client", masterFindings(onlineFor(time.Second)), "", ""},
 		{"a replication client of a replica", masterFindings(onlineFor(time.Minute), movedToReplica), "", ""},
 	}

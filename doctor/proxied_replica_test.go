@@ -20,7 +20,7 @@ func proxiedReplicaCases() []findingCase {
 	balancer := announces("lb:6400")
 	return []findingCase{
 		{
-			"a replica of the proxy", masterFindings(balancer, connectedTo("lb", 6400)), "replica_through_proxy/",
+			"a replica of the proxy", masterFindings(balancer, connectedTo("lb", 6400)), "replica_through_proxy",
 			"get-master-addr m instead; redis-cli -h r2 -p 6379 REPLICAOF r1 6379; ",
 		},
 		{"a replica of the master", masterFindings(balancer, listed, connectedTo("r1", 6379)), "", ""},
@@ -28,15 +28,15 @@ func proxiedReplicaCases() []findingCase {
 		{
 			"an address that is listed twice",
 			masterFindings(balancer, listed, listed),
-			"replica_behind_proxy/",
+			"replica_behind_proxy",
 			"r2:6379",
 		},
 		{"listed twice, on a host without a node", masterFindings(announces("yes"), listed, listed), "", ""},
 		{"listed twice, without announce-proxy", masterFindings(listed, listed), "", ""},
 		{
 			"a listed address without an instance", masterFindings(balancer, listed, refuses),
-			"replica_behind_proxy/", "",
+			"replica_behind_proxy", "",
 		},
-		{"a replica that has crashed", masterFindings(balancer, listed, refuses, wasReached), "instance_silent/", ""},
+		{"a replica that has crashed", masterFindings(balancer, listed, refuses, wasReached), "instance_silent", ""},
 	}
 }

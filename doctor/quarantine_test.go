@@ -34,86 +34,86 @@ func quarantineCases() []findingCase {
 	unsaved := func(s *scene) { s.Instances[1].Quarantine.Cause = raftfsm.QuarantineUnsavedWrites }
 	return []findingCase{
 		{
-			"the advice about unsaved writes", masterFindings(saved, unsaved), "quarantined/",
+			"the advice about unsaved writes", masterFindings(saved, unsaved), "quarantined",
 			"To find out why no file was saved, run sentinelctl history m --steps",
 		},
 		{
-			"the commands for unsaved writes", masterFindings(saved, unsaved), "quarantined/",
+			"the commands for unsaved writes", masterFindings(saved, unsaved), "quarantined",
 			"lost-writes copy m r2:6379; sentinelctl quarantine discard m r2:6379; sentinelctl failover m --force",
 		},
 		{
-			"a count times out", masterFindings(saved, countFails(observed.CountFailed)), "quarantined/",
+			"a count times out", masterFindings(saved, countFails(observed.CountFailed)), "quarantined",
 			"Its live keys cannot be counted (timeout)",
 		},
 		{
-			"a count gets MASTERDOWN", masterFindings(saved, countFails(observed.CountMasterDown)), "quarantined/",
+			"a count gets MASTERDOWN", masterFindings(saved, countFails(observed.CountMasterDown)), "quarantined",
 			"redis-cli -h r2 -p 6379 CONFIG SET replica-serve-stale-data yes",
 		},
 		{
-			"a count is denied", masterFindings(saved, countFails(observed.CountDenied)), "quarantined/",
+			"a count is denied", masterFindings(saved, countFails(observed.CountDenied)), "quarantined",
 			"redis-cli -h r2 -p 6379 ACL SETUSER default +scan +select",
 		},
 		{
-			"SCAN is renamed", masterFindings(saved, countFails(observed.CountUnknownCommand)), "quarantined/",
+			"SCAN is renamed", masterFindings(saved, countFails(observed.CountUnknownCommand)), "quarantined",
 			"sentinelctl set m 'rename-command=COMMAND NEWNAME'",
 		},
 		{
-			"the advice about a repaired AOF", masterFindings(saved, repaired), "quarantined/",
+			"the advice about a repaired AOF", masterFindings(saved, repaired), "quarantined",
 			"; if you restored this instance's data on purpose, make it the master",
 		},
 		{
-			"the commands for a repaired AOF", masterFindings(saved, repaired), "quarantined/",
+			"the commands for a repaired AOF", masterFindings(saved, repaired), "quarantined",
 			"sentinelctl failover m --force --to r2:6379; sentinelctl lost-writes copy m r2:6379; ",
 		},
 		{
 			"two quarantined instances",
 			masterFindings(saved, another, func(s *scene) { s.Instances[2].Quarantine = s.Instances[1].Quarantine }),
-			"quarantined/ quarantined/", "all 2 quarantined instances, run sentinelctl quarantine discard m --all",
+			"quarantined quarantined", "all 2 quarantined instances, run sentinelctl quarantine discard m --all",
 		},
 		{
 			"only function libraries, in memory",
 			masterFindings(quarantined(detector.Info{Libraries: 1}), func(s *scene) { s.replica.Info.Keys = 0 }),
-			"quarantined/", "This copy exists only in memory",
+			"quarantined", "This copy exists only in memory",
 		},
 		{
-			"quarantined and saved", masterFindings(saved, another), "quarantined/",
+			"quarantined and saved", masterFindings(saved, another), "quarantined",
 			"(key count 1000, master 7); check whether",
 		},
 		{
 			"quarantined with an AOF",
 			masterFindings(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another),
-			"quarantined/", "master 7); check whether",
+			"quarantined", "master 7); check whether",
 		},
 		{
-			"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined/",
+			"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined",
 			"This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE",
 		},
 		{
 			"quarantined with an old RDB file", masterFindings(quarantined(detector.Info{HasRDB: true, Written: 5})),
-			"quarantined/", "The latest writes of this copy exist only in memory",
+			"quarantined", "The latest writes of this copy exist only in memory",
 		},
 		{
 			"the master has grown since", masterFindings(saved, func(s *scene) { s.master.Info.Keys = 50 }),
-			"quarantined/", "The master now has 50 keys",
+			"quarantined", "The master now has 50 keys",
 		},
 		{
-			"the only replica is quarantined", masterFindings(saved, noCandidate), "quarantined/",
+			"the only replica is quarantined", masterFindings(saved, noCandidate), "quarantined",
 			"no replica can take over automatically",
 		},
 		{
 			"another replica cannot be promoted either", masterFindings(saved, another, noCandidate),
-			"quarantined/ no_promotable/failover_blocked", "",
+			"quarantined no_promotable!", "",
 		},
 		{
 			"the master needs the quarantined replica", masterFindings(saved, func(s *scene) {
 				s.ready.Warnings = []failover.Blocker{{Code: failover.BlockWritesRefused}}
 			}),
-			"quarantined/ min_replicas_unmet/" + failover.BlockWritesRefused, "The master rejects writes",
+			"quarantined min_replicas_unmet!", "The master rejects writes",
 		},
 		{
 			"a quarantine under a name that looks like a flag",
 			masterFindings(saved, func(s *scene) { s.Name = "-m" }),
-			"quarantined/",
+			"quarantined",
 			"sentinelctl lost-writes copy -- -m r2:6379; sentinelctl failover --force --to r2:6379 -- -m; sentinelctl quarantine discard -- -m r2:6379",
 		},
 	}

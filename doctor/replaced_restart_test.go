@@ -28,7 +28,7 @@ func TestReplacedRestartExplainsHowToRestore(t *testing.T) {
 		f.Kind, f.Switched, f.SwitchedAtMs, f.From = raftfsm.KindAutomatic, true, ago(c.age), at("r2")
 		var shown string
 		for _, found := range masterFindings(func(s *scene) { s.History = []*raftfsm.Failover{&f} }) {
-			if shown += found.Text; found.Severity != Warning || problemCodeOf(found) != "" {
+			if shown += found.Text; found.Severity != Warning || found.Unhealthy {
 				t.Errorf("%s: got %+v, want a warning that leaves the cluster healthy", c.name, found)
 			}
 		}

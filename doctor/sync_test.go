@@ -64,8 +64,8 @@ func syncSetCases() []findingCase {
 		s.master.Info.Version, s.master.Info.Role, s.replica.Info.Version = "7.0.15", raftfsm.RoleMaster, "6.0.16"
 	}
 	rejected := func(s *scene) { s.replica.Info.RunID, s.replica.Info.ErrorReplies = "run3", 1 }
-	const onlyUnsuitable = "sync_no_suitable_member/failover_blocked sync_replica_unsuitable/"
-	const alone, restart = "sync_no_member/failover_blocked", "sync_master_restarted/failover_blocked"
+	const onlyUnsuitable = "sync_no_suitable_member! sync_replica_unsuitable"
+	const alone, restart = "sync_no_member!", "sync_master_restarted!"
 	return []findingCase{
 		{"a member", syncFindings(), "", ""},
 		{"the only member is older", syncFindings(unpromotable, older), onlyUnsuitable, "runs Redis 6.0.16"},
@@ -75,7 +75,7 @@ func syncSetCases() []findingCase {
 		},
 		{
 			"one of two members has rejected a command", syncFindings(secondMember, rejected),
-			"sync_resync_needed/", "unexpected_error_replies",
+			"sync_resync_needed", "unexpected_error_replies",
 		},
 		{"a replica is about to join", syncFindings(aloneFor(time.Second)), alone + "~", "continues alone"},
 		{"a replica does not join", syncFindings(aloneFor(time.Minute)), alone, "continues alone"},
@@ -90,38 +90,38 @@ func syncSetCases() []findingCase {
 		},
 		{
 			"no member in strict mode", syncFindings(strict, aloneFor(time.Minute)),
-			"sync_strict_no_member/failover_blocked", "release no replies",
+			"sync_strict_no_member!", "release no replies",
 		},
 		{
 			"the last member hangs in strict mode",
 			syncFindings(strict, unpromotable, func(s *scene) { s.replica.Down = true }),
-			"sync_strict_no_member/failover_blocked", "has stopped acknowledging (r2:6379)",
+			"sync_strict_no_member!", "has stopped acknowledging (r2:6379)",
 		},
 		{"a strict member acknowledges", syncFindings(strict, lastAck(time.Second)), "", ""},
 		{
 			"the last member is partitioned from its strict master", syncFindings(strict, lastAck(3*time.Second)),
-			"sync_strict_no_member/failover_blocked", "has stopped acknowledging",
+			"sync_strict_no_member!", "has stopped acknowledging",
 		},
 		{
 			"a slow member", syncFindings(slow, secondMember),
-			"sync_slow_member/", "sentinelctl maintenance start r2:6379 --reason stalls",
+			"sync_slow_member", "sentinelctl maintenance start r2:6379 --reason stalls",
 		},
 		{
 			"the last member is slow", syncFindings(slow),
-			"sync_slow_member/", "loses its data: sentinelctl maintenance start r2:6379 --reason stalls --force",
+			"sync_slow_member", "loses its data: sentinelctl maintenance start r2:6379 --reason stalls --force",
 		},
 		{
 			"the last strict member is slow", syncFindings(strict, lastAck(time.Second), slow),
-			"sync_slow_member/", "would stop all replies",
+			"sync_slow_member", "would stop all replies",
 		},
-		{"a member cannot be promoted", syncFindings(unpromotable), "no_promotable/failover_blocked", ""},
+		{"a member cannot be promoted", syncFindings(unpromotable), "no_promotable!", ""},
 		{
 			"down without a member", syncFindings(down, aloneFor(time.Minute)),
-			"master_down/master_down", "is missing: sentinelctl failover m --force --to r2:6379",
+			"master_down!", "is missing: sentinelctl failover m --force --to r2:6379",
 		},
 		{
 			"down with an unreachable member", syncFindings(down, unpromotable),
-			"master_down/master_down", "(r2:6379), but do not restart it",
+			"master_down!", "(r2:6379), but do not restart it",
 		},
 		{"restarted", syncFindings(restarted), restart + "~", ""},
 		{
@@ -135,21 +135,21 @@ func syncSetCases() []findingCase {
 				s.Sync.Replicas[0].RunID, s.Sync.Replicas[0].ReplID = "member", "history"
 				s.replica.Info.RunID, s.replica.Info.ReplID = "member", "history"
 			}),
-			restart + " zone_unknown/", "sentinelctl failover m --force --to r2:6379",
+			restart + " zone_unknown", "sentinelctl failover m --force --to r2:6379",
 		},
 		{
 			"restarted while paused", syncFindings(restarted, func(s *scene) { s.Pause = &raftfsm.Pause{} }),
-			restart + " paused/", "sentinelctl resume m",
+			restart + " paused", "sentinelctl resume m",
 		},
-		{"a recent reset", syncFindings(resetAgo(time.Minute)), "sync_reset/", "11:59:00 UTC"},
+		{"a recent reset", syncFindings(resetAgo(time.Minute)), "sync_reset", "11:59:00 UTC"},
 		{"an old reset", syncFindings(resetAgo(2 * time.Hour)), "", ""},
 		{
 			"a guaranteed failover", syncFindings(failedOver(raftfsm.DurabilityGuaranteed)),
-			"recent_failover/", "no write that was acknowledged through a proxy was lost",
+			"recent_failover", "no write that was acknowledged through a proxy was lost",
 		},
 		{
 			"a failover outside the promise", syncFindings(failedOver(raftfsm.DurabilityNotGuaranteed)),
-			"recent_failover/", "outside the promise",
+			"recent_failover", "outside the promise",
 		},
 	}
 }
@@ -177,7 +177,7 @@ func syncSetupCases() []findingCase {
 		{"no proxy", syncSetupFindings(func(f *Facts, master *Instance) {
 			f.Proxies = []raftfsm.Proxy{{Name: "m", To: raftfsm.ProxyReplicas}, {Name: "n", To: raftfsm.ProxyMaster}}
 			master.Routes = &Routes{Direct: direct}
-		}), "sync_no_proxy/", ""},
+		}), "sync_no_proxy", ""},
 		{"a proxy without a barrier connection", syncSetupFindings(func(f *Facts, master *Instance) {
 			f.Proxies, master.Routes = []raftfsm.Proxy{{Name: "m", To: raftfsm.ProxyMaster}}, &Routes{}
 		}), "", ""},
@@ -189,16 +189,16 @@ func syncSetupCases() []findingCase {
 		}), "", ""},
 		{"direct clients", syncSetupFindings(func(_ *Facts, master *Instance) {
 			master.Routes.Direct = direct
-		}), "sync_direct_clients/", "10.0.0.9 shop (2 connections)"},
+		}), "sync_direct_clients", "10.0.0.9 shop (2 connections)"},
 		{"a small backlog on a replica", syncSetupFindings(func(f *Facts, _ *Instance) {
 			f.Groups[0].Instances[2].Settings["repl-backlog-size"] = "1048576"
-		}), "sync_backlog_small/", "redis-cli -h r3 -p 6379 CONFIG SET repl-backlog-size 16mb"},
+		}), "sync_backlog_small", "redis-cli -h r3 -p 6379 CONFIG SET repl-backlog-size 16mb"},
 		{"an instance that may start as a master", syncSetupFindings(func(f *Facts, _ *Instance) {
 			f.Groups[0].Master.Instances[1].SafeStartRunID = ""
-		}), "sync_restart_unsafe/", "have not seen r2:6379 start"},
+		}), "sync_restart_unsafe", "have not seen r2:6379 start"},
 		{"config-rewrite no without safe restarts", syncSetupFindings(func(f *Facts, _ *Instance) {
 			f.Groups[0].Master.Options.ConfigRewrite = false
-		}), "start_role_unsafe/", "may restart with an outdated role"},
+		}), "start_role_unsafe", "may restart with an outdated role"},
 	}
 }
 
@@ -218,7 +218,7 @@ func blockedProxyCases() []findingCase {
 		return CheckBlockedProxies(st, "a", []BlockedProxy{{Master: "m", Reason: reason, Since: now.Add(-d)}}, now)
 	}
 	denied := func(reply string) []Finding { return blockedFor(time.Minute, raftfsm.SyncOn, "NOPERM "+reply) }
-	const blocked = "sync_proxy_blocked/"
+	const blocked = "sync_proxy_blocked"
 	const grant = "-h r1 -p 6379 ACL SETUSER default '+client|setname' +info +role +wait"
 	return []findingCase{
 		{"a briefly blocked proxy", blockedFor(2*time.Second, raftfsm.SyncOn, "timeout"), "", ""},

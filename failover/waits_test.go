@@ -67,7 +67,7 @@ func (c *cluster) checkFinding(wait *operatorWait) {
 		Seen:      func(a raftfsm.Addr) detector.Observation { return c.leader.obs[a] },
 		Successor: func() raftfsm.Addr { return failover.Explain(v).Choice.Best },
 	}) {
-		if f.IsListed() && slices.Contains(wait.findings, f.Code) && !f.Settling {
+		if !f.Redundant && slices.Contains(wait.findings, f.Code) && !f.Settling {
 			return
 		}
 		codes = append(codes, f.Code)

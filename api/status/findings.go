@@ -21,6 +21,7 @@ func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
 		What: valid(f.What), Text: valid(f.Text), Effect: f.Effect, Why: f.Why,
 		Advice: f.Advice, BriefAdvice: f.Brief, Settling: f.Settling, Remembered: f.Remembered,
 		ClientsFailing: new(f.ClientsFailing), AffectedMasters: f.Masters, PeerNodeId: f.Peer, Cause: f.Cause,
+		Unhealthy: f.Unhealthy,
 	}
 	for _, command := range f.Commands {
 		out.Commands = append(out.Commands, valid(command))
@@ -48,26 +49,6 @@ func VerdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	return out
 }
 
-// findingsFromStatus converts another node's status to a list. A nil status gives an empty list.
-//
-// The node's verdict provides the listed findings, but it is pruned and truncated. The effect on
-// health is therefore taken from the problems.
-func findingsFromStatus(s *sentinelv1.GetStatusResponse) *doctor.List {
-	l := listFromVerdict(s.GetVerdict())
-	for i := range l.Findings {
-		l.Findings[i].Exception = doctor.VerdictOnly
-	}
-	var problems []doctor.Finding
-	for _, p := range s.GetProblemDetails() {
-		problems = append(problems, doctor.Finding{
-			Code: p.GetCode(), Subject: doctor.Subject{Node: p.GetNode(), Master: p.GetMaster()}, Text: p.GetText(),
-			Settling: p.GetSettling(), Exception: doctor.ProblemOnly,
-		})
-	}
-	l.Add(problems)
-	return l
-}
-
 // listFromVerdict is the inverse of VerdictMessage, without the common causes, which each queried node
 // finds itself. A nil verdict gives an empty list.
 func listFromVerdict(v *sentinelv1.Verdict) *doctor.List {
@@ -81,6 +62,7 @@ func listFromVerdict(v *sentinelv1.Verdict) *doctor.List {
 			Effect: f.GetEffect(), Why: f.GetWhy(), Advice: f.GetAdvice(), Commands: f.GetCommands(),
 			Settling: f.GetSettling(), Remembered: f.GetRemembered(), Brief: f.GetBriefAdvice(),
 			ClientsFailing: f.GetClientsFailing(), Masters: f.GetAffectedMasters(), Peer: f.GetPeerNodeId(),
+			Unhealthy: f.GetUnhealthy(),
 		})
 	}
 	listed := l.FailingMasters()

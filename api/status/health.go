@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -12,27 +13,87 @@ import (
 // maxProblems limits the number of problems, and the number of warnings, in a status.
 const maxProblems = 50
 
-// setHealth derives the fields healthy, problems, problem_details and warnings from the findings.
-// The leader fields of out must already be set.
-func setHealth(out *sentinelv1.GetStatusResponse, st *raftfsm.State, list *doctor.List) {
-	var problems []*sentinelv1.Problem
-	var warnings []string
-	for _, f := range doctor.WithoutIntegrityDuplicates(list.HealthFindings()) {
-		if code, unhealthy := f.ProblemCode(); unhealthy {
-			problems = append(problems, &sentinelv1.Problem{
-				Code: code, Master: f.Subject.Master, Node: f.Subject.Node, Text: f.Text,
-				Settling: f.Settling && hasRecentLeader(out),
-			})
+// problemCodes has the released codes of problem_details that differ from the code of the finding.
+var problemCodes = map[string]string{
+	"clock_wrong":        "clock_differs",
+	"node_not_probing":   "masters_unjudged",
+	"quorum_unreachable": "quorum_impossible",
+	"tls_refused":        "login_rejected",
+	"min_replicas_unmet": "writes_refused",
+
+	"quorum_unheard":          "failover_blocked",
+	"no_promotable":           "failover_blocked",
+	"replica_syncing":         "failover_blocked",
+	"replication_down":        "failover_blocked",
+	"sync_no_member":          "failover_blocked",
+	"sync_strict_no_member":   "failover_blocked",
+	"sync_master_restarted":   "failover_blocked",
+	"sync_no_suitable_member": "failover_blocked",
+}
+
+// problemsOf converts the findings that make the cluster unhealthy to entries of problem_details.
+// knowsLeader reports whether the node that made the findings knows of a leader.
+func problemsOf(st *raftfsm.State, found []doctor.Finding, knowsLeader bool) (problems []*sentinelv1.Problem) {
+	for _, f := range found {
+		if !f.Unhealthy {
+			continue
 		}
-		if f.IsFailoverWarning() && len(warnings) < maxProblems {
-			warnings = append(warnings, f.Text)
+		code := cmp.Or(problemCodes[f.Code], f.Code)
+		switch m, known := st.Master(f.Subject.Master); {
+		case code == "master_down" && known && !m.IsODown():
+			code = "master_sdown"
+		case code == "node_no_leader" && knowsLeader:
+			code = "leader_unheard"
+		}
+		problems = append(problems, &sentinelv1.Problem{
+			Code: code, Master: f.Subject.Master, Node: f.Subject.Node, Text: f.Text, Settling: f.Settling,
+		})
+	}
+	return problems
+}
+
+// warningsOf returns the entries of the field warnings for a master: the faults that would not prevent its
+// failover, and leave the cluster healthy.
+func warningsOf(m *raftfsm.Master, ready *failover.Readiness) (warnings []string) {
+	for _, b := range ready.Warnings {
+		if b.Code != failover.BlockWritesRefused {
+			warnings = append(warnings, "master "+m.Name+": "+b.Detail)
 		}
 	}
-	out.Healthy, out.Warnings = len(problems) == 0, warnings
-	out.ProblemDetails, out.Problems = mostUrgent(st, problems), nil
+	return warnings
+}
+
+// setHealth sets the fields healthy, problems and problem_details. The leader fields of out must already be set.
+func setHealth(out *sentinelv1.GetStatusResponse, st *raftfsm.State, problems []*sentinelv1.Problem) {
+	for _, p := range problems {
+		p.Settling = p.GetSettling() && hasRecentLeader(out)
+	}
+	out.Healthy = len(problems) == 0
+	out.ProblemDetails, out.Problems = mostUrgent(st, withoutIntegrityDuplicates(problems)), nil
 	for _, p := range out.GetProblemDetails() {
 		out.Problems = append(out.Problems, p.GetText())
 	}
+}
+
+// damageSymptoms are the problems that the leader reports about a damaged node.
+var damageSymptoms = []string{"node_unheard", "node_lagging", "node_joining"}
+
+// withoutIntegrityDuplicates removes the symptoms of damaged nodes, and all but the first report of a dispute.
+func withoutIntegrityDuplicates(problems []*sentinelv1.Problem) []*sentinelv1.Problem {
+	damaged := map[string]bool{}
+	for _, p := range problems {
+		if doctor.IsDamage(p.GetCode()) {
+			damaged[p.GetNode()] = true
+		}
+	}
+	disputes := 0
+	return slices.DeleteFunc(problems, func(p *sentinelv1.Problem) bool {
+		if p.GetCode() == "state_disputed" {
+			disputes++
+			return disputes > 1
+		}
+		return damaged[p.GetNode()] && slices.Contains(damageSymptoms, p.GetCode())
+	})
 }
 
 // hasRecentLeader reports whether a node has a leader, or had one so recently that an election may

@@ -76,6 +76,7 @@ func (r *Reporter) localStatus(
 			if slices.ContainsFunc(w.Ready.Blockers, isNoReplica) {
 				out.MastersWithoutReplica++
 			}
+			out.Warnings = append(out.Warnings, warningsOf(m, w.Ready)...)
 		}
 		found = append(found, doctor.CheckMaster(w)...)
 		if o := r.observe(m.Address); !o.HasEvidence() {
@@ -99,7 +100,8 @@ func (r *Reporter) localStatus(
 			list.Add(r.Examiner.CachedFindings(masters))
 		}
 	}
-	setHealth(out, st, list)
+	out.Warnings = out.GetWarnings()[:min(len(out.GetWarnings()), maxProblems)]
+	setHealth(out, st, problemsOf(st, found, status.LeaderID != ""))
 	return out, list
 }
 

@@ -4,6 +4,7 @@ package status
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -131,23 +132,28 @@ func (r *Reporter) Findings(
 	statuses, unreachable := r.Peers.MemberStatuses(ctx, st, query)
 	wg.Wait()
 	delete(unreachable, leader.GetRaftId())
+	// A verdict is pruned and truncated, so the problems of a node are taken from its problem_details.
+	problems := out.GetProblemDetails()
 	if !leads && leader != nil {
 		own := list
 		// The leader's findings come first, because they explain why a master that is down is not
 		// replaced.
-		list = findingsFromStatus(leader)
-		list.Merge(own)
+		list = listFromVerdict(leader.GetVerdict())
+		list.Add(own.Findings)
+		problems = slices.Concat(leader.GetProblemDetails(), problems)
 	}
 	for _, v := range st.Servers() {
-		if v.ID != leader.GetRaftId() {
-			list.Merge(findingsFromStatus(statuses[v.ID]))
+		if member := statuses[v.ID]; v.ID != leader.GetRaftId() {
+			list.Add(listFromVerdict(member.GetVerdict()).Findings)
+			problems = append(problems, member.GetProblemDetails()...)
 		}
 	}
-	list.Add(doctor.CheckResponses(doctor.Responses{
+	found := doctor.CheckResponses(doctor.Responses{
 		State: st, Asker: here, Leader: leader != nil, Heard: leader.GetHeard(), Silent: unreachable,
 		Findings: list.Findings,
-	}))
-	setHealth(out, st, list)
+	})
+	list.Add(found)
+	setHealth(out, st, append(problems, problemsOf(st, found, here.LeaderID != "")...))
 	// These fields are valid only as the leader reports them.
 	out.Local, out.Heard = leader == nil, leader.GetHeard()
 	out.Warnings, out.MastersWithoutReplica = leader.GetWarnings(), leader.GetMastersWithoutReplica()

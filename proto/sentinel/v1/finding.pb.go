@@ -116,7 +116,9 @@ type Finding struct {
 	// longer.
 	BriefAdvice string `protobuf:"bytes,18,opt,name=brief_advice,json=briefAdvice,proto3" json:"brief_advice,omitempty"`
 	// The code of the common cause that explains this finding; empty if there is none.
-	Cause         string `protobuf:"bytes,19,opt,name=cause,proto3" json:"cause,omitempty"`
+	Cause string `protobuf:"bytes,19,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The finding makes it unsafe to stop a node.
+	Unhealthy     bool `protobuf:"varint,20,opt,name=unhealthy,proto3" json:"unhealthy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -284,6 +286,13 @@ func (x *Finding) GetCause() string {
 	return ""
 }
 
+func (x *Finding) GetUnhealthy() bool {
+	if x != nil {
+		return x.Unhealthy
+	}
+	return false
+}
+
 // Verdict is the list of all current findings. Every interface that reports cluster health shows this list.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -398,7 +407,7 @@ var File_proto_sentinel_v1_finding_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"\n" +
-	"\x1fproto/sentinel/v1/finding.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\"\xd7\x04\n" +
+	"\x1fproto/sentinel/v1/finding.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\"\xf5\x04\n" +
 	"\aFinding\x121\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x15.sentinel.v1.SeverityR\bseverity\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -422,7 +431,8 @@ const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"\fpeer_node_id\x18\x11 \x01(\tR\n" +
 	"peerNodeId\x12!\n" +
 	"\fbrief_advice\x18\x12 \x01(\tR\vbriefAdvice\x12\x14\n" +
-	"\x05cause\x18\x13 \x01(\tR\x05causeB\x12\n" +
+	"\x05cause\x18\x13 \x01(\tR\x05cause\x12\x1c\n" +
+	"\tunhealthy\x18\x14 \x01(\bR\tunhealthyB\x12\n" +
 	"\x10_clients_failing\"\x91\x03\n" +
 	"\aVerdict\x12\x1a\n" +
 	"\bheadline\x18\x01 \x01(\tR\bheadline\x120\n" +
