@@ -280,13 +280,9 @@ func (s *Server) FreshestState(
 	return s.reader.FreshestState(ctx, c)
 }
 
-// Findings returns the status without its Verdict field, and the unsorted findings for that field.
-// Unless the consistency is LOCAL, it queries the other members.
-func (s *Server) Findings(
-	ctx context.Context,
-	req *sentinelv1.GetStatusRequest,
-) (*sentinelv1.GetStatusResponse, *doctor.List) {
-	return s.reporter.Findings(ctx, req, isForwarded(ctx))
+// Collect calls [status.Reporter.Collect].
+func (s *Server) Collect(ctx context.Context, req *sentinelv1.GetStatusRequest) status.Report {
+	return s.reporter.Collect(ctx, req, isForwarded(ctx))
 }
 
 // ExplainFindings calls [status.Reporter.Explain].

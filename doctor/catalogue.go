@@ -18,8 +18,8 @@ type Entry struct {
 	Effect, Why, Advice string
 	Commands            []string
 	// These are the defaults for the fields of a [Finding] with the same names.
-	Brief                     string
-	ClientsFailing, Unhealthy bool
+	Brief                                     string
+	ClientsFailing, ClientsMayFail, Unhealthy bool
 }
 
 // These texts describe the impact of a finding on clients.
@@ -35,6 +35,9 @@ const (
 	effectNoFailover    = "no client impact until a master fails"
 	effectNoSuccessor   = "clients are waiting for a new master"
 	effectAfterFailover = "no client impact until this instance is promoted"
+	effectNoLookup      = "clients cannot look up their masters"
+	effectUnknown       = "clients may be failing"
+	effectKeepsClients  = "clients that are still connected to this former master get errors"
 	effectNone          = "no client impact"
 )
 
@@ -42,6 +45,7 @@ const (
 var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
 	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies, effectSlowReplies,
+	effectNoLookup, effectUnknown, effectKeepsClients,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
@@ -104,7 +108,7 @@ var supersededBy = map[string][]string{
 // change.
 var Catalogue = mergeEntries(
 	clusterEntries, nodeEntries, masterEntries, settingsEntries, clientEntries, instanceEntries, syncEntries,
-	zoneEntries, userEntries, integrityEntries,
+	zoneEntries, userEntries, integrityEntries, serviceEntries,
 )
 
 // mergeEntries returns the entries of all subjects in one map.

@@ -16,6 +16,8 @@ var clusterEntries = map[string]Entry{
 			"`sentinelctl` and the dashboard do not count.",
 		Why:    "Sentinel clients cannot find the master when they start, or after a failover",
 		Advice: "change port 0 to port 26379 in each node's configuration, and reload the node",
+
+		ClientsMayFail: true,
 	},
 	"no_majority": {
 		Severity: Problem,

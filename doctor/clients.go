@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -110,13 +111,16 @@ func checkReadOnlyErrors(rep *reporter, m *raftfsm.Master, in Instance) {
 		text.Count(errors.Count, "write"), from)
 }
 
-// checkMaxClients reports an instance that rejects new connections. If the inspection could
-// connect, the instance is reported only at 90% of maxclients or more, because protected mode also
-// raises the counter of rejected connections.
+// isNearMaxClients reports whether an instance keeps rejecting connections at 90% of maxclients or more. The
+// counter of rejected connections is not enough, because protected mode raises it too.
+func isNearMaxClients(c detector.Clients, symptoms *detector.Symptoms) bool {
+	return symptoms.Of(detector.RejectedConnections).Confirmed() && c.Max > 0 && c.Connected >= c.Max/10*9
+}
+
+// checkMaxClients reports an instance that rejects new connections, although the inspection may have connected.
 func checkMaxClients(rep *reporter, g Group, in Instance) {
 	c := in.Clients
-	hovering := in.inspected() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
-		c.Max > 0 && c.Connected >= c.Max/10*9
+	hovering := in.inspected() && isNearMaxClients(c, in.Symptoms)
 	if !in.AtMaxClients && !hovering {
 		return
 	}
@@ -153,6 +157,17 @@ func checkLoading(rep *reporter, w MasterView) {
 		"master %s at %s is loading its data (%s), and rejects commands with LOADING",
 		m.Name, m.Address, progress)
 	f.Settling = o.Info.Uptime < usualFailoverTime
+}
+
+// checkAwaitedLeader reports a master that stays a replica after a safe restart, because there is no leader.
+func checkAwaitedLeader(rep *reporter, w MasterView, blockers []failover.Blocker) {
+	m, o := w.Master, w.Seen(w.Master.Address)
+	noLeader := slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return b.Code == failover.BlockNoLeader })
+	if noLeader && o.Connected && !o.Down && o.Info != nil && o.Info.ReplicatesFromUnusedAddr() {
+		rep.addVerbatim(m.Address, "master_awaits_leader",
+			"master %s at %s has restarted as a replica, and waits for a leader to make it the master again",
+			m.Name, m.Address)
+	}
 }
 
 // liveInstanceCodes are the findings that describe what a running instance does. They stop being

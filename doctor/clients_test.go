@@ -142,13 +142,13 @@ func TestHeadlineMentionsWarnings(t *testing.T) {
 		"No problems found; 1 warning": {warning("recent_failover")},
 		"No problems found so far; 1 warning (some Redis instances not checked yet)": {NotExamined(3)},
 		"No problems found so far; 2 warnings (no usable replica for 1 master)":      {warning("voters_even"), syncing},
-		"No client failures seen; 1 problem needs attention; 1 warning": {
+		"1 problem needs attention; 1 warning": {
 			{Severity: Problem, Code: "max_clients"}, syncing,
 		},
 	} {
-		l := List{Findings: found}
+		l := List{Findings: found, Services: Services{Worst: Served}}
 		l.PruneAndSort()
-		if got := l.Headline(true, nil); got != want {
+		if got := l.Headline(true, nil); got != "Clients are served. "+want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		warnings := slices.DeleteFunc(l.Findings, func(f Finding) bool { return f.Severity != Warning })

@@ -42,7 +42,7 @@ func Diagnose(f Facts) *List {
 	l.Add(CheckNodes(f))
 	l.Add(f.Known)
 	l.Add(CheckGroups(f))
-	l.PruneAndSort()
+	l.Judge(f.Evidence)
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Subject.Master, b.Subject.Master), cmp.Compare(a.Subject.Node, b.Subject.Node))
 	})

@@ -158,6 +158,7 @@ var subjects = []struct {
 	title   string
 	entries map[string]Entry
 }{
+	{"Whether clients are served", serviceEntries},
 	{"Masters and replication", masterEntries},
 	{"Client errors", clientEntries},
 	{"Access to Redis", instanceEntries},

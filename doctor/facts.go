@@ -35,6 +35,8 @@ type Facts struct {
 	// Known lists the findings that the nodes have reported without an examination. A check that
 	// covers one of them does not pass.
 	Known []Finding
+	// Evidence shows whether clients are served.
+	Evidence Evidence
 
 	unreachedByNode unreachedSets
 	// failoverUnconfirmed is set if a known finding leaves it open whether the nodes could agree on

@@ -60,8 +60,9 @@ func TestHeadlineCountsFailingMastersOfOmittedFindings(t *testing.T) {
 			ClientsFailing: true,
 		})
 	}
+	l.Judge(Evidence{})
 	l.Truncate()
-	const want = "Clients of m000, m001, m002 and 897 more are failing; 1 incident needs attention"
+	const want = "Clients of m000, m001, m002 and 897 more are failing. 1 incident needs attention"
 	if got := l.Headline(false, &Count{Problems: 1, NeedOperator: 1}); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -57,6 +57,8 @@ type Finding struct {
 	Brief string
 	// ClientsFailing is set if clients get errors or no replies now.
 	ClientsFailing bool
+	// ClientsMayFail is set if clients may be failing, so that the affected masters do not count as served.
+	ClientsMayFail bool
 	// Masters names the affected masters, if the subject is not a master.
 	Masters []string
 	// Peer is the other node, in a finding about a connection between two nodes.
@@ -83,12 +85,9 @@ func (f *Finding) setEffect(effect string, clientsFailing bool) {
 	f.Effect, f.ClientsFailing = effect, clientsFailing
 }
 
-// failingMasters returns the masters whose clients are failing according to the finding.
-func (f *Finding) failingMasters() []string {
-	switch {
-	case !f.ClientsFailing:
-		return nil
-	case f.Subject.Master != "":
+// AffectedMasters returns the names of the masters that the finding is about.
+func (f *Finding) AffectedMasters() []string {
+	if f.Subject.Master != "" {
 		return []string{f.Subject.Master}
 	}
 	return f.Masters
@@ -185,7 +184,7 @@ func (rep *reporter) addVerbatim(a raftfsm.Addr, code, format string, args ...an
 		Severity: entry.Severity, Code: code, Subject: rep.subject, Instance: a, What: what, Text: what,
 		Effect: entry.Effect, ClientsFailing: entry.ClientsFailing, Why: entry.Why,
 		Advice: rep.expand(a, entry.Advice), Brief: entry.Brief,
-		Unhealthy: entry.Unhealthy && !rep.report.examination,
+		ClientsMayFail: entry.ClientsMayFail, Unhealthy: entry.Unhealthy && !rep.report.examination,
 	}
 	f.Commands = rep.expandCommands(a, entry.Commands...)
 	rep.report.findings = append(rep.report.findings, f)

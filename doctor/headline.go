@@ -8,19 +8,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// Headline returns a one-line summary: whether clients are failing, the problems, and the warnings.
-// If several findings are shown as one entry, incidents replaces their counts. Otherwise it is nil.
+// Headline returns a one-line summary: whether clients are served, the problems, and the warnings. The list
+// must have been judged. If several findings are shown as one entry, incidents replaces their counts. Otherwise it
+// is nil.
 func (l *List) Headline(healthy bool, incidents *Count) string {
 	var parts []string
-	c, failing := l.Count(), l.FailingMasters()
-	switch {
-	case len(failing) > 0 && l.hasAny("no_leader"): // The queried node may be the one that is disconnected.
-		parts = append(parts, "Clients of "+text.JoinFirstFew(failing, ", ")+" may be failing")
-	case len(failing) > 0:
-		parts = append(parts, "Clients of "+text.JoinFirstFew(failing, ", ")+" are failing")
-	case c.Problems > 0:
-		parts = append(parts, "No client failures seen")
-	default:
+	c := l.Count()
+	if c.Problems == 0 && l.Services.Worst <= Served {
 		parts = append(parts, l.describeNoProblems(healthy))
 	}
 	if incidents != nil {
@@ -36,7 +30,10 @@ func (l *List) Headline(healthy bool, incidents *Count) string {
 	if c.Warnings > 0 {
 		parts = append(parts, text.Count(c.Warnings, "warning"))
 	}
-	line := strings.Join(parts, "; ")
+	line := l.describeService()
+	if len(parts) > 0 {
+		line += ". " + strings.Join(parts, "; ")
+	}
 	if c.Problems == 0 {
 		line += l.caveats()
 	}
@@ -46,7 +43,34 @@ func (l *List) Headline(healthy bool, incidents *Count) string {
 	return line
 }
 
-// describeNoProblems begins the headline of a list without problems. A cluster that is not healthy
+// describeService returns the sentence that begins a headline.
+func (l *List) describeService() string {
+	s := l.Services
+	failing, unknown := text.JoinFirstFew(s.Failing, ", "), text.JoinFirstFew(s.Unknown, ", ")
+	switch {
+	case s.Worst == NotJudged:
+		return "No master is monitored"
+	case s.Worst == Served && l.Partial:
+		return "Clients of this node are served"
+	case s.Worst == Served:
+		return "Clients are served"
+	case s.Worst == Unknown && len(s.Served) == 0 && len(s.Unknown) != 1:
+		return "Unknown whether clients are served"
+	case s.Worst == Unknown:
+		return "Unknown whether clients of " + unknown + " are served"
+	}
+	line := "Clients of " + failing + " are failing"
+	// A node without a leader may be the one that is disconnected, unless the master itself shows the fault.
+	if l.hasAny("no_leader") && !l.hasAny("master_awaits_leader") {
+		line = "Clients of " + failing + " may be failing"
+	}
+	if len(s.Unknown) > 0 {
+		line += "; unknown for " + unknown
+	}
+	return line
+}
+
+// describeNoProblems describes a list without problems. A cluster that is not healthy
 // then waits for something, such as a node that joins.
 func (l *List) describeNoProblems(healthy bool) string {
 	switch {

@@ -17,8 +17,11 @@ type List struct {
 	OmittedSettling int
 	// Partial is set if the list lacks the findings of the leader's examinations.
 	Partial bool
-	// OmittedFailing names the masters whose clients are failing according to the omitted findings.
+	// OmittedFailing names the masters whose clients are failing according to the findings that the leader
+	// has omitted.
 	OmittedFailing []string
+	// Services holds the result of [List.Judge].
+	Services Services
 	// CommonCauses holds the results of [List.FindCommonCauses].
 	CommonCauses []Finding
 }
@@ -66,6 +69,10 @@ func (l *List) PruneAndSort() {
 			return found[findingKey{code, f.Subject}] || found[findingKey{code: code}]
 		})
 	})
+	l.sort()
+}
+
+func (l *List) sort() {
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int { return cmp.Compare(a.rank(), b.rank()) })
 }
 
@@ -80,24 +87,26 @@ func (f *Finding) rank() int {
 		return 0
 	case f.ClientsFailing:
 		return 1
-	case f.Severity != Problem && f.leavesNoReplica():
-		return 9
-	case f.Severity != Problem:
-		return 10
-	case f.Settling:
-		return 8
-	case f.Code == "paused": // An operator asked for the pause.
-		return 7
-	case f.Code == "no_majority", f.Code == "no_leader":
+	case f.ClientsMayFail:
 		return 2
-	case f.Code == "master_down":
+	case f.Severity != Problem && f.leavesNoReplica():
+		return 10
+	case f.Severity != Problem:
+		return 11
+	case f.Settling:
+		return 9
+	case f.Code == "paused": // An operator asked for the pause.
+		return 8
+	case f.Code == "no_majority", f.Code == "no_leader":
 		return 3
-	case effect == effectLostWrites:
+	case f.Code == "master_down":
 		return 4
-	case effect != effectNone:
+	case effect == effectLostWrites:
 		return 5
+	case effect != effectNone:
+		return 6
 	}
-	return 6
+	return 7
 }
 
 // noReplicaCodes are the warnings that a master has no replica that could take over.
@@ -121,7 +130,6 @@ func (l *List) Truncate() {
 			return false
 		}
 		l.Omitted[f.Code]++
-		l.OmittedFailing = append(l.OmittedFailing, f.failingMasters()...)
 		if f.Severity == Problem && f.Settling {
 			l.OmittedSettling++
 		}
@@ -129,11 +137,13 @@ func (l *List) Truncate() {
 	})
 }
 
-// FailingMasters returns the sorted names of the masters whose clients are failing.
+// FailingMasters returns the sorted names of the masters whose clients are failing according to the findings.
 func (l *List) FailingMasters() []string {
 	names := slices.Clone(l.OmittedFailing)
 	for i := range l.Findings {
-		names = append(names, l.Findings[i].failingMasters()...)
+		if f := &l.Findings[i]; f.ClientsFailing {
+			names = append(names, f.AffectedMasters()...)
+		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

@@ -46,6 +46,7 @@ func CheckMaster(w MasterView) []Finding {
 	blockers := w.blockers()
 	down := checkMasterDown(rep, w, blockers)
 	checkLoading(rep, w)
+	checkAwaitedLeader(rep, w, blockers)
 	checkRecentFailovers(rep, w)
 	checkSyncReset(rep, w)
 	if m.Hold != nil {
@@ -268,6 +269,9 @@ func checkProbedInstances(rep *reporter, w MasterView) {
 		case o.Down && raftfsm.CountsAsDown(o.Cause):
 			f := rep.addVerbatim(in.Addr, "instance_silent", "master %s: replica %s is down: %s", m.Name, in.Addr,
 				o.DownReason())
+			if w.isSecondMaster(in) {
+				f.Effect, f.ClientsMayFail = effectKeepsClients, true
+			}
 			if isRunningScript(o) {
 				adviseOnScript(f, rep, w)
 			} else if o.CurrentCause() == raftfsm.CauseError {

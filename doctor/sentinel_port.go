@@ -38,6 +38,6 @@ func checkSentinelPort(r *report, f Facts) {
 	}
 	if len(names) > 0 {
 		r.addForCluster("no_sentinel_port", "no node has a Sentinel port, so Sentinel clients cannot look up %s: %s",
-			text.Count(len(names), "master"), text.JoinFirstFew(names, ", "))
+			text.Count(len(names), "master"), text.JoinFirstFew(names, ", ")).Masters = names
 	}
 }

@@ -17,16 +17,12 @@ import (
 )
 
 // writeRejectionWarnings returns a warning if the master rejects all writes, or may do so, because
-// of min-replicas-to-write. INFO shows how many replicas are in sync, but only whether the setting
-// is 0. The required number is known only if the fence has set it.
+// of min-replicas-to-write.
 func writeRejectionWarnings(v observed.View) []Blocker {
-	m, required := v.Master, 1
+	m := v.Master
 	master, _ := v.Info(m.Address)
 	if master == nil || master.Role != raftfsm.RoleMaster || !master.LimitsWrites {
 		return nil
-	}
-	if m.Fence != nil {
-		required = max(required, len(m.Fence.Replicas))
 	}
 	remedy := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s, "+
 		"and restore the setting when the replicas have recovered", m.Address)
@@ -34,7 +30,7 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 		remedy += ". Turn the fence option off first, because it restores your own minimum"
 	}
 	switch good := master.GoodReplicas; {
-	case good < required:
+	case fence.RejectsWrites(m, master):
 		return []Blocker{
 			{
 				BlockWritesRefused,

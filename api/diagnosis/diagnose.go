@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/message"
 	"github.com/raftsentinel/raftsentinel/api/status"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -91,16 +92,16 @@ func (s *Service) diagnose(
 	var wg sync.WaitGroup
 	wg.Go(func() { facts.Nodes = s.examineAllNodes(ctx, st, names) })
 	wg.Go(func() { facts.Groups = s.checkGroups(ctx, masters) })
-	current, known := s.api.Findings(ctx, &sentinelv1.GetStatusRequest{Names: names, AllFindings: true})
+	current := s.api.Collect(ctx, &sentinelv1.GetStatusRequest{Names: names, AllFindings: true})
 	wg.Wait()
 	s.cache.invalidate(masters)
-	facts.Known = known.Findings
+	facts.Known, facts.Evidence = current.List.Findings, current.Evidence
 	if s.users != nil {
 		facts.Users = s.users()
 	}
 	list := doctor.Diagnose(facts)
 	s.api.ExplainFindings(list, names)
-	return list.Findings, summarize(facts, list, current.GetHealthy())
+	return list.Findings, summarize(facts, list, current.Status.GetHealthy())
 }
 
 // baseFacts returns the facts that need no examination: the time, this node's name, the leader, the
@@ -233,7 +234,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 		out.Ports = append(out.Ports, doctor.Port{
 			Node: st.NodeName(p.GetRaftId()),
 			Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
-			Addr: addrFromMessage(p.GetAddress()), DialError: p.GetError(),
+			Addr: message.Addr(p.GetAddress()), DialError: p.GetError(),
 			Attempts: int(p.GetAttempts()), Failures: int(p.GetFailures()),
 		})
 	}
@@ -243,15 +244,11 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 	}
 	for _, u := range r.GetUnreached() {
 		out.Unreached = append(out.Unreached, doctor.Unreached{
-			Master: u.GetMaster(), Addr: addrFromMessage(u.GetAddress()), Reason: u.GetReason(),
+			Master: u.GetMaster(), Addr: message.Addr(u.GetAddress()), Reason: u.GetReason(),
 			Rejected: u.GetRejected(),
 		})
 	}
 	return out
-}
-
-func addrFromMessage(a *sentinelv1.Address) raftfsm.Addr {
-	return raftfsm.Addr{Host: a.GetHost(), Port: uint16(a.GetPort())}
 }
 
 // summarize counts the findings, and the nodes and instances that a diagnosis covered.
@@ -260,7 +257,8 @@ func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.Diag
 	out := &sentinelv1.DiagnosisSummary{
 		Nodes: uint32(len(f.Nodes)), Problems: uint32(c.Problems), Warnings: uint32(c.Warnings),
 		Passed: uint32(c.Passed), Headline: verdict.GetHeadline(), FailingMasters: verdict.GetFailingMasters(),
-		CommonCauses: verdict.GetCommonCauses(),
+		CommonCauses: verdict.GetCommonCauses(), Service: verdict.GetService(),
+		ServedMasters: verdict.GetServedMasters(), UnknownMasters: verdict.GetUnknownMasters(),
 	}
 	for _, n := range f.Nodes {
 		if !n.Unregistered && n.RequestError == "" {

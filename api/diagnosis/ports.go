@@ -32,7 +32,7 @@ func (s *Service) checkPorts(
 	try := func(p *sentinelv1.PortExamination) {
 		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 		defer cancel()
-		err := s.process.Reach(ctx, addrFromMessage(p.GetAddress()))
+		err := s.process.Reach(ctx, message.Addr(p.GetAddress()))
 		mu.Lock()
 		defer mu.Unlock()
 		p.Attempts++

@@ -19,6 +19,11 @@ func Address(a raftfsm.Addr) *sentinelv1.Address {
 	return &sentinelv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
+// Addr is the inverse of [Address].
+func Addr(a *sentinelv1.Address) raftfsm.Addr {
+	return raftfsm.Addr{Host: a.GetHost(), Port: uint16(a.GetPort())}
+}
+
 // Timestamp converts Unix milliseconds. Zero becomes nil.
 func Timestamp(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {

@@ -10,8 +10,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// roleLeader is the leader's [doctor.NodeStatus.Role].
-const roleLeader = "leader"
+// These are values of [doctor.NodeStatus.Role].
+const (
+	roleLeader  = "leader"
+	roleRemoved = "removed"
+)
 
 // RoleMessage converts the role of a node to the protobuf enum.
 func RoleMessage(s doctor.NodeStatus) sentinelv1.NodeRole { return nodeRoles[s.Role] }
@@ -20,7 +23,7 @@ var nodeRoles = map[string]sentinelv1.NodeRole{
 	roleLeader: sentinelv1.NodeRole_NODE_ROLE_LEADER, "follower": sentinelv1.NodeRole_NODE_ROLE_FOLLOWER,
 	"candidate": sentinelv1.NodeRole_NODE_ROLE_CANDIDATE, "none": sentinelv1.NodeRole_NODE_ROLE_NONE,
 	"joining": sentinelv1.NodeRole_NODE_ROLE_JOINING, "observer": sentinelv1.NodeRole_NODE_ROLE_OBSERVER,
-	"removed": sentinelv1.NodeRole_NODE_ROLE_REMOVED,
+	roleRemoved: sentinelv1.NodeRole_NODE_ROLE_REMOVED,
 }
 
 // ContactAgeMs converts the time since the last leader contact to milliseconds. It returns -1 if

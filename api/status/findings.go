@@ -2,29 +2,25 @@ package status
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/raftsentinel/raftsentinel/api/message"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/doctor/incident"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // FindingMessage converts a finding to its protobuf message.
 func FindingMessage(f doctor.Finding) *sentinelv1.Finding {
-	// Text from an instance can be any bytes, but protobuf strings must be valid UTF-8.
-	valid := func(s string) string { return strings.ToValidUTF8(s, "?") }
 	out := &sentinelv1.Finding{
 		Severity: sentinelv1.Severity(f.Severity), Code: f.Code, Subject: f.Subject.String(), NodeId: f.Subject.Node,
 		Master: f.Subject.Master, Instance: message.Address(f.Instance),
-		What: valid(f.What), Text: valid(f.Text), Effect: f.Effect, Why: f.Why,
+		What: validText(f.What), Text: validText(f.Text), Effect: f.Effect, Why: f.Why,
 		Advice: f.Advice, BriefAdvice: f.Brief, Settling: f.Settling, Remembered: f.Remembered,
 		ClientsFailing: new(f.ClientsFailing), AffectedMasters: f.Masters, PeerNodeId: f.Peer, Cause: f.Cause,
-		Unhealthy: f.Unhealthy,
+		Unhealthy: f.Unhealthy, ClientsMayFail: f.ClientsMayFail,
 	}
 	for _, command := range f.Commands {
-		out.Commands = append(out.Commands, valid(command))
+		out.Commands = append(out.Commands, validText(command))
 	}
 	return out
 }
@@ -34,7 +30,8 @@ func VerdictMessage(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	c := l.Count()
 	out := &sentinelv1.Verdict{
 		Problems: uint32(c.Problems), Warnings: uint32(c.Warnings), NeedOperator: uint32(c.NeedOperator),
-		Omitted: map[string]uint32{}, FailingMasters: l.FailingMasters(),
+		Omitted: map[string]uint32{}, Service: sentinelv1.Service(l.Services.Worst),
+		ServedMasters: l.Services.Served, UnknownMasters: l.Services.Unknown, FailingMasters: l.Services.Failing,
 	}
 	for _, f := range l.Findings {
 		out.Findings = append(out.Findings, FindingMessage(f))
@@ -57,12 +54,12 @@ func listFromVerdict(v *sentinelv1.Verdict) *doctor.List {
 		l.Findings = append(l.Findings, doctor.Finding{
 			Severity: doctor.Severity(f.GetSeverity()), Code: f.GetCode(),
 			Subject:  doctor.Subject{Node: f.GetNodeId(), Master: f.GetMaster()},
-			Instance: raftfsm.Addr{Host: f.GetInstance().GetHost(), Port: uint16(f.GetInstance().GetPort())},
+			Instance: message.Addr(f.GetInstance()),
 			What:     f.GetWhat(), Text: f.GetText(),
 			Effect: f.GetEffect(), Why: f.GetWhy(), Advice: f.GetAdvice(), Commands: f.GetCommands(),
 			Settling: f.GetSettling(), Remembered: f.GetRemembered(), Brief: f.GetBriefAdvice(),
 			ClientsFailing: f.GetClientsFailing(), Masters: f.GetAffectedMasters(), Peer: f.GetPeerNodeId(),
-			Unhealthy: f.GetUnhealthy(),
+			Unhealthy: f.GetUnhealthy(), ClientsMayFail: f.GetClientsMayFail(),
 		})
 	}
 	listed := l.FailingMasters()

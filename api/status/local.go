@@ -15,21 +15,16 @@ import (
 // Local returns the status that this node knows without querying other nodes, and without its
 // Verdict field. checkReadiness adds whether each failover would succeed.
 func (r *Reporter) Local(checkReadiness bool) *sentinelv1.GetStatusResponse {
-	out, _ := r.localStatus(r.Node.Status(), checkReadiness, nil)
-	return out
+	return r.localReport(r.Node.Status(), checkReadiness, nil).Status
 }
 
-// localStatus returns the status and findings that this node knows without querying other nodes. If
+// localReport returns the report that this node can make without querying other nodes. If
 // names is not empty, only those masters are included, and unknown names are ignored.
 //
 // checkReadiness adds whether each failover would succeed. The leader normally checks readiness,
 // because it knows which voters are reachable. Another node checks readiness only if the leader's
 // result is not used.
-func (r *Reporter) localStatus(
-	status doctor.NodeStatus,
-	checkReadiness bool,
-	names []string,
-) (*sentinelv1.GetStatusResponse, *doctor.List) {
+func (r *Reporter) localReport(status doctor.NodeStatus, checkReadiness bool, names []string) Report {
 	st := r.Node.State()
 	masters, _ := r.MastersNamed(st, names) // Unknown names are ignored.
 	out := &sentinelv1.GetStatusResponse{
@@ -65,6 +60,7 @@ func (r *Reporter) localStatus(
 	if checkReadiness && trusted {
 		found = append(found, doctor.CheckZones(st, r.Deployment.Platform)...)
 	}
+	own, evidence := r.ownEvidence(status), doctor.Evidence{Local: true}
 	for _, m := range masters {
 		w := doctor.MasterView{
 			Now: now, State: st, Master: m, Node: status.NodeID, IsLeader: status.Role == roleLeader, Seen: r.observe,
@@ -79,6 +75,7 @@ func (r *Reporter) localStatus(
 			out.Warnings = append(out.Warnings, warningsOf(m, w.Ready)...)
 		}
 		found = append(found, doctor.CheckMaster(w)...)
+		own.Masters[m.Name], evidence.Masters = doctor.ReadMaster(w), append(evidence.Masters, m.Name)
 		if o := r.observe(m.Address); !o.HasEvidence() {
 			unjudged++
 		}
@@ -102,7 +99,8 @@ func (r *Reporter) localStatus(
 	}
 	out.Warnings = out.GetWarnings()[:min(len(out.GetWarnings()), maxProblems)]
 	setHealth(out, st, problemsOf(st, found, status.LeaderID != ""))
-	return out, list
+	evidence.Nodes = []doctor.NodeEvidence{own}
+	return Report{Status: out, List: list, Evidence: evidence}
 }
 
 // observe returns this node's latest observation of an instance, or the zero value if the node does

@@ -19,6 +19,8 @@ import (
 type Node interface {
 	State() *raftfsm.State
 	Status() doctor.NodeStatus
+	// Local returns an error if the node answers no lookups.
+	Local() (*raftfsm.State, time.Duration, error)
 }
 
 // Failovers predicts a failover from this node's latest observations, without querying an instance.
@@ -74,13 +76,19 @@ func (r *Reporter) Status(
 	req *sentinelv1.GetStatusRequest,
 	forwarded bool,
 ) *sentinelv1.GetStatusResponse {
-	out, list := r.Findings(ctx, req, forwarded)
-	// PruneAndSort drops findings whose cause is also listed. A node that requests all findings
-	// needs those too, because it may check the cause again and find it resolved.
-	if !req.GetAllFindings() || !forwarded {
-		list.PruneAndSort()
-	}
-	if !forwarded {
+	report := r.Collect(ctx, req, forwarded)
+	out, list := report.Status, report.List
+	if forwarded {
+		// PruneAndSort drops findings whose cause is also listed. A node that requests all findings
+		// needs those too, because it may check the cause again and find it resolved.
+		if !req.GetAllFindings() {
+			list.PruneAndSort()
+		}
+		own := report.Evidence.Nodes[0]
+		addDoubts(own, list.Findings)
+		out.Evidence, list.Services.Failing = evidenceMessage(own), list.FailingMasters()
+	} else {
+		list.Judge(report.Evidence)
 		r.Explain(list, req.GetNames())
 	}
 	if !req.GetAllFindings() {
@@ -102,24 +110,28 @@ func (r *Reporter) Explain(list *doctor.List, names []string) {
 	r.Deployment.Adapt(st, list.CommonCauses)
 }
 
-// Findings returns the status without its Verdict field, and the unsorted findings for that field.
-// Unless the consistency is LOCAL, it queries the other members and merges their findings with this
-// node's.
-func (r *Reporter) Findings(
-	ctx context.Context,
-	req *sentinelv1.GetStatusRequest,
-	forwarded bool,
-) (*sentinelv1.GetStatusResponse, *doctor.List) {
+// Report is a status without its Verdict field, and the input for that field.
+type Report struct {
+	Status *sentinelv1.GetStatusResponse
+	// List has the findings, unsorted.
+	List     *doctor.List
+	Evidence doctor.Evidence
+}
+
+// Collect returns this node's report. Unless the consistency is LOCAL, it queries the other members, and merges
+// their findings and evidence with this node's.
+func (r *Reporter) Collect(ctx context.Context, req *sentinelv1.GetStatusRequest, forwarded bool) Report {
 	here := r.Node.Status()
 	leads := here.Role == roleLeader
 	local := req.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
-	out, list := r.localStatus(here, leads || !forwarded && (local || here.LeaderID == ""), req.GetNames())
+	own := r.localReport(here, leads || !forwarded && (local || here.LeaderID == ""), req.GetNames())
+	out, list, evidence := own.Status, own.List, own.Evidence
 	if !forwarded {
 		list.Add(doctor.CheckLeader(here))
 	}
 	if local || here.Integrity.IsDamaged() { // A damaged node does not know the current members.
 		out.Local, list.Partial = !leads, !leads
-		return out, list
+		return own
 	}
 	query := &sentinelv1.GetStatusRequest{
 		Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings(),
@@ -135,11 +147,11 @@ func (r *Reporter) Findings(
 	// A verdict is pruned and truncated, so the problems of a node are taken from its problem_details.
 	problems := out.GetProblemDetails()
 	if !leads && leader != nil {
-		own := list
 		// The leader's findings come first, because they explain why a master that is down is not
 		// replaced.
 		list = listFromVerdict(leader.GetVerdict())
-		list.Add(own.Findings)
+		list.Add(own.List.Findings)
+		statuses[leader.GetRaftId()] = leader
 		problems = slices.Concat(leader.GetProblemDetails(), problems)
 	}
 	for _, v := range st.Servers() {
@@ -157,5 +169,7 @@ func (r *Reporter) Findings(
 	// These fields are valid only as the leader reports them.
 	out.Local, out.Heard = leader == nil, leader.GetHeard()
 	out.Warnings, out.MastersWithoutReplica = leader.GetWarnings(), leader.GetMastersWithoutReplica()
-	return out, list
+	evidence.Nodes = append(evidence.Nodes, memberEvidence(st, here.RaftID, statuses, leader.GetHeard())...)
+	evidence.Local = here.Role == roleRemoved || here.Integrity.NeedsRepair()
+	return Report{Status: out, List: list, Evidence: evidence}
 }

@@ -21,6 +21,10 @@ var findingFamilies = []*family{
 	nodeMetric("sentineld_finding_clients_failing",
 		"Number of findings that report failing clients, by code and affected master. Absent if there are none.",
 		addFailingCounts),
+	nodeMetric("sentineld_master_served",
+		"1 if the nodes have fresh evidence that clients of the master are served, and 0 if they are failing or "+
+			"that is unknown.",
+		addServed),
 	nodeMetric("sentineld_findings", "Total number of findings by severity.", func(s *scrape, add addSample) {
 		if s.verdict != nil {
 			add(float64(s.verdict.GetProblems()), "severity", "problem")
@@ -37,6 +41,16 @@ func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
 	s, _ := sentinelv1.StatusWithAllProblems(ctx, sentinelv1.NewClusterServiceClient(m.o.API),
 		&sentinelv1.GetStatusRequest{})
 	return s.GetVerdict()
+}
+
+// addServed adds the verdict on the clients of each master.
+func addServed(s *scrape, add addSample) {
+	for _, name := range s.verdict.GetServedMasters() {
+		add(1, "master", name)
+	}
+	for _, name := range slices.Concat(s.verdict.GetUnknownMasters(), s.verdict.GetFailingMasters()) {
+		add(0, "master", name)
+	}
 }
 
 // addFindingCounts adds the number of findings for each set of labels. The instance is not a label,

@@ -17,6 +17,16 @@ func MinimumSuspended(v observed.View) bool {
 		awaitsFirstReplica(v) && !lineage.WasRestarted(v)
 }
 
+// RejectsWrites reports whether a master has fewer replicas in sync than its min-replicas-to-write. INFO shows only
+// whether that setting is 0, so a higher number is known only if the fence has set it.
+func RejectsWrites(m *raftfsm.Master, master *detector.Info) bool {
+	required := 1
+	if m.Fence != nil {
+		required = max(required, len(m.Fence.Replicas))
+	}
+	return master.LimitsWrites && master.GoodReplicas < required
+}
+
 // isBelowMinimum reports whether the master requires no replica, although the operator's own settings do.
 func isBelowMinimum(m *raftfsm.Master, master *detector.Info) bool {
 	return m.OwnMinimum(m.Address) > 0 && !master.LimitsWrites

@@ -56,7 +56,7 @@ func TestUnreachableHostIsOneIncident(t *testing.T) {
 	s := l.newPairs("cache", 3, groupOptions{masterHost: nodes[2], replicaHost: nodes[0]})[0]
 	l.newPairs("queue", 2, groupOptions{masterHost: nodes[1], replicaHost: nodes[2]})
 	l.must(net.CutOff(nodes[2], nodes[0], nodes[1]))
-	s.waitIncident("No client failures seen; 1 incident needs attention",
+	s.waitIncident("Clients are served. 1 incident needs attention",
 		"host "+nodes[2]+" is unreachable, with node "+l.Nodes[2].Name()+" and 5 instances",
 		"3 masters were failed over", "5 masters have no replica to promote", "sentinelctl instances --host "+nodes[2])
 	if flat := s.terminalOutput("doctor --flat"); strings.Count(flat, "no_promotable") != 5 {
@@ -85,7 +85,7 @@ func TestUnreachableZoneIsOneIncident(t *testing.T) {
 	for _, host := range east {
 		l.must(net.Plug(host, false))
 	}
-	s.waitIncident("Clients of queue0 are failing; 1 incident needs attention",
+	s.waitIncident("Clients of queue0 are failing. 1 incident needs attention",
 		"zone east is unreachable, with 4 instances; 1 master is down, 2 masters were failed over",
 		"sentinelctl explain queue0")
 }

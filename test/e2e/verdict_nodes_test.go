@@ -18,7 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-const oneProblem = "No client failures seen; 1 problem needs attention"
+const oneProblem = "Clients are served. 1 problem needs attention"
 
 // TestFindingsForDownNodeAndFullDisk checks the findings when a node is down while the quorum is 3, and
 // then when another node's disk fills up.

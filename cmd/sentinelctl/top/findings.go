@@ -29,7 +29,7 @@ func (m *Model) headline() line {
 		return line{plain, " Querying the nodes"}
 	case slices.ContainsFunc(v.GetFindings(), (*sentinelv1.Finding).GetClientsFailing):
 		return line{bad, text}
-	case v.GetProblems() > 0:
+	case v.GetProblems() > 0, v.GetService() == sentinelv1.Service_SERVICE_UNKNOWN:
 		return line{busy, text}
 	}
 	return line{good, text}
@@ -44,7 +44,7 @@ func (m *Model) topProblems() (out []line) {
 		if i == 0 {
 			room = m.height - len(m.footer()) - 2 // The headline and the count of the rest need a line each.
 		}
-		if !e.IsProblem() && !e.GetClientsFailing() || len(out)+len(lines) > room {
+		if !e.IsUrgent() || len(out)+len(lines) > room {
 			// Never show a command without its advice, which warns of possible data loss.
 			more := fmt.Sprintf(" %d more (F5): %s: %s", left, render.Enum(e.GetSeverity()), e.GetText())
 			return append(out, line{lines[0].style, render.Printable(more)})

@@ -107,7 +107,7 @@ FAILOVERS
 none recorded`
 
 const crashed = `
-No client failures seen; 1 problem needs attention
+Clients are served. 1 problem needs attention
 orders problem B epoch 1 quorum 2 of 3
 problem: master orders: replica A is down: connection refused
 redis-cli A PING
@@ -124,7 +124,7 @@ FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
 TIME 1 automatic B completed N ms unknown ..`
 
 const moved = `
-No client failures seen; 1 problem needs attention
+Clients are served. 1 problem needs attention
 orders problem C epoch 2 quorum 2 of 3
 problem: master orders: replica A is down: connection refused
 redis-cli A PING
@@ -225,7 +225,7 @@ func TestTopInARealTerminal(t *testing.T) {
 	if err := nodes.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	m.begins(t, "a node responds again", "No client failures seen; 1 problem needs attention")
+	m.begins(t, "a node responds again", "Clients are served. 1 problem needs attention")
 	// The new processes have never reached the dead instance.
 	m.shows(t, "the nodes are back", "EVENTS", strings.Replace(moved, "sdown - - -", "sdown ? ? ?", 1))
 	m.do(t, "send-keys", "q")

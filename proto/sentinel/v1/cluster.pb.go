@@ -222,7 +222,9 @@ type GetStatusResponse struct {
 	// The node's state differs from that of a majority of the voters.
 	Diverged bool `protobuf:"varint,42,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	// The node's Raft log or snapshot is damaged.
-	Damaged       bool `protobuf:"varint,43,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	Damaged bool `protobuf:"varint,43,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	// Set only in a response to another node.
+	Evidence      *NodeEvidence `protobuf:"bytes,44,opt,name=evidence,proto3" json:"evidence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -556,6 +558,13 @@ func (x *GetStatusResponse) GetDamaged() bool {
 		return x.Damaged
 	}
 	return false
+}
+
+func (x *GetStatusResponse) GetEvidence() *NodeEvidence {
+	if x != nil {
+		return x.Evidence
+	}
+	return nil
 }
 
 // Problem is a problem found in the cluster.
@@ -1573,11 +1582,11 @@ var File_proto_sentinel_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1fproto/sentinel/v1/cluster.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/backup.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\"\x87\x01\n" +
+	"\x1fproto/sentinel/v1/cluster.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/backup.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\x1a\x1fproto/sentinel/v1/service.proto\"\x87\x01\n" +
 	"\x10GetStatusRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12!\n" +
-	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\xdb\v\n" +
+	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\x92\f\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1625,7 +1634,8 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\averdict\x18( \x01(\v2\x14.sentinel.v1.VerdictR\averdict\x12-\n" +
 	"\x10last_verified_ms\x18) \x01(\x03H\x00R\x0elastVerifiedMs\x88\x01\x01\x12\x1a\n" +
 	"\bdiverged\x18* \x01(\bR\bdiverged\x12\x18\n" +
-	"\adamaged\x18+ \x01(\bR\adamagedB\x13\n" +
+	"\adamaged\x18+ \x01(\bR\adamaged\x125\n" +
+	"\bevidence\x18, \x01(\v2\x19.sentinel.v1.NodeEvidenceR\bevidenceB\x13\n" +
 	"\x11_last_verified_ms\"y\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -1775,12 +1785,13 @@ var file_proto_sentinel_v1_cluster_proto_goTypes = []any{
 	(*UndrainNodeResponse)(nil),        // 15: sentinel.v1.UndrainNodeResponse
 	(Consistency)(0),                   // 16: sentinel.v1.Consistency
 	(*Verdict)(nil),                    // 17: sentinel.v1.Verdict
-	(*Address)(nil),                    // 18: sentinel.v1.Address
-	(*Pause)(nil),                      // 19: sentinel.v1.Pause
-	(*CreateBackupRequest)(nil),        // 20: sentinel.v1.CreateBackupRequest
-	(*RestoreBackupRequest)(nil),       // 21: sentinel.v1.RestoreBackupRequest
-	(*CreateBackupResponse)(nil),       // 22: sentinel.v1.CreateBackupResponse
-	(*RestoreBackupResponse)(nil),      // 23: sentinel.v1.RestoreBackupResponse
+	(*NodeEvidence)(nil),               // 18: sentinel.v1.NodeEvidence
+	(*Address)(nil),                    // 19: sentinel.v1.Address
+	(*Pause)(nil),                      // 20: sentinel.v1.Pause
+	(*CreateBackupRequest)(nil),        // 21: sentinel.v1.CreateBackupRequest
+	(*RestoreBackupRequest)(nil),       // 22: sentinel.v1.RestoreBackupRequest
+	(*CreateBackupResponse)(nil),       // 23: sentinel.v1.CreateBackupResponse
+	(*RestoreBackupResponse)(nil),      // 24: sentinel.v1.RestoreBackupResponse
 }
 var file_proto_sentinel_v1_cluster_proto_depIdxs = []int32{
 	16, // 0: sentinel.v1.GetStatusRequest.consistency:type_name -> sentinel.v1.Consistency
@@ -1788,35 +1799,36 @@ var file_proto_sentinel_v1_cluster_proto_depIdxs = []int32{
 	4,  // 2: sentinel.v1.GetStatusResponse.versions:type_name -> sentinel.v1.RunningVersion
 	3,  // 3: sentinel.v1.GetStatusResponse.problem_details:type_name -> sentinel.v1.Problem
 	17, // 4: sentinel.v1.GetStatusResponse.verdict:type_name -> sentinel.v1.Verdict
-	16, // 5: sentinel.v1.ListNodesRequest.consistency:type_name -> sentinel.v1.Consistency
-	7,  // 6: sentinel.v1.ListNodesResponse.nodes:type_name -> sentinel.v1.Node
-	18, // 7: sentinel.v1.Node.raft:type_name -> sentinel.v1.Address
-	18, // 8: sentinel.v1.Node.grpc:type_name -> sentinel.v1.Address
-	18, // 9: sentinel.v1.Node.resp:type_name -> sentinel.v1.Address
-	18, // 10: sentinel.v1.Node.http:type_name -> sentinel.v1.Address
-	0,  // 11: sentinel.v1.Node.role:type_name -> sentinel.v1.NodeRole
-	19, // 12: sentinel.v1.Node.drain:type_name -> sentinel.v1.Pause
-	1,  // 13: sentinel.v1.ClusterService.GetStatus:input_type -> sentinel.v1.GetStatusRequest
-	5,  // 14: sentinel.v1.ClusterService.ListNodes:input_type -> sentinel.v1.ListNodesRequest
-	8,  // 15: sentinel.v1.ClusterService.RemoveNode:input_type -> sentinel.v1.RemoveNodeRequest
-	10, // 16: sentinel.v1.ClusterService.TransferLeadership:input_type -> sentinel.v1.TransferLeadershipRequest
-	12, // 17: sentinel.v1.ClusterService.DrainNode:input_type -> sentinel.v1.DrainNodeRequest
-	14, // 18: sentinel.v1.ClusterService.UndrainNode:input_type -> sentinel.v1.UndrainNodeRequest
-	20, // 19: sentinel.v1.ClusterService.CreateBackup:input_type -> sentinel.v1.CreateBackupRequest
-	21, // 20: sentinel.v1.ClusterService.RestoreBackup:input_type -> sentinel.v1.RestoreBackupRequest
-	2,  // 21: sentinel.v1.ClusterService.GetStatus:output_type -> sentinel.v1.GetStatusResponse
-	6,  // 22: sentinel.v1.ClusterService.ListNodes:output_type -> sentinel.v1.ListNodesResponse
-	9,  // 23: sentinel.v1.ClusterService.RemoveNode:output_type -> sentinel.v1.RemoveNodeResponse
-	11, // 24: sentinel.v1.ClusterService.TransferLeadership:output_type -> sentinel.v1.TransferLeadershipResponse
-	13, // 25: sentinel.v1.ClusterService.DrainNode:output_type -> sentinel.v1.DrainNodeResponse
-	15, // 26: sentinel.v1.ClusterService.UndrainNode:output_type -> sentinel.v1.UndrainNodeResponse
-	22, // 27: sentinel.v1.ClusterService.CreateBackup:output_type -> sentinel.v1.CreateBackupResponse
-	23, // 28: sentinel.v1.ClusterService.RestoreBackup:output_type -> sentinel.v1.RestoreBackupResponse
-	21, // [21:29] is the sub-list for method output_type
-	13, // [13:21] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	18, // 5: sentinel.v1.GetStatusResponse.evidence:type_name -> sentinel.v1.NodeEvidence
+	16, // 6: sentinel.v1.ListNodesRequest.consistency:type_name -> sentinel.v1.Consistency
+	7,  // 7: sentinel.v1.ListNodesResponse.nodes:type_name -> sentinel.v1.Node
+	19, // 8: sentinel.v1.Node.raft:type_name -> sentinel.v1.Address
+	19, // 9: sentinel.v1.Node.grpc:type_name -> sentinel.v1.Address
+	19, // 10: sentinel.v1.Node.resp:type_name -> sentinel.v1.Address
+	19, // 11: sentinel.v1.Node.http:type_name -> sentinel.v1.Address
+	0,  // 12: sentinel.v1.Node.role:type_name -> sentinel.v1.NodeRole
+	20, // 13: sentinel.v1.Node.drain:type_name -> sentinel.v1.Pause
+	1,  // 14: sentinel.v1.ClusterService.GetStatus:input_type -> sentinel.v1.GetStatusRequest
+	5,  // 15: sentinel.v1.ClusterService.ListNodes:input_type -> sentinel.v1.ListNodesRequest
+	8,  // 16: sentinel.v1.ClusterService.RemoveNode:input_type -> sentinel.v1.RemoveNodeRequest
+	10, // 17: sentinel.v1.ClusterService.TransferLeadership:input_type -> sentinel.v1.TransferLeadershipRequest
+	12, // 18: sentinel.v1.ClusterService.DrainNode:input_type -> sentinel.v1.DrainNodeRequest
+	14, // 19: sentinel.v1.ClusterService.UndrainNode:input_type -> sentinel.v1.UndrainNodeRequest
+	21, // 20: sentinel.v1.ClusterService.CreateBackup:input_type -> sentinel.v1.CreateBackupRequest
+	22, // 21: sentinel.v1.ClusterService.RestoreBackup:input_type -> sentinel.v1.RestoreBackupRequest
+	2,  // 22: sentinel.v1.ClusterService.GetStatus:output_type -> sentinel.v1.GetStatusResponse
+	6,  // 23: sentinel.v1.ClusterService.ListNodes:output_type -> sentinel.v1.ListNodesResponse
+	9,  // 24: sentinel.v1.ClusterService.RemoveNode:output_type -> sentinel.v1.RemoveNodeResponse
+	11, // 25: sentinel.v1.ClusterService.TransferLeadership:output_type -> sentinel.v1.TransferLeadershipResponse
+	13, // 26: sentinel.v1.ClusterService.DrainNode:output_type -> sentinel.v1.DrainNodeResponse
+	15, // 27: sentinel.v1.ClusterService.UndrainNode:output_type -> sentinel.v1.UndrainNodeResponse
+	23, // 28: sentinel.v1.ClusterService.CreateBackup:output_type -> sentinel.v1.CreateBackupResponse
+	24, // 29: sentinel.v1.ClusterService.RestoreBackup:output_type -> sentinel.v1.RestoreBackupResponse
+	22, // [22:30] is the sub-list for method output_type
+	14, // [14:22] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_cluster_proto_init() }
@@ -1827,6 +1839,7 @@ func file_proto_sentinel_v1_cluster_proto_init() {
 	file_proto_sentinel_v1_backup_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_finding_proto_init()
+	file_proto_sentinel_v1_service_proto_init()
 	file_proto_sentinel_v1_cluster_proto_msgTypes[1].OneofWrappers = []any{}
 	file_proto_sentinel_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}

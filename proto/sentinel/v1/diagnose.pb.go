@@ -262,6 +262,9 @@ type DiagnosisSummary struct {
 	// As in Verdict.
 	FailingMasters []string   `protobuf:"bytes,9,rep,name=failing_masters,json=failingMasters,proto3" json:"failing_masters,omitempty"`
 	CommonCauses   []*Finding `protobuf:"bytes,10,rep,name=common_causes,json=commonCauses,proto3" json:"common_causes,omitempty"`
+	Service        Service    `protobuf:"varint,11,opt,name=service,proto3,enum=sentinel.v1.Service" json:"service,omitempty"`
+	ServedMasters  []string   `protobuf:"bytes,12,rep,name=served_masters,json=servedMasters,proto3" json:"served_masters,omitempty"`
+	UnknownMasters []string   `protobuf:"bytes,13,rep,name=unknown_masters,json=unknownMasters,proto3" json:"unknown_masters,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -362,6 +365,27 @@ func (x *DiagnosisSummary) GetFailingMasters() []string {
 func (x *DiagnosisSummary) GetCommonCauses() []*Finding {
 	if x != nil {
 		return x.CommonCauses
+	}
+	return nil
+}
+
+func (x *DiagnosisSummary) GetService() Service {
+	if x != nil {
+		return x.Service
+	}
+	return Service_SERVICE_UNSPECIFIED
+}
+
+func (x *DiagnosisSummary) GetServedMasters() []string {
+	if x != nil {
+		return x.ServedMasters
+	}
+	return nil
+}
+
+func (x *DiagnosisSummary) GetUnknownMasters() []string {
+	if x != nil {
+		return x.UnknownMasters
 	}
 	return nil
 }
@@ -1812,7 +1836,7 @@ var File_proto_sentinel_v1_diagnose_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\x1a\x1eproto/sentinel/v1/master.proto\"\x8a\x01\n" +
+	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\x1a\x1fproto/sentinel/v1/service.proto\x1a\x1eproto/sentinel/v1/master.proto\"\x8a\x01\n" +
 	"\x0fDiagnoseRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12%\n" +
@@ -1825,7 +1849,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x05local\x18\x04 \x01(\bR\x05local\x12\x17\n" +
 	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x120\n" +
 	"\bfindings\x18\x06 \x03(\v2\x14.sentinel.v1.FindingR\bfindings\x127\n" +
-	"\asummary\x18\a \x01(\v2\x1d.sentinel.v1.DiagnosisSummaryR\asummary\"\xea\x02\n" +
+	"\asummary\x18\a \x01(\v2\x1d.sentinel.v1.DiagnosisSummaryR\asummary\"\xea\x03\n" +
 	"\x10DiagnosisSummary\x12\x1a\n" +
 	"\bproblems\x18\x01 \x01(\rR\bproblems\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x01(\rR\bwarnings\x12\x16\n" +
@@ -1837,7 +1861,10 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\bheadline\x18\b \x01(\tR\bheadline\x12'\n" +
 	"\x0ffailing_masters\x18\t \x03(\tR\x0efailingMasters\x129\n" +
 	"\rcommon_causes\x18\n" +
-	" \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\"*\n" +
+	" \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\x12.\n" +
+	"\aservice\x18\v \x01(\x0e2\x14.sentinel.v1.ServiceR\aservice\x12%\n" +
+	"\x0eserved_masters\x18\f \x03(\tR\rservedMasters\x12'\n" +
+	"\x0funknown_masters\x18\r \x03(\tR\x0eunknownMasters\"*\n" +
 	"\x12ExamineNodeRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\xb7\a\n" +
 	"\x13ExamineNodeResponse\x12\x17\n" +
@@ -2015,49 +2042,51 @@ var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
 	(*ComparisonStep)(nil),           // 20: sentinel.v1.ComparisonStep
 	(Consistency)(0),                 // 21: sentinel.v1.Consistency
 	(*Finding)(nil),                  // 22: sentinel.v1.Finding
-	(NodeRole)(0),                    // 23: sentinel.v1.NodeRole
-	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
-	(*StandaloneProxy)(nil),          // 25: sentinel.v1.StandaloneProxy
-	(*Address)(nil),                  // 26: sentinel.v1.Address
+	(Service)(0),                     // 23: sentinel.v1.Service
+	(NodeRole)(0),                    // 24: sentinel.v1.NodeRole
+	(*timestamppb.Timestamp)(nil),    // 25: google.protobuf.Timestamp
+	(*StandaloneProxy)(nil),          // 26: sentinel.v1.StandaloneProxy
+	(*Address)(nil),                  // 27: sentinel.v1.Address
 }
 var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
 	21, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
 	22, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
 	3,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
 	22, // 3: sentinel.v1.DiagnosisSummary.common_causes:type_name -> sentinel.v1.Finding
-	23, // 4: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
-	24, // 5: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
-	24, // 6: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
-	8,  // 7: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
-	11, // 8: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
-	12, // 9: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
-	13, // 10: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
-	14, // 11: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
-	6,  // 12: sentinel.v1.ExamineNodeResponse.grpc_clients:type_name -> sentinel.v1.ClientExamination
-	25, // 13: sentinel.v1.ExamineNodeResponse.faulty_proxies:type_name -> sentinel.v1.StandaloneProxy
-	24, // 14: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
-	10, // 15: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
-	9,  // 16: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
-	7,  // 17: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
-	0,  // 18: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	26, // 19: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	26, // 20: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	21, // 21: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
-	19, // 22: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
-	20, // 23: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
-	1,  // 24: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	4,  // 25: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	15, // 26: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	17, // 27: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
-	2,  // 28: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	5,  // 29: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	16, // 30: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	18, // 31: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
-	28, // [28:32] is the sub-list for method output_type
-	24, // [24:28] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	23, // 4: sentinel.v1.DiagnosisSummary.service:type_name -> sentinel.v1.Service
+	24, // 5: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
+	25, // 6: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
+	25, // 7: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
+	8,  // 8: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
+	11, // 9: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
+	12, // 10: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
+	13, // 11: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
+	14, // 12: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
+	6,  // 13: sentinel.v1.ExamineNodeResponse.grpc_clients:type_name -> sentinel.v1.ClientExamination
+	26, // 14: sentinel.v1.ExamineNodeResponse.faulty_proxies:type_name -> sentinel.v1.StandaloneProxy
+	25, // 15: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	10, // 16: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
+	9,  // 17: sentinel.v1.ConfigExamination.certificate_files:type_name -> sentinel.v1.CertificateFile
+	7,  // 18: sentinel.v1.ConfigExamination.edited_options:type_name -> sentinel.v1.EditedOption
+	0,  // 19: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
+	27, // 20: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	27, // 21: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	21, // 22: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
+	19, // 23: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
+	20, // 24: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
+	1,  // 25: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 26: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	15, // 27: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	17, // 28: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
+	2,  // 29: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 30: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	16, // 31: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	18, // 32: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
+	29, // [29:33] is the sub-list for method output_type
+	25, // [25:29] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }
@@ -2068,6 +2097,7 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 	file_proto_sentinel_v1_cluster_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_finding_proto_init()
+	file_proto_sentinel_v1_service_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

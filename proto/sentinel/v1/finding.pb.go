@@ -118,9 +118,11 @@ type Finding struct {
 	// The code of the common cause that explains this finding; empty if there is none.
 	Cause string `protobuf:"bytes,19,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The finding makes it unsafe to stop a node.
-	Unhealthy     bool `protobuf:"varint,20,opt,name=unhealthy,proto3" json:"unhealthy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unhealthy bool `protobuf:"varint,20,opt,name=unhealthy,proto3" json:"unhealthy,omitempty"`
+	// Clients may be failing, so the affected masters do not count as served.
+	ClientsMayFail bool `protobuf:"varint,21,opt,name=clients_may_fail,json=clientsMayFail,proto3" json:"clients_may_fail,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
@@ -293,11 +295,17 @@ func (x *Finding) GetUnhealthy() bool {
 	return false
 }
 
+func (x *Finding) GetClientsMayFail() bool {
+	if x != nil {
+		return x.ClientsMayFail
+	}
+	return false
+}
+
 // Verdict is the list of all current findings. Every interface that reports cluster health shows this list.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A one-line human-readable summary, such as "No problems found". Otherwise it begins with whether
-	// clients are failing.
+	// A one-line human-readable summary, such as "Clients are served. No problems found".
 	Headline string `protobuf:"bytes,1,opt,name=headline,proto3" json:"headline,omitempty"`
 	// Findings, most severe first: problems with client impact, other problems, problems that resolve automatically, then
 	// warnings. At most 50 findings are listed per code.
@@ -312,9 +320,14 @@ type Verdict struct {
 	// The masters whose clients are failing now, sorted by name, including those of omitted findings.
 	FailingMasters []string `protobuf:"bytes,7,rep,name=failing_masters,json=failingMasters,proto3" json:"failing_masters,omitempty"`
 	// Summaries of faults that explain several findings, such as an unreachable host. They are not counted as findings.
-	CommonCauses  []*Finding `protobuf:"bytes,8,rep,name=common_causes,json=commonCauses,proto3" json:"common_causes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CommonCauses []*Finding `protobuf:"bytes,8,rep,name=common_causes,json=commonCauses,proto3" json:"common_causes,omitempty"`
+	// The worst verdict on the clients of any master.
+	Service Service `protobuf:"varint,9,opt,name=service,proto3,enum=sentinel.v1.Service" json:"service,omitempty"`
+	// Each master is in served_masters, unknown_masters or failing_masters. The names are sorted.
+	ServedMasters  []string `protobuf:"bytes,10,rep,name=served_masters,json=servedMasters,proto3" json:"served_masters,omitempty"`
+	UnknownMasters []string `protobuf:"bytes,11,rep,name=unknown_masters,json=unknownMasters,proto3" json:"unknown_masters,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
@@ -403,11 +416,32 @@ func (x *Verdict) GetCommonCauses() []*Finding {
 	return nil
 }
 
+func (x *Verdict) GetService() Service {
+	if x != nil {
+		return x.Service
+	}
+	return Service_SERVICE_UNSPECIFIED
+}
+
+func (x *Verdict) GetServedMasters() []string {
+	if x != nil {
+		return x.ServedMasters
+	}
+	return nil
+}
+
+func (x *Verdict) GetUnknownMasters() []string {
+	if x != nil {
+		return x.UnknownMasters
+	}
+	return nil
+}
+
 var File_proto_sentinel_v1_finding_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"\n" +
-	"\x1fproto/sentinel/v1/finding.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\"\xf5\x04\n" +
+	"\x1fproto/sentinel/v1/finding.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/service.proto\"\x9f\x05\n" +
 	"\aFinding\x121\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x15.sentinel.v1.SeverityR\bseverity\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -432,8 +466,9 @@ const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"peerNodeId\x12!\n" +
 	"\fbrief_advice\x18\x12 \x01(\tR\vbriefAdvice\x12\x14\n" +
 	"\x05cause\x18\x13 \x01(\tR\x05cause\x12\x1c\n" +
-	"\tunhealthy\x18\x14 \x01(\bR\tunhealthyB\x12\n" +
-	"\x10_clients_failing\"\x91\x03\n" +
+	"\tunhealthy\x18\x14 \x01(\bR\tunhealthy\x12(\n" +
+	"\x10clients_may_fail\x18\x15 \x01(\bR\x0eclientsMayFailB\x12\n" +
+	"\x10_clients_failing\"\x91\x04\n" +
 	"\aVerdict\x12\x1a\n" +
 	"\bheadline\x18\x01 \x01(\tR\bheadline\x120\n" +
 	"\bfindings\x18\x02 \x03(\v2\x14.sentinel.v1.FindingR\bfindings\x12;\n" +
@@ -442,7 +477,11 @@ const file_proto_sentinel_v1_finding_proto_rawDesc = "" +
 	"\bwarnings\x18\x05 \x01(\rR\bwarnings\x12#\n" +
 	"\rneed_operator\x18\x06 \x01(\rR\fneedOperator\x12'\n" +
 	"\x0ffailing_masters\x18\a \x03(\tR\x0efailingMasters\x129\n" +
-	"\rcommon_causes\x18\b \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\x1a:\n" +
+	"\rcommon_causes\x18\b \x03(\v2\x14.sentinel.v1.FindingR\fcommonCauses\x12.\n" +
+	"\aservice\x18\t \x01(\x0e2\x14.sentinel.v1.ServiceR\aservice\x12%\n" +
+	"\x0eserved_masters\x18\n" +
+	" \x03(\tR\rservedMasters\x12'\n" +
+	"\x0funknown_masters\x18\v \x03(\tR\x0eunknownMasters\x1a:\n" +
 	"\fOmittedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01*a\n" +
@@ -472,6 +511,7 @@ var file_proto_sentinel_v1_finding_proto_goTypes = []any{
 	(*Verdict)(nil), // 2: sentinel.v1.Verdict
 	nil,             // 3: sentinel.v1.Verdict.OmittedEntry
 	(*Address)(nil), // 4: sentinel.v1.Address
+	(Service)(0),    // 5: sentinel.v1.Service
 }
 var file_proto_sentinel_v1_finding_proto_depIdxs = []int32{
 	0, // 0: sentinel.v1.Finding.severity:type_name -> sentinel.v1.Severity
@@ -479,11 +519,12 @@ var file_proto_sentinel_v1_finding_proto_depIdxs = []int32{
 	1, // 2: sentinel.v1.Verdict.findings:type_name -> sentinel.v1.Finding
 	3, // 3: sentinel.v1.Verdict.omitted:type_name -> sentinel.v1.Verdict.OmittedEntry
 	1, // 4: sentinel.v1.Verdict.common_causes:type_name -> sentinel.v1.Finding
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 5: sentinel.v1.Verdict.service:type_name -> sentinel.v1.Service
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_finding_proto_init() }
@@ -492,6 +533,7 @@ func file_proto_sentinel_v1_finding_proto_init() {
 		return
 	}
 	file_proto_sentinel_v1_common_proto_init()
+	file_proto_sentinel_v1_service_proto_init()
 	file_proto_sentinel_v1_finding_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -36,6 +36,11 @@ func StatusWithAllProblems(
 // IsProblem reports whether a finding is worse than a warning.
 func (x *Finding) IsProblem() bool { return x.GetSeverity() == Severity_SEVERITY_PROBLEM }
 
+// IsUrgent reports whether a finding is a problem, or is about clients that are or may be failing.
+func (x *Finding) IsUrgent() bool {
+	return x.IsProblem() || x.GetClientsFailing() || x.GetClientsMayFail()
+}
+
 // WorstProblems returns the most severe problem of each master that has one, keyed by master name.
 // It takes the first, because a verdict lists its findings by severity. Warnings and problems that
 // name no master are skipped.
