@@ -63,10 +63,13 @@ func TestCausesOfAQuarantine(t *testing.T) {
 		"grown since the last reading": {
 			func(e *Evidence) { e.Position, e.LongTail = Behind, true }, raftfsm.QuarantineUnsavedWrites,
 		},
-		"guess":                {func(e *Evidence) { e.Guessed, e.Data.Keys = true, 1 }, raftfsm.QuarantineGuessedMaster},
-		"lost restore":         {func(e *Evidence) { e.PredatesRestore = true }, raftfsm.QuarantineReplacedData},
-		"ten times the size":   {func(e *Evidence) { e.Data.Size *= 10 }, raftfsm.QuarantineMoreData},
-		"function library":     {func(e *Evidence) { e.Data.Libraries = 1 }, raftfsm.QuarantineMoreData},
+		"guess":              {func(e *Evidence) { e.Guessed, e.Data.Keys = true, 1 }, raftfsm.QuarantineGuessedMaster},
+		"lost restore":       {func(e *Evidence) { e.PredatesRestore = true }, raftfsm.QuarantineReplacedData},
+		"ten times the size": {func(e *Evidence) { e.Data.Size *= 10 }, raftfsm.QuarantineMoreData},
+		"function library":   {func(e *Evidence) { e.Data.Libraries = 1 }, raftfsm.QuarantineMoreData},
+		"library and one key": {
+			func(e *Evidence) { e.Data.Libraries, e.Data.Keys = 1, 1001 }, raftfsm.QuarantineMoreData,
+		},
 		"master started empty": {func(e *Evidence) { e.Data.Keys, e.Baseline.Keys.Total = 1, 0 }, raftfsm.QuarantineMoreKeys},
 		"unknown period, one more key": {
 			func(e *Evidence) { e.Replaced, e.Data.Keys = true, 1001 }, raftfsm.QuarantineDroppedWrites,

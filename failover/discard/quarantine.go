@@ -27,10 +27,10 @@ func Quarantine(e Evidence) *raftfsm.Quarantine {
 		q.Cause = raftfsm.QuarantineGuessedMaster
 	case e.Position == Ahead || e.InSyncSet:
 		q.Cause = raftfsm.QuarantineMasterRestarted
-	case e.Data.Keys <= e.Baseline.Keys.Total:
-		q.Cause = raftfsm.QuarantineMoreData
-	default:
+	case e.Data.Keys > 0 && e.Baseline.Keys.Total == 0:
 		q.Cause = raftfsm.QuarantineMoreKeys
+	default: // A few more keys are no reason, unless the data is far larger too.
+		q.Cause = raftfsm.QuarantineMoreData
 	}
 	return q
 }
