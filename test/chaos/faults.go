@@ -359,6 +359,9 @@ func selectFaults(o options) ([]fault, error) {
 	} else if o.sync {
 		all = append(all, syncFaults...)
 	}
+	if o.sites == "" && !o.redisSentinel {
+		all = append(all, outageFault)
+	}
 	if o.sites == "" && o.lastingPeriod() > 0 {
 		all = append(all, lastingFaults...)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 
@@ -37,6 +38,8 @@ type group struct {
 	// is true if that master lost its disk.
 	restart *server
 	wiped   bool
+	// outagesJudged counts the checks of the nodes' verdict while all writers were failing.
+	outagesJudged atomic.Int64
 	// siteResults has one entry for each fault of a run with -sites.
 	siteResults []siteResult
 }

@@ -22,6 +22,7 @@ const (
 	needlessQuarantine promise = "an instance was quarantined although the replicas were in sync"
 	notStabilized      promise = "a group did not stabilize after the fault"
 	noProgress         promise = "a group made no progress during a lasting fault"
+	wrongVerdict       promise = "the verdict on clients contradicted the writers"
 	syncWriteLost      promise = "a synchronous group lost acknowledged writes"
 	syncReadLost       promise = "a synchronous group lost values that were read"
 	notLinearizable    promise = "a history of a synchronous group is not linearizable"
@@ -38,13 +39,13 @@ const (
 var sitePromises = []promise{
 	slowSiteFailover, needlessFailover, masterFlapped, earlyFailback, lostWithoutCrash, mispredicted, lossUnreported,
 	replicatedLost, twoMasters, misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost,
-	noProgress,
+	noProgress, wrongVerdict,
 }
 
 var promises = []promise{
 	switchoverLost, lossUnreported, replicatedLost, notKept, unfenced, lossLimitExceeded, crashIgnored, twoMasters,
 	misrouted, writesUnavailable, needlessQuarantine, notStabilized, syncWriteLost, syncReadLost, notLinearizable,
-	noProgress,
+	noProgress, wrongVerdict,
 }
 
 // checkedPromises returns the promises that a run can violate.
@@ -54,6 +55,9 @@ func checkedPromises(o options) []promise {
 		all, unchecked = sitePromises, nil
 	} else if o.sync {
 		unchecked = []promise{notKept, unfenced, lossLimitExceeded, crashIgnored}
+	}
+	if o.redisSentinel {
+		unchecked = append(unchecked, wrongVerdict)
 	}
 	if o.lastingPeriod() == 0 {
 		unchecked = append(unchecked, noProgress)

@@ -49,6 +49,9 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		for _, a := range g.writers {
 			a.start(clients, w)
 		}
+		if d, hasVerdict := w.system.(*sentineld); hasVerdict {
+			wg.Go(func() { w.watchOutages(clients, d, g) })
+		}
 		if o.sync {
 			for _, n := range w.nodes {
 				wg.Go(func() { w.readThrough(clients, n, g) })

@@ -72,6 +72,11 @@ func (s *step) execute(ctx context.Context) (checked time.Time, err error) {
 	if err := errors.Join(s.heal(ctx), s.awaitStable(ctx)); err != nil {
 		return checked, err
 	}
+	if d, hasVerdict := s.system.(*sentineld); hasVerdict {
+		if err := s.awaitServedVerdict(ctx, d); err != nil {
+			return checked, err
+		}
+	}
 	if s.cleanup != nil {
 		if err := s.cleanup(); err != nil {
 			return checked, err

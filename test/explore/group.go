@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/served"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -43,6 +44,10 @@ type group struct {
 	reversedOn string
 	// nodesError is set if the restarted nodes had no leader at the last check.
 	nodesError error
+	// misjudgedBy describes the first verdict of a node that has contradicted the application, or is nil.
+	misjudgedBy error
+	// outageJudged and recoveryJudged are set once the nodes' verdict has been checked in a long outage, and at the end.
+	outageJudged, recoveryJudged bool
 	// exceptions has the rules that have excused something in this story.
 	exceptions map[exception]bool
 
@@ -54,8 +59,8 @@ type group struct {
 	// restoreError is set if the restore has failed without a documented reason.
 	restoreError error
 
-	began, inspectedAt, ackedAt time.Time
-	log                         []logLine
+	began, inspectedAt, ackedAt, askedAt time.Time
+	log                                  []logLine
 	// err is the first failure of the test itself.
 	err error
 }
@@ -97,7 +102,7 @@ func (w *world) play(ctx context.Context, number int, s story) result {
 		r.verdicts[unplayable] = err.Error()
 	}
 	g.monitor.logDecisions(ctx, g)
-	r.log = g.formatLog()
+	r.log, r.outageJudged, r.recoveryJudged = g.formatLog(), g.outageJudged, g.recoveryJudged
 	if err := g.tearDown(ctx, len(r.verdicts) > 0); err != nil && r.verdicts[unplayable] == "" {
 		r.verdicts[unplayable] = err.Error()
 	}
@@ -196,8 +201,13 @@ func (g *group) pass(ctx context.Context, d time.Duration) {
 		if time.Since(g.inspectedAt) >= inspectionInterval {
 			g.inspect(ctx)
 		}
+		wrongVerdict := g.checkOutage(ctx)
 		if g.lookUpMaster(ctx); g.master.responds() {
 			_ = g.write(ctx) // Writes fail during faults.
+		}
+		if wrongVerdict != nil && !g.acceptsWrites() && g.misjudgedBy == nil {
+			g.misjudgedBy = fmt.Errorf("the application has failed for %v, but %w", served.FailingLimit, wrongVerdict)
+			g.logf("  %v", g.misjudgedBy)
 		}
 		for _, in := range g.master.peers() {
 			if in.hasOwnClient && in.responds() {

@@ -19,7 +19,9 @@ type result struct {
 	story      story
 	verdicts   verdicts
 	exceptions map[exception]bool
-	log        []string
+	// outageJudged and recoveryJudged are those of the group.
+	outageJudged, recoveryJudged bool
+	log                          []string
 }
 
 // summary returns every verdict with its reason.
@@ -143,6 +145,8 @@ func (r *report) printTable() error {
 	for _, e := range allExceptions {
 		printRow("exception: "+string(e), func(x *result) bool { return x.exceptions[e] })
 	}
+	printRow("clients judged in an outage", func(x *result) bool { return x.outageJudged })
+	printRow("clients judged at the end", func(x *result) bool { return x.recoveryJudged })
 	return table.Flush()
 }
 
@@ -167,6 +171,7 @@ func (r *report) finish() error {
 		atMost(0, reversed, anyStory, "isolated an instance that the cluster had just pointed at the master"),
 		atMost(0, undone, anyStory, "undid a restore or the deletion of a user"),
 		atMost(0, unrestored, anyStory, "could not restore a backup"),
+		atMost(0, misjudged, anyStory, "had a verdict on clients that contradicted the application"),
 		atMost(0, stuck, anyStory, "ended without a master that accepts writes"),
 		atMost(len(r.results)/storiesPerNeedless, needless, hasEvidence, "ended in a needless quarantine or hold"))
 }

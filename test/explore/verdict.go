@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,11 +21,12 @@ const (
 	needless   verdict = "needless"
 	undone     verdict = "undone"
 	unrestored verdict = "unrestored"
+	misjudged  verdict = "misjudged"
 	// unplayable means that the test itself has failed.
 	unplayable verdict = "unplayable"
 )
 
-var allVerdicts = []verdict{unsaved, destroyed, reversed, stuck, needless, undone, unrestored, unplayable}
+var allVerdicts = []verdict{unsaved, destroyed, reversed, stuck, needless, undone, unrestored, misjudged, unplayable}
 
 // verdicts has the reason for each verdict of a story. It is empty if the story is correct.
 type verdicts map[verdict]string
@@ -77,6 +79,9 @@ func (g *group) judgeCourse(saved contents, found verdicts) {
 	if g.undoneBy != "" {
 		found[undone] = g.undoneBy + " became the master with the data that the restore replaced"
 	}
+	if g.misjudgedBy != nil {
+		found[misjudged] = g.misjudgedBy.Error()
+	}
 	if g.restoreError != nil {
 		found[unrestored] = g.restoreError.Error()
 	}
@@ -95,6 +100,7 @@ func (g *group) judgeEnding(ctx context.Context, found verdicts) error {
 	if err := g.awaitRest(ctx); err != nil {
 		return err
 	}
+	g.misjudgedBy = cmp.Or(g.misjudgedBy, g.checkRecovery(ctx))
 	record, err := g.monitor.record(ctx, g)
 	if err != nil {
 		return err
