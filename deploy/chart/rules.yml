@@ -1,7 +1,7 @@
 # Prometheus alerting rules for sentineld. Severity "page" needs immediate action. Severity "warning" needs attention today.
 # No alert fires during a planned switchover, a rolling upgrade or a node restart.
 # Use a separate Prometheus job for each cluster, because the rules identify a cluster by its job label.
-# Metrics from a node without a leader are ignored: the node may be partitioned, and its view of the masters may be stale.
+# Metrics from a node without a leader are mostly ignored: the node may be partitioned, and its view of the masters may be stale.
 # runbook_url links to the steps to take. findings_url links to the matching entry in the findings reference.
 # Master names in commands are shell-quoted. Keep the rules in this order, because later rules use the results of earlier ones.
 # deploy/chart/rules.yml is a copy of deploy/prometheus/sentineld.rules.yml, because a chart cannot read outside its folder.
@@ -20,6 +20,7 @@ groups:
 
       # The masters whose clients get errors or no replies, except during an ordinary failover.
       # The ODOWN state and the down votes cover scrapes that timed out waiting for the findings.
+      # If no node has a leader, the findings of every node count, unless another node sees that the clients are served.
       - record: job:sentineld_finding_clients_failing:max
         expr: |
           group by (job, master) (
@@ -29,6 +30,9 @@ groups:
               unless on (job, instance, master) sentineld_finding{code="master_down", settling="true"}
             )
             unless on (job, instance) sentineld_raft_has_leader == 0
+            or sentineld_finding_clients_failing{severity="problem", settling="false"}
+            unless on (job) sentineld_raft_has_leader == 1
+            unless on (job, master) sentineld_master_served == 1
           )
 
       # One alert per cluster. It keeps firing for 2 minutes after the last failure, so that a gap in the findings,

@@ -125,6 +125,23 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing", severity="page"}[1h]))', eval_time: 10m, exp_samples: []}
 
+  - name: without any leader, failing clients page unless a node finds them served, and an unknown verdict never pages
+    interval: 15s
+    input_series:
+      - {series: 'sentineld_raft_has_leader{job="failing", instance="a"}', values: '0x40'}
+      - {series: 'sentineld_master_served{job="failing", instance="a", master="m"}', values: '0x40'}
+      - {series: 'sentineld_finding_clients_failing{job="failing", instance="a", severity="problem", settling="false", code="master_awaits_leader", master="m"}', values: '1x40'}
+      - {series: 'sentineld_raft_has_leader{job="isolated", instance="a"}', values: '0x40'}
+      - {series: 'sentineld_raft_has_leader{job="isolated", instance="b"}', values: '0x40'}
+      - {series: 'sentineld_master_served{job="isolated", instance="b", master="m"}', values: '1x40'}
+      - {series: 'sentineld_finding_clients_failing{job="isolated", instance="a", severity="problem", settling="false", code="master_down", master="m"}', values: '1x40'}
+      - {series: 'sentineld_raft_has_leader{job="unknown", instance="a"}', values: '0x40'}
+      - {series: 'sentineld_master_served{job="unknown", instance="a", master="m"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="RedisClientsFailing", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{job="failing"}', value: 1}]
+
   - name: an outage does not interrupt a problem that has paged, and delays a new one
     interval: 15s
     input_series:
