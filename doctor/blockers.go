@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/failover"
@@ -70,6 +71,12 @@ var blockerRules = map[string]blockerRule{
 func alwaysExplained(MasterView) bool { return true }
 
 func (w MasterView) hasNoMajority() bool { return !w.Ready.Quorum.MajorityOK }
+
+// hasNoLeader reports whether this node evaluates the failover itself, and cannot reach a leader.
+func (w MasterView) hasNoLeader() bool {
+	return w.Ready != nil &&
+		slices.ContainsFunc(w.Ready.Blockers, func(b failover.Blocker) bool { return b.Code == failover.BlockNoLeader })
+}
 
 func (w MasterView) failsOverRepeatedly() bool { return RepeatedFailovers(w.Master, w.Now) != nil }
 

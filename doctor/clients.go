@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -160,10 +159,9 @@ func checkLoading(rep *reporter, w MasterView) {
 }
 
 // checkAwaitedLeader reports a master that stays a replica after a safe restart, because there is no leader.
-func checkAwaitedLeader(rep *reporter, w MasterView, blockers []failover.Blocker) {
+func checkAwaitedLeader(rep *reporter, w MasterView) {
 	m, o := w.Master, w.Seen(w.Master.Address)
-	noLeader := slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return b.Code == failover.BlockNoLeader })
-	if noLeader && o.Connected && !o.Down && o.Info != nil && o.Info.ReplicatesFromUnusedAddr() {
+	if w.hasNoLeader() && o.Connected && !o.Down && o.Info != nil && o.Info.ReplicatesFromUnusedAddr() {
 		rep.addVerbatim(m.Address, "master_awaits_leader",
 			"master %s at %s has restarted as a replica, and waits for a leader to make it the master again",
 			m.Name, m.Address)

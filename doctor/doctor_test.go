@@ -481,7 +481,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 	}
 	for _, x := range slices.Concat(
 		userReplicationFindings(), reinstatedUserFindings(0), missingUserFindings(func(*Group) {}),
-		CheckNodes(losing(2, "ac")), defaultUserFindings(t, "user default on >p &* +@all"),
+		serviceFindings(), CheckNodes(losing(2, "ac")), defaultUserFindings(t, "user default on >p &* +@all"),
 	) {
 		covered[x.Code] = true
 	}

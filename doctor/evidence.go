@@ -80,7 +80,7 @@ func (r Reading) hasReply() bool { return r != NoReading && r != Unreachable }
 // ReadMaster returns this node's evidence on a master. It uses only the readings that the node already has.
 func ReadMaster(w MasterView) MasterEvidence {
 	m, o := w.Master, w.Seen(w.Master.Address)
-	e := MasterEvidence{Address: m.Address, Doubt: w.describeSecondMaster()}
+	e := MasterEvidence{Address: m.Address}
 	switch {
 	case o.AuthRejected:
 		e.Reason = o.RejectionReason()
@@ -101,15 +101,7 @@ func ReadMaster(w MasterView) MasterEvidence {
 		e.Reading, e.Reason = judgeInfo(m, o)
 		e.Age = w.Now.Sub(o.InfoAt)
 	}
-	switch {
-	case e.Doubt != "":
-	case e.Reading == Unreachable && m.Options.AnnounceProxy == raftfsm.AnnounceOwnProxy:
-		e.Doubt = fmt.Sprintf("node %s sends clients to its own proxy, but cannot reach %s", w.Node, m.Address)
-	case w.Ready != nil && !w.IsLeader && o.Symptoms.Of(detector.ClientsWaiting).Confirmed():
-		// INFO does not distinguish a write pause from an idle job queue. Only the leader's examination does.
-		e.Doubt = fmt.Sprintf("clients are waiting on %s, and only a leader checks whether its writes are paused",
-			m.Address)
-	}
+	e.Doubt = w.describeDoubt(e.Reading)
 	return e
 }
 
@@ -132,6 +124,8 @@ func judgeInfo(m *raftfsm.Master, o detector.Observation) (reading Reading, reas
 		return RejectsWrites, "has paused writes"
 	case isNearMaxClients(i.Clients, o.Symptoms):
 		return RejectsWrites, "has reached maxclients, and rejects new connections"
+	case !i.Release().CountsAllErrors() && fence.MayRejectWrites(m, i):
+		return Inconclusive, "is missing a replica, and may be rejecting writes (NOREPLICAS)"
 	}
 	for _, e := range writeErrors {
 		switch episode := o.Symptoms.Of(e.symptom); {
@@ -156,12 +150,25 @@ func (w MasterView) isSecondMaster(in raftfsm.Instance) bool {
 	return (o.Connected || o.AuthRejected) && !o.LastAnyReply.IsZero() && !o.IsUnreachable(w.Now)
 }
 
-// describeSecondMaster describes the first instance for which isSecondMaster is true, or returns "".
-func (w MasterView) describeSecondMaster() string {
-	for _, in := range w.Master.Instances {
-		if w.isSecondMaster(in) {
-			return in.Addr.String() + " is also a master, and may have clients" + faultSuffix(w.Seen(in.Addr))
+// describeDoubt returns the reason why clients may fail even if some node finds that the master accepts writes, or
+// "" if nothing shows that. reading is this node's reading of the master.
+func (w MasterView) describeDoubt(reading Reading) string {
+	m := w.Master
+	for _, in := range m.Instances {
+		switch o := w.Seen(in.Addr); {
+		case w.isSecondMaster(in):
+			return in.Addr.String() + " is also a master, and may have clients" + faultSuffix(o)
+		case in.Addr != m.Address && w.hasNoLeader() && o.IsUnreachable(w.Now) &&
+			o.CurrentCause() != raftfsm.CauseRefused:
+			return fmt.Sprintf("node %s reaches neither a leader nor %s, which may have been promoted", w.Node, in.Addr)
 		}
+	}
+	if reading == Unreachable && m.Options.AnnounceProxy == raftfsm.AnnounceOwnProxy {
+		return fmt.Sprintf("node %s sends clients to its own proxy, but cannot reach %s", w.Node, m.Address)
+	}
+	// INFO does not distinguish a write pause from an idle job queue. Only the leader's examination does.
+	if w.Ready != nil && !w.IsLeader && w.Seen(m.Address).Symptoms.Of(detector.ClientsWaiting).Confirmed() {
+		return fmt.Sprintf("clients are waiting on %s, and only a leader checks whether writes are paused", m.Address)
 	}
 	return ""
 }

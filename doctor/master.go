@@ -46,7 +46,7 @@ func CheckMaster(w MasterView) []Finding {
 	blockers := w.blockers()
 	down := checkMasterDown(rep, w, blockers)
 	checkLoading(rep, w)
-	checkAwaitedLeader(rep, w, blockers)
+	checkAwaitedLeader(rep, w)
 	checkRecentFailovers(rep, w)
 	checkSyncReset(rep, w)
 	if m.Hold != nil {

@@ -80,9 +80,12 @@ type scene struct {
 	state           *raftfsm.State
 	ready           failover.Readiness
 	master, replica detector.Observation
+	isFollower      bool
 }
 
-func masterFindings(changes ...func(*scene)) []Finding {
+func masterFindings(changes ...func(*scene)) []Finding { return CheckMaster(viewOf(changes...)) }
+
+func viewOf(changes ...func(*scene)) MasterView {
 	s := &scene{
 		state: stateWithVoters(),
 		Master: &raftfsm.Master{
@@ -97,11 +100,11 @@ func masterFindings(changes ...func(*scene)) []Finding {
 		change(s)
 	}
 	seen := map[raftfsm.Addr]detector.Observation{at("r1"): s.master, at("r2"): s.replica}
-	return CheckMaster(MasterView{
-		Now: now, State: s.state, Master: s.Master, Node: "a", IsLeader: true, Ready: &s.ready,
+	return MasterView{
+		Now: now, State: s.state, Master: s.Master, Node: "a", IsLeader: !s.isFollower, Ready: &s.ready,
 		Seen:      func(a raftfsm.Addr) detector.Observation { return seen[a] },
 		Successor: func() raftfsm.Addr { return at("r2") },
-	})
+	}
 }
 
 func masterCases() []findingCase {

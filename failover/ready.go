@@ -42,7 +42,7 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 				),
 			},
 		}
-	case m.Fence == nil && good < len(m.Replicas()):
+	case fence.MayRejectWrites(m, master):
 		return []Blocker{
 			{
 				BlockWritesLimited,

@@ -27,6 +27,11 @@ func RejectsWrites(m *raftfsm.Master, master *detector.Info) bool {
 	return master.LimitsWrites && master.GoodReplicas < required
 }
 
+// MayRejectWrites reports whether a master is missing a replica, and has a min-replicas-to-write of unknown size.
+func MayRejectWrites(m *raftfsm.Master, master *detector.Info) bool {
+	return master.LimitsWrites && m.Fence == nil && master.GoodReplicas < len(m.Replicas())
+}
+
 // isBelowMinimum reports whether the master requires no replica, although the operator's own settings do.
 func isBelowMinimum(m *raftfsm.Master, master *detector.Info) bool {
 	return m.OwnMinimum(m.Address) > 0 && !master.LimitsWrites

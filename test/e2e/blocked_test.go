@@ -103,6 +103,7 @@ func oldMasterRunsScript(l *testLab) {
 	if err := old.Client.Ping(l.t.Context()).Err(); !redis.HasErrorPrefix(err, "BUSY") {
 		l.t.Fatalf("got %v, want the script to be still running", err)
 	}
+	s.waitFirstScreen("doctor script", "Unknown whether clients of script are served", "still connected")
 	l.must(old.Client.ScriptKill(l.t.Context()).Err())
 	s.waitInfo(old, demotionLimit, "replication", "role", "slave")
 }

@@ -105,6 +105,7 @@ func TestSafeRestartPreservesDataWithoutMajority(t *testing.T) {
 			) {
 				t.Errorf("a write to the restarted master returned %v, want READONLY", err)
 			}
+			s.waitFirstScreen("status", "Clients of m are failing", "waits for a leader")
 
 			for _, n := range s.Nodes[1:] {
 				s.must(n.Restart(t.Context()))

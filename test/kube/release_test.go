@@ -148,7 +148,7 @@ func (r *release) waitHealthy() {
 // waitNoFindings waits until status reports neither a problem nor a warning.
 func (r *release) waitNoFindings() {
 	r.Helper()
-	r.retry(r.ctl("status | tee /dev/stderr | grep -x 'No problems found'"))
+	r.retry(r.ctl("status | tee /dev/stderr | grep -x 'Clients are served. No problems found'"))
 }
 
 // lastStart waits for all pods, and returns the start time of the newest container. Kubernetes

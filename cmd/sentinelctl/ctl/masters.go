@@ -22,7 +22,7 @@ func mastersCmd(a *app) *cobra.Command {
 		Use:        "masters",
 		SuggestFor: []string{"list", "ls"},
 		Short:      "List the monitored masters",
-		Long: `List the monitored masters. If there are problems, the command first prints the number of problems
+		Long: `List the monitored masters. If anything is wrong, the command first prints the first line of status
 to stderr. The NOTE column gives the reason for the STATUS. Common values of STATUS are:
 
   ok           The master is up and has no problems. If it failed now, a replica could take over.
@@ -30,6 +30,7 @@ to stderr. The NOTE column gives the reason for the STATUS. Common values of STA
   silent       The master does not respond, but is not yet considered down.
   sdown        At least one node considers the master down (subjectively down).
   odown        A quorum of nodes considers the master down (objectively down).
+  unknown      The nodes have no evidence that the master's clients are served.
   problem      The master or one of its replicas has some other problem.
 
 A master without replicas cannot be failed over, but its STATUS is still ok. The NOTE column points

@@ -34,10 +34,10 @@ func printVerdict(out *console.Console, v *sentinelv1.Verdict, screen render.Scr
 	return shown, err
 }
 
-// printHeadline notes on stderr that there are problems, and which command shows them. It prints
-// nothing if there are no problems or the output is JSON.
+// printHeadline notes on stderr that there are problems or clients are not served, and which command
+// shows the details. It prints nothing if the output is JSON.
 func printHeadline(out *console.Console, v *sentinelv1.Verdict, command string) {
-	if v.GetProblems() > 0 && !out.JSON {
+	if (v.GetProblems() > 0 || v.GetService() > sentinelv1.Service_SERVICE_SERVED) && !out.JSON {
 		_, _ = fmt.Fprintln(out.Err, render.Printable(v.GetHeadline()+"; for details, run: "+command))
 	}
 }

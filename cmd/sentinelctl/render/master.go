@@ -19,8 +19,8 @@ import (
 var describedBlockers = []string{"paused", "held", "in_progress"}
 
 // MasterStatus returns the status to display for a master. If the API reports ok, a problem or a
-// failover blocker changes the status to sdown, silent, no-failover or problem. Having no replica
-// does not count as a blocker, because it may be intentional. check and problem may be nil.
+// failover blocker changes the status to sdown, silent, unknown, no-failover or problem. Having no
+// replica does not count as a blocker, because it may be intentional. check and problem may be nil.
 func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	switch code := problem.GetCode(); {
 	case m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK:
@@ -28,6 +28,8 @@ func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem
 		return "sdown"
 	case code == "master_silent":
 		return "silent"
+	case problem != nil && !problem.IsProblem():
+		return "unknown"
 	case slices.ContainsFunc(check.GetBlockers(), func(b *sentinelv1.Blocker) bool {
 		return b.GetCode() != "no_replica"
 	}):

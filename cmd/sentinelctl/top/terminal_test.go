@@ -89,11 +89,11 @@ func (m *terminal) matches(t *testing.T, what, end, want string, is func(string)
 }
 
 const list = `
-No problems found
+Clients are served. No problems found
 sentineld: 1 of 1 masters ok, 0 down, 0 failing over; leader LEADER; TIME UTC`
 
 const before = `
-No problems found
+Clients are served. No problems found
 orders ok A epoch 0 quorum 2 of 3
 INSTANCE ROLE STATUS REPLICA OF LINK LAG PING
 A master ok - - - N ms

@@ -42,12 +42,13 @@ func (x *Finding) IsUrgent() bool {
 }
 
 // WorstProblems returns the most severe problem of each master that has one, keyed by master name.
-// It takes the first, because a verdict lists its findings by severity. Warnings and problems that
-// name no master are skipped.
+// It takes the first, because a verdict lists its findings by severity. For a master without a problem,
+// it returns the reason why its clients may be failing, if there is one.
 func (x *Verdict) WorstProblems() map[string]*Finding {
 	out := map[string]*Finding{}
 	for _, f := range x.GetFindings() {
-		if name := f.GetMaster(); f.IsProblem() && name != "" && out[name] == nil {
+		name := f.GetMaster()
+		if name != "" && (f.IsProblem() && !out[name].IsProblem() || f.GetClientsMayFail() && out[name] == nil) {
 			out[name] = f
 		}
 	}
