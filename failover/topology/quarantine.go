@@ -128,6 +128,9 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 	q := dataToKeep(v, in, i, master)
 	goesFirst := func(other raftfsm.Instance) bool {
 		o, fresh := v.Info(other.Addr)
+		if fresh && i.Role == raftfsm.RoleMaster && o.History().SameHistory(i.History()) {
+			return false // A replica seems to be ahead of its own master only if it was read later.
+		}
 		return other.Addr != a && fresh && canQuarantine(v, other.Addr) && !lineage.MayHaveDied(v, other.Addr) &&
 			dataToKeep(v, other, o, master) != nil && replacesCopy(v, other, o, in, i) &&
 			(breaksTie(other.Addr, o, a, i) || !replacesCopy(v, in, i, other, o))
