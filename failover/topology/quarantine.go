@@ -158,6 +158,9 @@ func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) 
 	}
 	e := lineage.EvidenceForResync(lineage.WithMasterInfo(v, master), in, i)
 	e.Waiver, e.MasterEmpty = in.Waiver, e.MasterEmpty && !operatorChoseEmptyMaster(v, master)
+	if lineage.TargetsMaster(v.Master, i) && isResyncApproved(v, in.Addr) {
+		e.MasterEmpty = false // Clients have emptied the master since that decision, as they do with a queue.
+	}
 	if isNewReplica(v, in, i) {
 		e.Waiver = raftfsm.WaiverDiscarded
 	}
@@ -186,14 +189,19 @@ func facesResync(v observed.View, in raftfsm.Instance, i, master *detector.Info)
 	return mayRepoint(v, in, i) && (reconnects || !IgnoredForMaintenance(in, i))
 }
 
-// hidesOffsetInApprovedResync reports whether this leader has repointed the replica at a to the master's present
-// process, and Redis 6 no longer reports the offset on which that decision rested.
-func hidesOffsetInApprovedResync(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+// isResyncApproved reports whether this leader has repointed the replica at a to the master, and both have kept
+// running since.
+func isResyncApproved(v observed.View, a raftfsm.Addr) bool {
 	master, _ := v.Observe(v.Master.Address)
 	replica, _ := v.Observe(a)
 	at, repointed := v.Memory.Follow.RepointedAt[a]
-	return repointed && i.SyncInProgress && i.HasNoPosition() &&
-		!master.Outage.Last.After(at) && !replica.Outage.Last.After(at) && !v.MasterIsReplica()
+	return repointed && !master.Outage.Last.After(at) && !replica.Outage.Last.After(at) && !v.MasterIsReplica()
+}
+
+// hidesOffsetInApprovedResync reports whether Redis 6 no longer reports the offset on which the decision to repoint
+// the replica at a rested.
+func hidesOffsetInApprovedResync(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	return i.SyncInProgress && i.HasNoPosition() && isResyncApproved(v, a)
 }
 
 // isConnected reports whether the replica at a has a link to the master's current process. The replica's own
