@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -96,6 +97,33 @@ func TestSavedWritesNeedNoQuarantine(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An old master needs no quarantine when it is read, but its stream grows before the demotion. The file has those
+// writes too, so its resync is not taken back.
+func TestWritesJustBeforeTheDemotionCauseNoQuarantine(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.redis(1, "keep-lost-writes", "on")
+		all[0].SetLinkDelay(15*time.Second, 0)
+		w.lost = &lostStream{
+			read: func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
+				return redisconn.Writes{Commands: 500}, nil
+			},
+			keep: func(name string, write func(io.Writer) error) (string, error) { return name, write(io.Discard) },
+		}
+		w.lead("a", func(p procedure.Point) {
+			if p == procedure.BeforeDemote {
+				all[0].Write(50_000)
+			}
+		})
+		all[0].Drop()
+		w.until("switched", 30*time.Second, func() bool { return w.master().Address != addr(1) })
+		all[0].Heal()
+		w.until("converged", 30*time.Second, w.converged)
+		if n := w.count(func(c *raftlogv1.Command) bool { return c.GetQuarantine() != nil }); n != 0 {
+			t.Errorf("%d quarantines were proposed; want none", n)
+		}
+	})
 }
 
 // A restarted master acknowledges no write between the end of its loading and the guard's decision.

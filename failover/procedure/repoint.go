@@ -193,8 +193,10 @@ func (x *execution) repointOnConn(
 		o.reverted = !o.isolated && lineage.PromotedOutsideCluster(v, act.Addr, info, master)
 	}
 	// A file that was finished only after the demotion ends the quarantine again. So it does for a replica that has
-	// the same writes, and was quarantined first.
-	needed := order.Quarantine != nil || slices.ContainsFunc(m.Instances, isQuarantined)
+	// the same writes, and was quarantined first. If the stream has grown since the decision, as it does when keys
+	// expire, the file also keeps a later reading from taking the resync back.
+	needed := order.Quarantine != nil || slices.ContainsFunc(m.Instances, isQuarantined) ||
+		o.infoBefore.Offset > info.Offset
 	if needed && task.savedAll() && task.blockedWritesAt(followedAt) {
 		o.saved = raftfsm.Position{ReplID: info.ReplID, Offset: max(info.Offset, had)}
 	}
