@@ -1,9 +1,7 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -139,59 +137,43 @@ func (c *Client) tryNodes(
 	ctx context.Context,
 	call func(ctx context.Context, i int, track grpc.CallOption) error,
 ) error {
-	var failed NoNodeError
-	var nodeErr error
-	lost := false // whether a node may have received the request without responding
+	var failed failures
 	left := c.attemptOrder()
 	for len(left) > 0 {
 		var i int
 		i, left = c.takeNext(left)
-		reached, err := c.connect(ctx, c.conns[i])
-		if err == nil {
-			var node peer.Peer // gRPC sets it only if the request got a connection.
-			err = call(ctx, i, grpc.Peer(&node))
-			// A connection that had failed may have recovered just before the call.
-			reached = reached || err != nil && node.Addr != nil
-		}
+		reached, err := c.attempt(ctx, i, c.conns, call)
 		switch status.Code(err) {
-		case codes.Unavailable:
-		case codes.Unimplemented:
-			// During an upgrade, older nodes may not implement a call that newer nodes do.
-			nodeErr = cmp.Or(nodeErr, err)
-			continue
+		case codes.Unavailable, codes.Unimplemented:
+			failed.add(ctx, c.endpoints[i], reached, err)
 		case codes.DeadlineExceeded:
 			// A frozen node never responds, so start the next call at another node.
 			c.preferNext(i)
-			return markIfLost(err, lost)
+			return markIfLost(err, failed.lost)
 		default:
 			c.setPreferred(i)
-			return markIfLost(err, lost)
+			return markIfLost(err, failed.lost)
 		}
-		if len(status.Convert(err).Details()) > 0 {
-			nodeErr = err
-		}
-		lost = lost || reached && MayBeApplied(err)
-		failed.Sent = failed.Sent || reached
-		reason := status.Convert(err).Message()
-		if isProtocolMismatch(reason) && speaksTLS(ctx, c.endpoints[i]) {
-			reason = "this node requires TLS and, depending on tls-auth-clients, a client certificate"
-			failed.TLSRequired = true
-		}
-		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: reason})
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	for _, i := range left {
-		failed.Attempts = append(failed.Attempts,
-			Attempt{Endpoint: c.endpoints[i], Reason: "not tried before the timeout"})
+	return failed.err(c.endpoints, left)
+}
+
+// attempt connects to the node with index i, and runs call. reached reports whether the node may have received
+// the request. See [connect] for alternatives.
+func (c *Client) attempt(
+	ctx context.Context, i int, alternatives []*grpc.ClientConn,
+	call func(ctx context.Context, i int, track grpc.CallOption) error,
+) (reached bool, err error) {
+	if reached, err = connect(ctx, c.conns[i], alternatives); err != nil {
+		return false, err
 	}
-	if nodeErr != nil {
-		// An error reported by a node is more informative than the connection failures of the
-		// others.
-		return markIfLost(nodeErr, lost)
-	}
-	return &failed
+	var node peer.Peer // gRPC sets it only if the request got a connection.
+	err = call(ctx, i, grpc.Peer(&node))
+	// A connection that had failed may have recovered just before the call.
+	return reached || err != nil && node.Addr != nil, err
 }
 
 // takeNext returns the next node to try, and removes it from left in place. left must not be empty.
@@ -234,10 +216,10 @@ func (c *Client) attemptOrder() []int {
 }
 
 // connect waits up to connectTimeout until the connection is ready or has failed. If connecting is
-// slow, it also dials the other nodes and gives up on this node as soon as one of them is ready.
+// slow, it also dials the alternatives and gives up on this node as soon as one of them is ready.
 // reached reports whether the connection is ready. If the connection failed, err is nil, because
 // the call that follows returns the reason.
-func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bool, err error) {
+func connect(ctx context.Context, conn *grpc.ClientConn, alternatives []*grpc.ClientConn) (reached bool, err error) {
 	end := time.Now().Add(connectTimeout)
 	for {
 		s := conn.GetState()
@@ -260,7 +242,7 @@ func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bo
 			return false, status.Error(codes.Unavailable, "no response before the timeout")
 		case !time.Now().Before(end):
 			return false, status.Errorf(codes.Unavailable, "no response within %v", connectTimeout)
-		case c.connectAny():
+		case connectAny(alternatives):
 			return false, status.Error(codes.Unavailable, "no response yet; skipped because another node responded")
 		}
 	}
@@ -274,90 +256,14 @@ func awaitStateChange(ctx context.Context, conn *grpc.ClientConn, s connectivity
 	return conn.WaitForStateChange(ctx, s)
 }
 
-// connectAny starts connecting to all nodes and reports whether any connection is ready.
-func (c *Client) connectAny() bool {
+// connectAny starts all of the connections and reports whether any is ready.
+func connectAny(conns []*grpc.ClientConn) bool {
 	ready := false
-	for _, conn := range c.conns {
+	for _, conn := range conns {
 		conn.Connect()
 		ready = ready || conn.GetState() == connectivity.Ready
 	}
 	return ready
-}
-
-// Attempt is a failed attempt to call a node.
-type Attempt struct {
-	Endpoint string
-	Reason   string
-}
-
-// NoNodeError is returned when none of the nodes could be reached.
-type NoNodeError struct {
-	Attempts []Attempt
-	// Sent is true if a node may have received the request before its connection failed.
-	Sent bool
-	// TLSRequired is true if a node requires TLS, and the client has connected without it.
-	TLSRequired bool
-}
-
-func (e *NoNodeError) Error() string {
-	parts := make([]string, len(e.Attempts))
-	for i, a := range e.Attempts {
-		parts[i] = a.Endpoint + ": " + plainReason(a.Reason)
-	}
-	return "no node reachable: " + strings.Join(parts, "; ")
-}
-
-// GRPCStatus returns the error as a gRPC status with code UNAVAILABLE.
-func (e *NoNodeError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.Error()) }
-
-// plainReason removes gRPC's wrapping from a dial error. It replaces a TLS rejection or a protocol
-// mismatch with an explanation.
-func plainReason(s string) string {
-	for _, wrapping := range []string{"Error while dialing: ", "authentication handshake failed: "} {
-		if _, after, ok := strings.Cut(s, wrapping); ok {
-			s = after
-		}
-	}
-	if _, why, refused := strings.Cut(s, "remote error: tls: "); refused {
-		return "rejected the TLS handshake: " + strings.Trim(why, `"`)
-	}
-	if isProtocolMismatch(s) || strings.Contains(s, "missing selected ALPN") {
-		return "does not speak gRPC: use a node's grpc-port, not a Sentinel, Raft or Redis port " +
-			"(if the port is correct, the node may have reached its connection limit)"
-	}
-	return strings.Trim(s, `"`)
-}
-
-// isProtocolMismatch reports whether the text of a gRPC connection error shows that the server
-// closed the connection or responded in another protocol. A TLS alert from the server does not
-// count.
-func isProtocolMismatch(reason string) bool {
-	reason = strings.Trim(reason, `"`)
-	return strings.Contains(reason, "error reading server preface") &&
-		!strings.Contains(reason, "remote error: tls: ") || strings.HasSuffix(reason, "write: broken pipe") ||
-		strings.HasSuffix(reason, "write: connection reset by peer")
-}
-
-// speaksTLS opens a new connection to a node and reports whether the node presents a TLS
-// certificate, which is not verified. It is called after a connection without TLS or without a
-// client certificate has failed.
-func speaksTLS(ctx context.Context, endpoint string) bool {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	speaks := false
-	d := tls.Dialer{Config: &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // nothing is sent
-		// Receiving the node's certificate is enough. With TLS 1.2, the handshake then fails
-		// because we send no client certificate.
-		VerifyConnection: func(tls.ConnectionState) error {
-			speaks = true
-			return nil
-		},
-	}}
-	if conn, err := d.DialContext(ctx, "tcp", endpoint); err == nil {
-		_ = conn.Close()
-	}
-	return speaks
 }
 
 var errNoEndpoints = errors.New("no endpoints given: specify at least one node as HOST:PORT")

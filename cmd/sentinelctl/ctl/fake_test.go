@@ -88,9 +88,9 @@ func serveNode(t *testing.T, c services) string {
 }
 
 // serveOn serves a node until the test ends.
-func serveOn(t *testing.T, l net.Listener, c services) {
+func serveOn(t *testing.T, l net.Listener, c services, options ...grpc.ServerOption) {
 	t.Helper()
-	s := grpc.NewServer()
+	s := grpc.NewServer(options...)
 	sentinelv1.RegisterSentinelServiceServer(s, c)
 	sentinelv1.RegisterAdminServiceServer(s, c)
 	sentinelv1.RegisterClusterServiceServer(s, c)

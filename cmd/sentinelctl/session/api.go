@@ -45,7 +45,7 @@ func (l lazyConn) Invoke(ctx context.Context, method string, request, reply any,
 	}
 	ctx, cancel := l.session.WithTimeout(ctx)
 	defer cancel()
-	return c.Invoke(ctx, method, request, reply, options...)
+	return c.Hedged().Invoke(ctx, method, request, reply, options...)
 }
 
 // NewStream opens a stream that only ctx limits. Unlike in Invoke, the request timeout does not
@@ -60,7 +60,7 @@ func (l lazyConn) NewStream(
 	if err != nil {
 		return nil, err
 	}
-	return c.NewStream(ctx, desc, method, options...)
+	return c.Hedged().NewStream(ctx, desc, method, options...)
 }
 
 // Status returns the cluster status from one node, if possible one that needs no repair. It does not need a leader.
@@ -84,13 +84,7 @@ const maxCompleteStatus = 128 << 20
 // CompleteVerdict returns a verdict that omits no finding, so that its incidents have exact counts. It
 // returns nil if the request fails.
 func (s *Session) CompleteVerdict(ctx context.Context) *sentinelv1.Verdict {
-	c, err := s.Client()
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := s.WithTimeout(ctx)
-	defer cancel()
-	resp, _ := sentinelv1.NewClusterServiceClient(c).GetStatus(ctx,
+	resp, _ := s.API.GetStatus(ctx,
 		&sentinelv1.GetStatusRequest{Consistency: s.Consistency(), AllFindings: true},
 		grpc.MaxCallRecvMsgSize(maxCompleteStatus))
 	return resp.GetVerdict()

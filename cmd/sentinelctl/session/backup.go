@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -16,8 +16,8 @@ import (
 // chunk, not to the whole download.
 func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 	resp, err := readWithFallback(ctx,
-		r, func(first context.Context, c *client.Client, consistency sentinelv1.Consistency) (*backupDownload, error) {
-			return r.downloadBackup(ctx, first, c, consistency)
+		r, func(first context.Context, c grpc.ClientConnInterface, how sentinelv1.Consistency) (*backupDownload, error) {
+			return r.downloadBackup(ctx, first, c, how)
 		})
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
 // each later chunk.
 func (r *Reader) downloadBackup(
 	ctx, first context.Context,
-	c *client.Client,
+	c grpc.ClientConnInterface,
 	consistency sentinelv1.Consistency,
 ) (*backupDownload, error) {
 	call, cancel := context.WithCancelCause(ctx)

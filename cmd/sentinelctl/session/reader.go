@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
@@ -67,7 +66,7 @@ type agedResponse interface{ GetAgeMs() int64 }
 func readWithFallback[R agedResponse](
 	ctx context.Context,
 	r *Reader,
-	call func(context.Context, *client.Client, sentinelv1.Consistency) (R, error),
+	call func(context.Context, grpc.ClientConnInterface, sentinelv1.Consistency) (R, error),
 ) (R, error) {
 	var none R
 	c, err := r.session.Client()
@@ -78,14 +77,14 @@ func readWithFallback[R agedResponse](
 	defer cancel()
 	if !r.IsLocal() {
 		first, cancel := context.WithTimeout(ctx, r.session.Settings.Timeout*2/5)
-		resp, err := call(first, c, r.consistency)
+		resp, err := call(first, c.Hedged(), r.consistency)
 		cancel()
 		if !exit.IsNoLeader(err) || ctx.Err() != nil {
 			return resp, err
 		}
 		r.consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
 	}
-	resp, err := call(ctx, c, r.consistency)
+	resp, err := call(ctx, c.Hedged(), r.consistency)
 	if err == nil {
 		r.ageMs = resp.GetAgeMs()
 	}
@@ -99,7 +98,7 @@ type method[Q, A any] = func(API, context.Context, Q, ...grpc.CallOption) (A, er
 // req, and panics if req has no such field.
 func read[Q proto.Message, A agedResponse](ctx context.Context, r *Reader, m method[Q, A], req Q) (A, error) {
 	return readWithFallback(ctx,
-		r, func(ctx context.Context, c *client.Client, consistency sentinelv1.Consistency) (A, error) {
+		r, func(ctx context.Context, c grpc.ClientConnInterface, consistency sentinelv1.Consistency) (A, error) {
 			setField(req, "consistency", protoreflect.ValueOfEnum(consistency.Number()))
 			return m(newAPI(c), ctx, req)
 		})

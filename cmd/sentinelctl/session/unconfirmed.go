@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"path"
 	"slices"
-	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -15,19 +13,6 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
-
-// readPrefixes begin the names of the RPCs that change nothing. Any other RPC counts as a change.
-var readPrefixes = []string{
-	"Get", "List", "Watch", "Check", "Explain", "Diagnose", "Examine", "Collect", "Compare", "CreateBackup",
-}
-
-// isChange reports whether a request may change the cluster.
-func isChange(method string, request proto.Message) bool {
-	if q, ok := request.(interface{ GetValidateOnly() bool }); ok && q.GetValidateOnly() {
-		return false
-	}
-	return !slices.ContainsFunc(readPrefixes, func(p string) bool { return strings.HasPrefix(path.Base(method), p) })
-}
 
 // HasUnconfirmedChange reports whether a change was sent to a node without a definite response, and has not
 // succeeded since. The last error of a command does not show this: the client repeats such a request at another
@@ -51,7 +36,7 @@ func (u *unconfirmedChanges) dialOptions() []grpc.DialOption {
 // record notes the result of a request that was sent.
 func (u *unconfirmedChanges) record(method string, request any, err error) {
 	q, ok := request.(proto.Message)
-	if !ok || !isChange(method, q) || err != nil && !client.MayBeApplied(err) {
+	if !ok || !client.IsChange(method, q) || err != nil && !client.MayBeApplied(err) {
 		return
 	}
 	u.mu.Lock()

@@ -164,7 +164,8 @@ func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 		how = sentinelv1.Consistency_CONSISTENCY_LOCAL
 	}
 	var out PollResult
-	members, admin := sentinelv1.NewClusterServiceClient(a.cluster), sentinelv1.NewAdminServiceClient(a.cluster)
+	conn := a.cluster.Hedged()
+	members, admin := sentinelv1.NewClusterServiceClient(conn), sentinelv1.NewAdminServiceClient(conn)
 	err := a.call(ctx, &how, func(ctx context.Context) (err error) {
 		out.Status, err = sentinelv1.StatusWithAllProblems(ctx, members, &sentinelv1.GetStatusRequest{Consistency: how})
 		return err
@@ -206,9 +207,9 @@ func (a *fetcher) pollOnce(ctx context.Context) *PollResult {
 // reports in [Detail.Err].
 func (a *fetcher) fetchDetail(ctx context.Context, how sentinelv1.Consistency, name string) *Detail {
 	d := &Detail{Name: name}
-	admin := sentinelv1.NewAdminServiceClient(a.cluster)
+	admin := sentinelv1.NewAdminServiceClient(a.cluster.Hedged())
 	err := a.call(ctx, &how, func(ctx context.Context) error {
-		r, err := sentinelv1.NewSentinelServiceClient(a.cluster).GetMaster(ctx,
+		r, err := sentinelv1.NewSentinelServiceClient(a.cluster.Hedged()).GetMaster(ctx,
 			&sentinelv1.GetMasterRequest{Name: name, Consistency: how})
 		d.Master = r.GetMaster()
 		return err
