@@ -9,8 +9,12 @@ import (
 	"google.golang.org/grpc/codes"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
+
+// voterAndObserver is the smallest healthy cluster with two nodes.
+var voterAndObserver = []raftfsm.Server{{ID: "a-1", Voter: true}, {ID: "b-1"}}
 
 // TestHealthyMeansThatAFailoverWouldSucceed checks that every node reports a master as healthy
 // according to the leader's readiness check.
@@ -29,7 +33,7 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			leader, follower := newHarness(t), newHarness(t)
 			for _, r := range []*harness{leader, follower} {
-				r.node.SetVoters("a-1", "b-1")
+				r.node.SetServers(voterAndObserver...)
 				r.monitor(t, "m", "10.0.0.1")
 				if !c.noReplica {
 					r.replica(t, "10.0.0.2")
@@ -147,7 +151,7 @@ func TestAPausedMasterIsNotHealthy(t *testing.T) {
 func TestNodeWithoutProbeResultsIsAProblem(t *testing.T) {
 	queried, notProbing := newHarness(t), newHarness(t, func(o *Options) { o.Fleet = fakeFleet{} })
 	for _, r := range []*harness{queried, notProbing} {
-		r.node.SetVoters("a-1", "b-1")
+		r.node.SetServers(voterAndObserver...)
 		r.monitor(t, "m", "10.0.0.1")
 		r.reached(t, "run1")
 	}

@@ -45,17 +45,21 @@ var clusterEntries = map[string]Entry{
 	},
 	"voters_even": {
 		Severity: Warning, Effect: effectNone,
-		Condition: "The cluster has an even number of voters.",
+		Condition: "The cluster has an even number of voters. With two voters, the cluster is not healthy, because " +
+			"it loses its majority if either stops.",
 		Why: "the extra voter adds no fault tolerance. " +
 			"For example, three voters and four voters both tolerate one failure, but four voters need one more vote for a majority",
 		Advice: "add or remove one voter",
 	},
 	"member_missing": {
-		Severity:  Warning,
-		Effect:    effectNone,
-		Condition: "`cluster-peers` lists more nodes than the cluster has members.",
-		Why:       "an expected node has not joined, so the cluster tolerates fewer failures than you planned for",
-		Advice:    "check the log of the missing node. If that node is not meant to be a member, remove it from cluster-peers",
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "`cluster-peers` lists more nodes than the cluster has members. The cluster is not healthy if it " +
+			"has only one voter, or if it is new and the missing nodes have never joined; in those cases, " +
+			"`bootstrap-expect` counts too. A cluster is new for an hour, while the node that formed it is the " +
+			"leader and has not restarted.",
+		Why:    "an expected node has not joined, so the cluster tolerates fewer failures than you planned for",
+		Advice: "check the log of the missing node. If that node is not meant to be a member, remove it from cluster-peers",
 	},
 	"versions_differ": {
 		Severity: Warning, Effect: effectNone,

@@ -113,11 +113,11 @@ func checkCluster(r *report, f Facts) {
 	r.runCheck(subject, "voters",
 		fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"),
 			text.Count((f.Voters-1)/2, "node failure")), func(rep *reporter) {
-			rep.skipped = f.Voters == 0
+			rep.skipped = f.Voters == 0 || f.Voters == 2 // Every status reports two voters.
 			switch {
 			case f.Voters == 1:
 				rep.add("voters_one", "the cluster has only one voter")
-			case f.Voters > 0 && f.Voters%2 == 0:
+			case f.Voters > 2 && f.Voters%2 == 0:
 				rep.add("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
 			}
 		})
@@ -126,6 +126,7 @@ func checkCluster(r *report, f Facts) {
 		func(rep *reporter) {
 			peers := f.node(f.QueriedNode).Config.Peers
 			rep.skipped = len(peers) == 0 || f.Leader == ""
+			rep.skipIfKnown("member_missing")
 			if !rep.skipped && len(peers) > len(f.Nodes) {
 				rep.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d",
 					len(peers), len(f.Nodes))

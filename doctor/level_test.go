@@ -48,7 +48,8 @@ func TestNodesThatKeepTheLevelDownAreOneProblem(t *testing.T) {
 
 	for name, st := range map[string]*raftfsm.State{
 		"the level is about to rise": stateAtLevel(old, map[string]uint32{"a": raftfsm.Level}),
-		"a rolling upgrade":          stateAtLevel(raftfsm.MinLevel, map[string]uint32{"a": raftfsm.MinLevel, "b": 0}),
+		"a rolling upgrade": stateAtLevel(raftfsm.MinLevel,
+			map[string]uint32{"a": raftfsm.MinLevel, "b": 0, "c": 0}),
 	} {
 		if found := CheckRaftStatus(st, leader); len(found) > 0 {
 			t.Errorf("%s: got %+v; want no finding", name, found)

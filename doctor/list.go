@@ -89,7 +89,7 @@ func (f *Finding) rank() int {
 		return 1
 	case f.ClientsMayFail:
 		return 2
-	case f.Severity != Problem && f.leavesNoReplica():
+	case f.Severity != Problem && (f.Unhealthy || f.leavesNoReplica()):
 		return 10
 	case f.Severity != Problem:
 		return 11

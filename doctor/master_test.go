@@ -310,7 +310,7 @@ func memberCases() []findingCase {
 		},
 		{
 			"an old node keeps the feature level down",
-			CheckRaftStatus(stateAtLevel(4, map[string]uint32{"a": raftfsm.Level, "b": 4}),
+			CheckRaftStatus(stateAtLevel(4, map[string]uint32{"a": raftfsm.Level, "b": 4, "c": raftfsm.Level}),
 				NodeStatus{Role: "leader", LeaderID: "a"}),
 			"feature_level_blocked!", "waiting for node-b",
 		},

@@ -47,6 +47,10 @@ type NodeStatus struct {
 	// Awaited lists, on a leader that has just founded the cluster, the IDs of the nodes that
 	// agreed to join but are not members yet.
 	Awaited []string
+	// Planned is the number of nodes that cluster-peers and bootstrap-expect name. Forming is set on a node that
+	// has just founded the cluster, until that many nodes have joined.
+	Planned int
+	Forming bool
 	// ForeignNodes describes, on the leader, the nodes of another cluster that respond at addresses
 	// in cluster-peers.
 	ForeignNodes []string
@@ -95,6 +99,11 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	if status.Role == "leader" {
 		checkMinLevel(&r, st)
 		checkFollowers(&r, st, status)
+		checkPlannedMembers(&r, st, status)
+	}
+	// A node without a leader may not know the current voters.
+	if status.LeaderID != "" && !status.Loading {
+		checkTwoVoters(&r, st)
 	}
 	return r.findings
 }

@@ -28,6 +28,10 @@ type Status struct {
 	ClusterID string
 	// Peers is the number of members, including this node and non-voters.
 	Peers int
+	// Planned is the number of nodes that this node's configuration names. Forming is set if this node has
+	// recently founded the cluster, and some of those nodes have never joined.
+	Planned int
+	Forming bool
 	// Waiting explains why this node cannot start or has no cluster yet. It is empty once the node
 	// runs as a member.
 	Waiting string
@@ -52,7 +56,7 @@ func (n *Node) Status() Status {
 		Loading: !n.reader.canServe(s), Integrity: n.server.integrity.status(),
 	}
 	st.FsyncP50, st.FsyncSamples = n.storage.disk.medianLatency()
-	st.Waiting = n.formation.Waiting()
+	st.Waiting, st.Planned, st.Forming = n.formation.Waiting(), n.formation.Planned(), n.formation.IsForming()
 	if why := n.storage.diskFullReason.Load(); why != nil {
 		st.Waiting = *why
 	}

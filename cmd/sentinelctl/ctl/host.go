@@ -2,14 +2,18 @@ package ctl
 
 import (
 	"context"
+	"maps"
+	"net"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/api/hostmatch"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/drain"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/majority"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/operation"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -49,6 +53,9 @@ instances, and exits with code 4.
 In synchronous mode, only the members of the in-sync set are promotable. If a master needs another
 member for the drain, the command waits up to 10 seconds for a replica to join the set.
 
+The command does not stop a sentineld node on the host. It warns if the cluster needs that node for
+its majority.
+
 If a drain is interrupted, run the command again.`,
 		Example: `  # Show what would happen to each instance
   sentinelctl host drain 10.0.0.1 --dry-run
@@ -61,6 +68,9 @@ If a drain is interrupted, run the command again.`,
 			if err := s.validate(); err != nil {
 				return err
 			}
+			if warning := majorityWarning(cmd.Context(), a, args[0]); warning != "" {
+				defer a.console.Noticef("warning: %s", warning) // A long list of instances must not hide it.
+			}
 			return drain.Run(cmd.Context(), a.session.API, a.console, &sentinelv1.DrainHostRequest{
 				Host: args[0], Reason: s.reason, DurationMs: s.duration.Milliseconds(), ValidateOnly: dryRun,
 				RequestId: operation.NewID(),
@@ -70,6 +80,15 @@ If a drain is interrupted, run the command again.`,
 	s.register(cmd, "until undrained")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan for each instance without changing anything")
 	return cmd
+}
+
+// majorityWarning returns a warning if the cluster needs a node on the host for its majority, and otherwise "".
+func majorityWarning(ctx context.Context, a *app, name string) string {
+	// The drain reports an invalid name and an unreachable cluster.
+	host, _ := hostmatch.Resolve(ctx, name, net.DefaultResolver.LookupHost)
+	nodes, _ := a.session.Reader().Nodes(ctx)
+	voters := majority.Of(ctx, nodes.GetNodes(), net.DefaultResolver.LookupHost)
+	return voters.Warning(slices.Collect(maps.Keys(host))...)
 }
 
 // hostUndrainCmd returns "host undrain", which ends maintenance mode for a host's instances. It

@@ -19,8 +19,8 @@ type drainingNode struct {
 	*cluster
 	drained []*sentinelv1.DrainHostResponse
 	// lose is the number of instances after which the first drain loses its node.
-	lose   int
-	drains int
+	lose          int
+	drainRequests []*sentinelv1.DrainHostRequest
 }
 
 func newDrainingNode() *drainingNode {
@@ -61,9 +61,9 @@ func (y *drainingNode) DrainHost(q *sentinelv1.DrainHostRequest, stream sentinel
 	if err := y.note(stream.Context(), q, 0); err != nil {
 		return err
 	}
-	y.drains++
+	y.drainRequests = append(y.drainRequests, q)
 	for i, d := range y.drained {
-		if i == y.lose && y.drains == 1 {
+		if i == y.lose && len(y.drainRequests) == 1 {
 			return status.Error(codes.Unavailable, "this node is stopping")
 		}
 		if err := stream.Send(d); err != nil {
@@ -179,13 +179,13 @@ func TestHostDrainSucceedsOnlyIfAllInstancesAreDrained(t *testing.T) {
 			r.status, r.stderr, exit.Refused, "1 of 2 instances on 10.0.0.1 could not be drained")
 	}
 	golden(t, "host-drain", r.stdout)
-	q, ok := y.asked[0].(*sentinelv1.DrainHostRequest)
-	if !ok || q.GetRequestId() == "" || q.GetDurationMs() != 3600000 || q.GetReason() != "kernel" ||
+	q := y.drainRequests[0]
+	if q.GetRequestId() == "" || q.GetDurationMs() != 3600000 || q.GetReason() != "kernel" ||
 		q.GetValidateOnly() {
 		t.Errorf("asked %v; want an hour of maintenance with the reason kernel and a request ID", q)
 	}
 	r = ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--dry-run", "-o", "json")
-	id := y.asked[1].(*sentinelv1.DrainHostRequest)
+	id := y.drainRequests[1]
 	if r.status != exit.Refused || !id.GetValidateOnly() {
 		t.Errorf("got exit %d, asked %v; want %d", r.status, id, exit.Refused)
 	}
@@ -207,11 +207,11 @@ func TestHostDrainContinuesAfterLosingItsNode(t *testing.T) {
 	y.lose = 1
 	y.drained[1].Refusal, y.drained[1].InMaintenance = "", true
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "drain", "10.0.0.1")
-	if r.status != exit.OK || y.drains != 2 || strings.Count(r.stdout, "10.0.0.1:6379") != 1 ||
+	if r.status != exit.OK || len(y.drainRequests) != 2 || strings.Count(r.stdout, "10.0.0.1:6379") != 1 ||
 		strings.Count(r.stdout, "10.0.0.1:6380") != 1 {
-		t.Errorf("got exit %d after %d drains, %q %q; want %d, %d", r.status, y.drains, r.stdout, r.stderr, exit.OK, 2)
+		t.Errorf("got %+v after %d drains; want success after 2", r, len(y.drainRequests))
 	}
-	a, b := y.asked[0].(*sentinelv1.DrainHostRequest), y.asked[1].(*sentinelv1.DrainHostRequest)
+	a, b := y.drainRequests[0], y.drainRequests[1]
 	if a.GetRequestId() != b.GetRequestId() {
 		t.Errorf("got ids %q and %q, want the same", a.GetRequestId(), b.GetRequestId())
 	}

@@ -39,6 +39,8 @@ PORT. If your command does not contain $PORT, roll assumes that your command res
 instance on the host. In that case, roll first switches over every master on the host, including
 masters that you did not list on the command line.
 
+roll warns if the cluster needs a sentineld node on an affected host for its majority.
+
 If the rolling restart stops early, roll prints a command that continues where it stopped.
 
 Exit codes:

@@ -41,7 +41,8 @@ each node, for example during an upgrade. The command exits with code 5 if the c
 healthy within --max-wait. The cluster is healthy when all of these conditions are met:
 
   - There is a leader, and it can reach every node.
-  - If the cluster is new, all of its initial nodes have finished joining.
+  - The cluster has at least three voters, or is configured to have only one node.
+  - If the cluster is new, all nodes in cluster-peers and bootstrap-expect have joined.
   - Every node responds, can serve master lookups and has caught up with the Raft log.
   - Every voting node probes the masters and votes on whether they are down.
   - Every master is up, and a replica could take over if the master failed now.

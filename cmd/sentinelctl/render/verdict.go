@@ -42,7 +42,7 @@ type Screen struct {
 
 // Verdict returns the headline and about a screenful of findings as text, and also the findings
 // that the text shows. It never truncates a problem, but starts no further problem after a
-// screenful. Warnings are shown without advice, and only while they fit the screen.
+// screenful. Warnings are shown only while they fit the screen, and most without advice.
 func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1.Finding) {
 	lines, covered, warnings := Wrap("", v.GetHeadline(), s.Width), 0, 0
 	for _, in := range s.group(v) {
@@ -117,10 +117,12 @@ func (s Screen) group(v *sentinelv1.Verdict) (all []*incident.Incident) {
 	return all
 }
 
-// finding returns the text of a finding after prefix. For a problem, and if clients are failing, it adds
-// the impact, the fix and the commands. An impact that equals knownEffect is omitted.
+// finding returns the text of a finding after prefix. It adds the impact, the fix and the commands for a
+// problem, if clients are failing, and if the cluster stays unhealthy without an operator. An impact that equals
+// knownEffect is omitted.
 func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string) []string {
-	if !f.IsProblem() && !f.GetClientsFailing() {
+	staysUnhealthy := f.GetUnhealthy() && !f.GetSettling()
+	if !f.IsProblem() && !f.GetClientsFailing() && !staysUnhealthy {
 		return Wrap(prefix, f.GetText(), s.Width)
 	}
 	parts := Describe(f, knownEffect)

@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/failback"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/majority"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/rollplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
@@ -42,6 +43,7 @@ type API interface {
 type Reader interface {
 	Master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error)
 	Masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error)
+	Nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, error)
 	Failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest,
 		limit int) (*sentinelv1.ListFailoversResponse, error)
 	IsLocal() bool
@@ -104,6 +106,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		return err
 	}
 	r.warnAboutHarms(plan)
+	r.warnAboutMajority(ctx, plan, masters)
 	if err := checkStrictMasters(plan, masters); err != nil {
 		return err
 	}
@@ -180,6 +183,33 @@ func (r *Runner) warnAboutHarms(plan rollplan.Plan) {
 				r.Console.Noticef("warning: %s. Unless its restart fixes that, step %d will not promote it",
 					render.HarmSentence(w.To, harms), s.Number)
 			}
+		}
+	}
+}
+
+// warnAboutMajority warns if the hosts that restart at the same time have nodes that the cluster needs for its
+// majority. The restart command may reboot those hosts.
+func (r *Runner) warnAboutMajority(ctx context.Context, plan rollplan.Plan, masters []*sentinelv1.Master) {
+	nodes, err := r.NewReader().Nodes(ctx)
+	if err != nil {
+		r.Console.Noticef("warning: could not check the cluster's majority: %s", r.Console.Describe(err))
+		return
+	}
+	ipOf := map[string]string{}
+	for _, m := range masters {
+		for _, in := range m.GetInstances() {
+			ipOf[in.GetAddress().GetHost()] = rollplan.Host(in)
+		}
+	}
+	hostsAt := map[int][]string{}
+	for _, s := range plan.Steps {
+		hostsAt[s.Number] = append(hostsAt[s.Number], s.Host, ipOf[s.Host])
+	}
+	voters, shown := majority.Of(ctx, nodes.GetNodes(), net.DefaultResolver.LookupHost), map[string]bool{}
+	for _, number := range slices.Sorted(maps.Keys(hostsAt)) {
+		if warning := voters.Warning(hostsAt[number]...); warning != "" && !shown[warning] {
+			shown[warning] = true
+			r.Console.Noticef("warning: on a host of step %d, %s", number, warning)
 		}
 	}
 }

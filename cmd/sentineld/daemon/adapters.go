@@ -39,7 +39,7 @@ func (m nodeAdapter) Status() api.NodeStatus {
 		AppliedIndex: st.AppliedIndex, LastContact: st.LastContact, ClusterID: st.ClusterID, Peers: st.Peers,
 		Loading: st.Loading, FsyncP50: st.FsyncP50, FsyncSamples: st.FsyncSamples,
 		Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
-		SkewedClocks: m.SkewedClocks(),
+		Planned: st.Planned, Forming: st.Forming, SkewedClocks: m.SkewedClocks(),
 		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting, Integrity: doctor.Integrity(st.Integrity),
 	}
 }

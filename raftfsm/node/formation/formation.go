@@ -77,6 +77,7 @@ type Formation struct {
 	// joined yet. See arrivalTimeout.
 	awaited       atomic.Pointer[[]nodeInfo]
 	awaitDeadline time.Time         // when awaited expires; written before awaited
+	arrivals      atomic.Int32      // how many nodes this node has admitted
 	refusals      *sparselog.Logger // logs refused promise requests
 
 	// The remaining fields are used only by Run.
@@ -361,6 +362,7 @@ func (f *Formation) foundCluster(ctx context.Context, ask []nodeInfo) (clusterID
 // Arrived records that a node was admitted. [Formation.Missing] no longer reports it, even if it is
 // removed immediately.
 func (f *Formation) Arrived(id raft.ServerID) {
+	f.arrivals.Add(1)
 	old := f.awaited.Load()
 	if old == nil {
 		return
@@ -383,6 +385,16 @@ func (f *Formation) Missing() []string {
 		}
 	}
 	return out
+}
+
+// Planned returns the number of nodes that bootstrap-expect and cluster-peers name.
+func (f *Formation) Planned() int { return max(f.o.Expect, len(f.o.Peers)) }
+
+// IsForming reports whether this node founded the cluster within the last hour, and has not admitted all planned
+// nodes yet. A node that is removed again still counts as admitted.
+func (f *Formation) IsForming() bool {
+	isNew := f.awaited.Load() != nil && !f.o.Now().After(f.awaitDeadline)
+	return isNew && 1+int(f.arrivals.Load()) < f.Planned()
 }
 
 // requestPromise asks node d for its promise, and reports whether d gave it. A promise from another

@@ -87,15 +87,24 @@ func TestFormationSurvivesFounderCrashAfterBootstrap(t *testing.T) {
 		if got := all[1].formation.Missing(); got != nil {
 			t.Errorf("missing on a node that is not the founder: %v; want none", got)
 		}
+		if !founder.IsForming() || all[1].formation.IsForming() {
+			t.Error("only the founder must report that the cluster is forming")
+		}
 		time.Sleep(arrivalTimeout)
 		synctest.Wait()
-		if got := founder.Missing(); got != nil {
+		if got := founder.Missing(); got != nil || founder.IsForming() {
 			t.Errorf("missing after that: got %v, want none", got)
 		}
 		founder.awaitDeadline = founder.o.Now().Add(time.Minute)
 		founder.Arrived(all[1].id.Get().RaftID)
 		if got := founder.Missing(); got != nil {
 			t.Errorf("missing after its admission: got %v, want none", got)
+		}
+		if !founder.IsForming() {
+			t.Error("the cluster has formed without the third node in cluster-peers")
+		}
+		if founder.Arrived(all[2].id.Get().RaftID); founder.IsForming() {
+			t.Error("the cluster is still forming after all nodes were admitted")
 		}
 		// The two others are as many as bootstrap-expect asks for, but one of them is bound to the
 		// founder.
