@@ -123,6 +123,7 @@ linters:
           failover/topology|\
           failover/users|\
           internal/acl|\
+          internal/connfault|\
           internal/frozen|\
           internal/redisacl|\
           internal/redisargs|\

@@ -2,14 +2,8 @@ package api
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strings"
 	"sync"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -62,18 +56,4 @@ func addMemberStatuses(nodes []*sentinelv1.Node, statuses map[string]*sentinelv1
 		n.UptimeMs, n.InstancesProbed = new(a.GetUptimeMs()), new(a.GetInstancesProbed())
 		n.LastVerifiedMs, n.Diverged, n.Damaged = a.LastVerifiedMs, a.GetDiverged(), a.GetDamaged()
 	}
-}
-
-// DescribeCallError describes why a call to a node failed, without gRPC's wrapping text. within is
-// the timeout of the call.
-func DescribeCallError(err error, within time.Duration) string {
-	text := status.Convert(err).Message()
-	if _, inner, packed := strings.Cut(text, `desc = "`); packed {
-		text = strings.TrimSuffix(inner, `"`)
-	}
-	text = strings.TrimPrefix(strings.TrimPrefix(text, "transport: "), "Error while dialing: ")
-	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
-		text = fmt.Sprintf("no response within %v", within)
-	}
-	return ShortenReason(text)
 }

@@ -43,7 +43,7 @@ type Node interface {
 	// unknown or unreachable. The Node owns the connection.
 	LeaderConn(ctx context.Context) (*grpc.ClientConn, error)
 	// NodeConn returns a connection to the API of another member. The Node owns the connection. If
-	// the connection is down, a call on it returns the cause.
+	// the connection is down, NodeConn or a call on the connection returns the cause.
 	NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error)
 	// RemoveNode removes a member, unless may returns an error for the state that the removal is
 	// based on. It works only on the leader.

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -42,27 +43,27 @@ func (f *forwarder) LeaderStatus(
 // forwarded request.
 func (f *forwarder) MemberStatuses(
 	ctx context.Context, st *raftfsm.State, query *sentinelv1.GetStatusRequest,
-) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]string) {
-	statuses, unreachable = map[string]*sentinelv1.GetStatusResponse{}, map[string]string{}
+) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]connfault.Fault) {
+	statuses, unreachable = map[string]*sentinelv1.GetStatusResponse{}, map[string]connfault.Fault{}
 	var mu sync.Mutex
 	errs := f.callOtherMembers(ctx, st,
 		memberStatusTimeout, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
 			member, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, query,
 				grpc.MaxCallRecvMsgSize(maxStatusBytes))
-			if err == nil && member.GetRaftId() == n.RaftID {
-				mu.Lock()
-				defer mu.Unlock()
-				statuses[n.RaftID] = member
+			if err != nil {
+				return err
 			}
-			return err
+			if member.GetRaftId() != n.RaftID {
+				return IdentityFault(n.NodeID, member.GetNodeId(), member.GetRole())
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			statuses[n.RaftID] = member
+			return nil
 		})
 	for n := range st.Nodes() {
-		switch err, asked := errs[n.NodeID]; {
-		case !asked || statuses[n.RaftID] != nil || n.RaftID == f.node.Status().RaftID:
-		case err != nil:
-			unreachable[n.RaftID] = DescribeCallError(err, memberStatusTimeout)
-		default:
-			unreachable[n.RaftID] = "a different node is running at its address"
+		if err := errs[n.NodeID]; err != nil && statuses[n.RaftID] == nil && n.RaftID != f.node.Status().RaftID {
+			unreachable[n.RaftID] = CallFault(err, memberStatusTimeout)
 		}
 	}
 	return statuses, unreachable

@@ -78,7 +78,7 @@ func run(commands ...string) []string { return commands }
 var supersededBy = map[string][]string{
 	"node_silent": {"node_certificate_expired", "cluster_secret_differs"},
 	"node_unheard": {
-		"node_silent", "node_certificate_expired", "disk_full", "node_damaged", "node_not_repaired",
+		"node_silent", "node_certificate_expired", "disk_full", "node_damaged", "node_not_repaired", "node_removed",
 	},
 	"node_lagging":          {"node_silent", "disk_full", "node_damaged", "node_not_repaired"},
 	"node_joining":          {"node_damaged", "node_not_repaired"},

@@ -6,7 +6,7 @@ var clusterEntries = map[string]Entry{
 		Severity: Problem, Effect: effectNoFailover,
 		Condition: "The queried node is a member of a cluster, but does not know which node is the Raft leader.",
 		Why:       "without a leader, the cluster cannot fail over a master or accept changes",
-		Advice:    "restart or reconnect nodes until a majority of the voters can reach each other",
+		Advice:    restoreMajorityAdvice,
 		Commands:  run("sentinelctl --local nodes"),
 	},
 	"no_sentinel_port": {
@@ -58,8 +58,9 @@ var clusterEntries = map[string]Entry{
 			"has only one voter, or if it is new and the missing nodes have never joined; in those cases, " +
 			"`bootstrap-expect` counts too. A cluster is new for an hour, while the node that formed it is the " +
 			"leader and has not restarted.",
-		Why:    "an expected node has not joined, so the cluster tolerates fewer failures than you planned for",
-		Advice: "check the log of the missing node. If that node is not meant to be a member, remove it from cluster-peers",
+		Why: "an expected node has not joined, so the cluster tolerates fewer failures than you planned for",
+		Advice: "check the log of the missing node. If that node is not meant to be a member, remove it from " +
+			"cluster-peers",
 	},
 	"versions_differ": {
 		Severity: Warning, Effect: effectNone,

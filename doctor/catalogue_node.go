@@ -6,8 +6,10 @@ var nodeEntries = map[string]Entry{
 		Severity:  Problem,
 		Unhealthy: true,
 		Effect:    effectNone,
-		Condition: "A member does not respond on its gRPC port.",
-		Why:       "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
+		Condition: "A member does not respond on its gRPC port. The fix below is for a node that may be stopped. If " +
+			"there is evidence of another cause, the finding has the fix for that cause. Examples are a rejected " +
+			"certificate, a frozen process, and another program or node at that address.",
+		Why: "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
 		Advice: "start sentineld on the host of node {node}. If sentineld is already running, open its gRPC port in the firewall. " +
 			"The node remains a member while it is down",
 		Commands: run("systemctl start sentineld"),
@@ -30,8 +32,9 @@ var nodeEntries = map[string]Entry{
 		Severity: Problem, Effect: effectNone, Unhealthy: true,
 		Condition: "The leader has had no recent Raft contact with a member.",
 		Why:       "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
-		Advice:    "check the network between the leader and the Raft port of node {node}",
-		Commands:  run("sentinelctl nodes"),
+		Advice: "check the leader's log for the cause, and the network between the leader and the Raft port of " +
+			"node {node}",
+		Commands: run("sentinelctl nodes"),
 	},
 	"node_lagging": {
 		Severity: Problem, Effect: effectNone, Unhealthy: true,

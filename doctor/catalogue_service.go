@@ -24,11 +24,11 @@ var serviceEntries = map[string]Entry{
 		Severity: Problem, Effect: effectNoWrites,
 		Condition: "The master has had a safe restart, and the queried node knows of no leader.",
 		Why:       "the master starts as a replica and rejects writes (READONLY), until a leader has checked its data",
-		Advice: "restart or reconnect nodes until a majority of the voters can reach each other. Do not promote an " +
+		Advice: restoreMajorityAdvice + ". Do not promote an " +
 			"instance yourself, because its replicas may have newer data, which they would lose",
 		Commands: run("sentinelctl --local nodes"),
 
 		ClientsFailing: true,
-		Brief:          "restart or reconnect nodes until a majority of the voters can reach each other",
+		Brief:          restoreMajorityAdvice,
 	},
 }

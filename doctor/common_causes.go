@@ -32,7 +32,7 @@ type ClusterView struct {
 func (l *List) FindCommonCauses(w ClusterView) {
 	if l.hasAny("node_silent", "node_unheard", "instance_silent", "master_down", "host_unreliable") {
 		known := indexFindings(l.Findings)
-		zones, hosts := findSites(w, known)
+		zones, hosts := findSites(w, l.Findings)
 		l.explainByOutage(w, known, causeZone, zones)
 		l.explainByOutage(w, known, causeHost, slices.DeleteFunc(slices.Clone(hosts), func(host *site) bool {
 			return slices.ContainsFunc(zones, func(zone *site) bool { return zone.isLost() && zone.contains(host) })

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -120,11 +121,11 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		}},
 
 		{"node_silent", "node b", "no route; no node can reach any", func(f *Facts) {
-			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", RequestError: "no route"}
+			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Fault: connfault.Fault{Text: "no route"}}
 			f.Nodes[0].Ports[0].DialError, f.Nodes[2].Ports[1].DialError = "no route", "no route"
 		}},
 		{"node_silent", "node b", "does not respond to node a: no answer", func(f *Facts) {
-			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", RequestError: "no answer"}
+			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Fault: connfault.Fault{Text: "no answer"}}
 		}},
 		{"node_unregistered", "node b-1", "not registered", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b-1", Unregistered: true}
@@ -514,7 +515,7 @@ func TestCheckWithoutFactsDoesNotPass(t *testing.T) {
 	for i := range f.Groups[0].Instances {
 		f.Groups[0].Instances[i] = Instance{Addr: f.Groups[0].Instances[i].Addr, ConnectError: "refused"}
 	}
-	f.Nodes[1] = Node{ID: "b", RequestError: "refused"}
+	f.Nodes[1] = Node{ID: "b", Fault: connfault.Fault{Text: "refused"}}
 	for _, x := range Diagnose(f).Findings {
 		if x.Severity == OK &&
 			(x.Subject.Node == "b" || slices.Contains([]string{"commands", "settings", "replicas", "tls"}, x.Code)) {

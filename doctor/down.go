@@ -104,7 +104,7 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		adviseOnQuorum(f, rep, w,
 			"lower the quorum to a majority of the voters, so that the remaining nodes can start a failover")
 	case has(failover.BlockNoLeader, failover.BlockVotersUnheard):
-		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
+		f.setAdvice(restoreMajorityAdvice, Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
 		adviseOnSDown(f, rep, w)

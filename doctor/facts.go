@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	"github.com/raftsentinel/raftsentinel/internal/release"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -54,8 +55,8 @@ type Node struct {
 	Unregistered bool
 	// Drain is set while the node itself is drained, unless it is a witness.
 	Drain *raftfsm.Pause
-	// RequestError is the error if the node did not respond. The fields below are valid only if it is empty.
-	RequestError string
+	// Fault is the cause if the node did not respond. The fields below are valid only if its text is empty.
+	Fault connfault.Fault
 
 	Version  string
 	MaxLevel uint32
@@ -162,6 +163,8 @@ type Port struct {
 	Addr       raftfsm.Addr
 	// DialError is the connection error, or "" if any attempt succeeded.
 	DialError string
+	// Refused and Unresolved give the cause of DialError, if it is one of the two.
+	Refused, Unresolved bool
 	// Attempts counts the connection attempts, and Failures those that failed.
 	Attempts, Failures int
 }

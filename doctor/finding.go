@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -63,6 +64,8 @@ type Finding struct {
 	Masters []string
 	// Peer is the other node, in a finding about a connection between two nodes.
 	Peer string
+	// Fault is the cause of node_silent. It is not sent to other nodes.
+	Fault connfault.Kind
 	// Cause is the code of the common cause that explains the finding; see [List.FindCommonCauses].
 	Cause string
 	// Settling is set if the cluster is resolving the finding automatically, and is not overdue.

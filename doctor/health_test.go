@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -63,7 +64,7 @@ func withBlocker(code string) func(*scene) {
 // those that no other list of cases has.
 func healthCases() []findingCase {
 	st, all := stateWithVoters("a", "b", "c"), []string{"a", "b", "c"}
-	refused := map[string]string{"b": "refused"}
+	refused := silent("b", connfault.Refused)
 	skewed := map[string]time.Duration{"b": time.Hour}
 	overdue := func(s *scene) { s.Failover = &raftfsm.Failover{BegunAtMs: ago(time.Minute)} }
 	sdown := func(s *scene) { s.master.Down, s.master.Cause = true, raftfsm.CauseRefused }

@@ -63,6 +63,7 @@ func indexFindings(all []Finding) map[findingKey]bool {
 // PruneAndSort removes the findings that are superseded by a finding about their cause, and sorts
 // the most important first.
 func (l *List) PruneAndSort() {
+	l.correctMajorityAdvice()
 	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
 		return slices.ContainsFunc(supersededBy[f.Code], func(code string) bool {

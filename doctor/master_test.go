@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -297,7 +297,9 @@ func memberCases() []findingCase {
 	member := func(s NodeStatus) []Finding { return append(CheckRaftStatus(st, s), CheckLeader(s)...) }
 	full := CheckFiles("b", Files{Disk: Disk{Dir: "/d"}}, now)
 	emptyDisk := node("b").Disk
-	const expired = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 2026-11-28T12:00:00Z is after 2026-11-27T10:00:00Z"
+	expired := connfault.Fault{
+		Kind: connfault.CertificateExpired, Expiry: time.Date(2026, 11, 27, 10, 0, 0, 0, time.UTC),
+	}
 	return []findingCase{
 		{"no leader", member(NodeStatus{}), "node_no_leader! no_leader", ""},
 		{
@@ -330,7 +332,7 @@ func memberCases() []findingCase {
 		},
 		{
 			"a different cluster secret",
-			CheckResponses(Responses{State: st, Silent: map[string]string{"b": frozen.SecretsDiffer}}),
+			CheckResponses(Responses{State: st, Silent: silent("b", connfault.SecretsDiffer)}),
 			"node_silent cluster_secret_differs", "",
 		},
 		{"DNS works", CheckDNS("a", nil), "", ""},
@@ -364,7 +366,7 @@ func memberCases() []findingCase {
 		},
 		{
 			"another node's certificate has expired",
-			CheckResponses(Responses{State: st, Silent: map[string]string{"b": expired}})[1:],
+			CheckResponses(Responses{State: st, Silent: map[string]connfault.Fault{"b": expired}})[1:],
 			"node_certificate_expired", "expired on 2026-11-27 10:00 UTC",
 		},
 		{
@@ -373,13 +375,13 @@ func memberCases() []findingCase {
 		},
 		{
 			"one node is down, and one has a full disk",
-			CheckResponses(Responses{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
+			CheckResponses(Responses{State: st, Silent: silent("a", connfault.Refused), Findings: full})[1:],
 			"no_majority", "the disk is full on b; down or unreachable: a; start sentineld on a,",
 		},
 		{
 			"the node with a full disk still writes",
 			CheckResponses(Responses{
-				State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full,
+				State: st, Heard: []string{"b", "c"}, Silent: silent("a", connfault.Refused), Findings: full,
 			}),
 			"node_silent", "systemctl start sentineld",
 		},

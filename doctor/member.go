@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -217,8 +216,8 @@ type Responses struct {
 	// leader can reach.
 	Leader bool
 	Heard  []string
-	// Silent holds the error for each member that did not respond, by Raft ID.
-	Silent map[string]string
+	// Silent holds the cause for each member that did not respond, by Raft ID.
+	Silent map[string]connfault.Fault
 	// Findings holds the findings of all nodes that responded.
 	Findings []Finding
 }
@@ -246,53 +245,38 @@ func CheckResponses(a Responses) []Finding {
 	}
 	for _, v := range st.Servers() {
 		n, registered := st.Node(v.ID)
-		why, silent := a.Silent[v.ID]
-		switch {
+		fault, silent := a.Silent[v.ID]
+		switch heard := slices.Contains(a.Heard, v.ID); {
+		case !registered && heard:
+			r.addForNode(v.ID, "node_unregistered",
+				"node %s has not registered yet, although the leader can reach it", v.ID)
 		case !registered:
 			r.addForNode(v.ID, "node_unregistered",
 				"node %s has not registered yet; if it is running, check that no firewall blocks its raft-port, %s",
 				v.ID, v.Address)
-		case silent && slices.Contains(a.Heard, v.ID):
-			r.addForNode(n.NodeID, "node_silent", "node %s does not respond at %s", n.NodeID, n.GRPC)
 		case silent:
-			// The leader's node_unheard finding, or the lack of a leader, makes the cluster unhealthy.
-			r.addForNode(n.NodeID, "node_silent", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why).
-				Unhealthy = false
-		}
-		if registered && strings.Contains(why, frozen.SecretsDiffer) {
-			r.addForNode(n.NodeID, "cluster_secret_differs", "nodes %s and %s have different cluster secrets",
-				n.NodeID, a.Asker.NodeID)
-		}
-		if end, expired := parseCertificateExpiry(why); expired {
-			r.addForNode(n.NodeID, "node_certificate_expired", "node %s: its certificate expired on %s", n.NodeID,
-				formatDate(end))
+			reportSilentNode(&r, n, fault, heard, a.Asker.NodeID)
 		}
 	}
 	checkWritableMajority(&r, a)
 	return r.findings
 }
 
-// parseCertificateExpiry extracts the expiry time from crypto/x509's error for an expired
-// certificate. It parses the message, because gRPC preserves only the text of the error.
-func parseCertificateExpiry(fault string) (time.Time, bool) {
-	_, rest, _ := strings.Cut(fault, "certificate has expired")
-	_, rest, _ = strings.Cut(rest, " is after ")
-	end, err := time.Parse(time.RFC3339, text.Cut(rest, len("2006-01-02T15:04:05Z")))
-	return end, err == nil
-}
-
 // checkWritableMajority reports that no majority can write to the Raft log, if a full disk is among
 // the reasons. A node whose disk is nearly full still counts as long as its log keeps up.
 func checkWritableMajority(r *report, a Responses) {
 	known := indexFindings(a.Findings)
-	var full, away []string
+	var full, away, stopped []string
 	for _, v := range a.State.Servers() {
 		subject := Subject{Node: a.State.NodeName(v.ID)}
-		_, silent := a.Silent[v.ID]
+		fault, silent := a.Silent[v.ID]
 		switch heard := slices.Contains(a.Heard, v.ID); {
 		case !v.Voter:
 		case silent && !heard:
 			away = append(away, subject.Node)
+			if !fault.Kind.ShowsRunning() {
+				stopped = append(stopped, subject.Node)
+			}
 		case known[findingKey{"disk_full", subject}] && (!heard || known[findingKey{"node_lagging", subject}]):
 			full = append(full, subject.Node)
 		}
@@ -305,8 +289,11 @@ func checkWritableMajority(r *report, a Responses) {
 		r.addForCluster("no_majority", "%s", what)
 		return
 	}
+	fix, commands := "start sentineld on "+text.JoinFirstFew(stopped, ", "), Catalogue["node_silent"].Commands
+	if len(stopped) == 0 {
+		fix, commands = "fix the connection to "+text.JoinFirstFew(away, ", "), nil
+	}
 	r.addForCluster("no_majority", "%s; down or unreachable: %s", what, text.JoinFirstFew(away, ", ")).setAdvice(
-		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact",
-			text.JoinFirstFew(away, ", "), text.JoinFirstFew(full, ", ")),
-		Catalogue["node_silent"].Commands...)
+		fmt.Sprintf("%s, and free disk space on %s. The cluster then resumes with its state intact",
+			fix, text.JoinFirstFew(full, ", ")), commands...)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -19,14 +20,17 @@ func checkNode(r *report, f Facts, n Node) {
 		switch {
 		case n.Unregistered:
 			rep.add("node_unregistered", "is a member, but has not registered yet")
-		case n.RequestError != "" && f.isDead(n):
-			rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.QueriedNode,
-				n.RequestError)
-		case n.RequestError != "":
-			rep.add("node_silent", "does not respond to node %s: %s", f.QueriedNode, n.RequestError)
+		case f.isDead(n):
+			adviseOnFault(rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports",
+				f.QueriedNode, n.Fault.Text), n.Fault.Kind, false, f.QueriedNode)
+		case n.Fault.Text != "":
+			raftWorks := f.anyNodeReaches(func(p Port) bool { return p.Node == n.ID && p.Kind == "raft" })
+			// The kernel of a frozen process still accepts connections.
+			adviseOnFault(rep.add("node_silent", "does not respond to node %s: %s", f.QueriedNode, n.Fault.Text),
+				n.Fault.Kind, raftWorks && n.Fault.Kind != connfault.NoReply, f.QueriedNode)
 		}
 	})
-	if n.Unregistered || n.RequestError != "" {
+	if n.Unregistered || n.Fault.Text != "" {
 		return
 	}
 	r.runCheck(subject, "membership",
@@ -265,7 +269,7 @@ func (f Facts) node(id string) Node {
 // isDead reports whether a node does not respond, and other nodes have tried its ports without
 // reaching any.
 func (f Facts) isDead(n Node) bool {
-	if n.RequestError == "" {
+	if n.Fault.Text == "" {
 		return false
 	}
 	tried := false

@@ -94,6 +94,9 @@ func (d Deployment) Adapt(st *raftfsm.State, findings []Finding) {
 		if d.Platform == InKubernetes {
 			advice = cmp.Or(kubernetesAdvice[f.Code], advice)
 		}
+		if f.Fault.ShowsRunning() {
+			advice = "" // The advice for the specific cause applies on every platform.
+		}
 		f.Advice = cmp.Or((&reporter{subject: f.Subject}).expand(f.Instance, advice), f.Advice)
 		if d.Platform == InKubernetes && slices.Contains(secretCodes, f.Code) {
 			f.Advice = secretAdvice + f.Advice

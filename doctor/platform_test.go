@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/internal/frozen"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 )
 
 const nodePod, redisPod = "n-0.n.ns.svc.cluster.local", "r-0.r.ns.svc.cluster.local"
@@ -69,7 +69,7 @@ func TestChartPodRestartsSafely(t *testing.T) {
 func TestDifferentClusterSecretIsReportedAsTheCause(t *testing.T) {
 	var l List
 	l.Add(CheckResponses(Responses{
-		State: stateWithVoters("a", "b", "c"), Silent: map[string]string{"b": frozen.SecretsDiffer},
+		State: stateWithVoters("a", "b", "c"), Silent: silent("b", connfault.SecretsDiffer),
 	}))
 	if l.PruneAndSort(); len(l.Findings) != 1 || l.Findings[0].Code != "cluster_secret_differs" {
 		t.Errorf("got %+v, want only cluster_secret_differs", l.Findings)

@@ -15,7 +15,8 @@ func checkPorts(rep *reporter, f Facts, n Node) {
 		switch peer := f.node(p.Node); {
 		case cutOff[peer.Zone]:
 		case f.isDead(peer): // The dead node has a finding of its own.
-		case p.Kind == "raft" && peer.Damaged: // So has the damaged node.
+		case p.Kind == "raft" && (peer.Damaged || peer.Role == "removed"): // So has a node that does not run Raft.
+		case p.DialError != "" && peer.Fault.Kind.ShowsRunning(): // So has whatever runs in the node's place.
 		case p.DialError == "":
 			rep.skipped = false
 		case p.Kind == "proxy":
@@ -24,6 +25,7 @@ func checkPorts(rep *reporter, f Facts, n Node) {
 			x := rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Node,
 				p.Addr, p.DialError)
 			x.Peer = p.Node
+			adviseOnPort(x, f, p)
 			if p.Kind == "sentinel" && !f.anyNodeReaches(func(q Port) bool { return q.Kind == p.Kind }) {
 				x.ClientsFailing, x.Masters = len(f.Masters) > 0, namesOf(f.Masters)
 			}
@@ -63,6 +65,21 @@ func reportProxyPort(rep *reporter, f Facts, n Node, p Port) {
 	x.ClientsFailing = !f.anyNodeReaches(func(q Port) bool { return q.Addr == p.Addr })
 	x.setAdvice("open port " + proxies[i].Port + " in the firewall, for the clients and the other nodes. If only " +
 		"the clients may reach the port, list their networks in proxy-allow, which turns this check off")
+	if p.Unresolved {
+		adviseOnPort(x, f, p)
+	}
+}
+
+// adviseOnPort replaces the advice to open a port in the firewall, if the error points to another cause.
+func adviseOnPort(x *Finding, f Facts, p Port) {
+	switch {
+	case p.Unresolved:
+		x.setAdvice("fix the DNS record of node "+p.Node+", or the resolver on the host of node "+x.Subject.Node,
+			"getent hosts "+shellJoin(p.Addr.Host))
+	case p.Refused && !f.anyNodeReaches(func(q Port) bool { return q.Addr == p.Addr }):
+		x.setAdvice("check that node "+p.Node+" listens on that address: see its bind and announce-ip settings, and "+
+			"its log. If it does, a firewall is rejecting the connections", x.Commands...)
+	}
 }
 
 // minLostAttempts is the number of failed attempts to reach the open ports of a node from which a link

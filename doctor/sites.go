@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -32,12 +33,20 @@ func (s *site) contains(other *site) bool {
 	})
 }
 
-func (s *site) addNode(name string, known map[findingKey]bool) {
+// addNode adds a node. found holds the findings about the nodes, by name.
+func (s *site) addNode(name string, found map[string][]*Finding) {
 	if slices.Contains(s.nodes, name) {
 		return
 	}
-	subject := Subject{Node: name}
-	silent := known[findingKey{"node_silent", subject}] || known[findingKey{"node_unheard", subject}]
+	silent, runs := false, false
+	for _, f := range found[name] {
+		silent = silent || f.Code == "node_silent" || f.Code == "node_unheard"
+		// A host that is frozen or loses packets also accepts some connections.
+		hung := f.Fault == connfault.Hung
+		s.timesOut = s.timesOut || hung
+		runs = runs || f.Fault.ShowsRunning() && !hung || f.Code == "node_no_leader" // The node reports that itself.
+	}
+	silent = silent && !runs
 	s.nodes, s.responds, s.confirmed = append(s.nodes, name), s.responds || !silent, s.confirmed || silent
 }
 
@@ -82,7 +91,11 @@ func (all sitesByName) sorted() (sites []*site) {
 }
 
 // findSites returns all zones, and the hosts that have an instance.
-func findSites(w ClusterView, known map[findingKey]bool) (zones, hosts []*site) {
+func findSites(w ClusterView, findings []Finding) (zones, hosts []*site) {
+	byNode := map[string][]*Finding{}
+	for i, f := range findings {
+		byNode[f.Subject.Node] = append(byNode[f.Subject.Node], &findings[i])
+	}
 	byZone, byHost := sitesByName{}, sitesByName{}
 	hostOf := map[string]*site{} // by the host's spelling in an address
 	for m := range w.State.Masters() {
@@ -91,7 +104,7 @@ func findSites(w ClusterView, known map[findingKey]bool) (zones, hosts []*site) 
 				hostOf[in.Addr.Host] = byHost.get(in.Host())
 				for n := range w.State.Nodes() {
 					if n.SharesHostWith(in) {
-						hostOf[in.Addr.Host].addNode(n.NodeID, known)
+						hostOf[in.Addr.Host].addNode(n.NodeID, byNode)
 					}
 				}
 			}
@@ -102,7 +115,7 @@ func findSites(w ClusterView, known map[findingKey]bool) (zones, hosts []*site) 
 		}
 	}
 	for n := range w.State.Nodes() {
-		byZone.get(n.Zone).addNode(n.NodeID, known)
+		byZone.get(n.Zone).addNode(n.NodeID, byNode)
 	}
 	return byZone.sorted(), byHost.sorted()
 }

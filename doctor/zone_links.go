@@ -11,7 +11,7 @@ func checkZoneLinks(rep *reporter, f Facts, n Node) (cutOff map[string]bool) {
 	cutOff = map[string]bool{}
 	for _, p := range n.Ports {
 		peer := f.node(p.Node)
-		if peer.Zone == "" || peer.Zone == n.Zone || f.isDead(peer) {
+		if peer.Zone == "" || peer.Zone == n.Zone || f.isDead(peer) || p.Unresolved {
 			continue
 		}
 		if allFailed, tried := cutOff[peer.Zone]; allFailed || !tried {

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -154,7 +153,7 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 	defer cancel()
 	conn, err := s.node.NodeConn(ctx, id)
 	if err != nil {
-		out.RequestError = api.DescribeCallError(err, examineTimeout)
+		out.Fault = api.CallFault(err, examineTimeout)
 		return out
 	}
 	sent := time.Now()
@@ -162,9 +161,9 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 		&sentinelv1.ExamineNodeRequest{Names: names})
 	switch {
 	case err != nil:
-		out.RequestError = api.DescribeCallError(err, examineTimeout)
+		out.Fault = api.CallFault(err, examineTimeout)
 	case seen.GetRaftId() != id:
-		out.RequestError = fmt.Sprintf("a different node, %s, is running at its address", seen.GetNodeId())
+		out.Fault = api.IdentityFault(out.ID, seen.GetNodeId(), seen.GetRole())
 	default:
 		return nodeFromResponse(st, seen,
 			clockOffset(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
@@ -235,6 +234,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			Node: st.NodeName(p.GetRaftId()),
 			Kind: strings.ToLower(strings.TrimPrefix(p.GetKind().String(), "PORT_KIND_")),
 			Addr: message.Addr(p.GetAddress()), DialError: p.GetError(),
+			Refused: p.GetRefused(), Unresolved: p.GetUnresolved(),
 			Attempts: int(p.GetAttempts()), Failures: int(p.GetFailures()),
 		})
 	}
@@ -261,7 +261,7 @@ func summarize(f doctor.Facts, list *doctor.List, healthy bool) *sentinelv1.Diag
 		ServedMasters: verdict.GetServedMasters(), UnknownMasters: verdict.GetUnknownMasters(),
 	}
 	for _, n := range f.Nodes {
-		if !n.Unregistered && n.RequestError == "" {
+		if !n.Unregistered && n.Fault.Text == "" {
 			out.NodesAnswered++
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/message"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
+	"github.com/raftsentinel/raftsentinel/internal/connfault/classify"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -39,9 +41,12 @@ func (s *Service) checkPorts(
 		if err != nil {
 			p.Failures++
 		}
-		if p.Error = ""; err != nil && p.GetFailures() == p.GetAttempts() {
-			p.Error = err.Error()
+		var fault connfault.Fault
+		if err != nil && p.GetFailures() == p.GetAttempts() {
+			fault = classify.Error(err)
 		}
+		p.Error = fault.Text
+		p.Refused, p.Unresolved = fault.Kind == connfault.Refused, fault.Kind == connfault.Unresolved
 	}
 	firstAttempts := make(chan struct{})
 	wg.Go(func() {

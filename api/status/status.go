@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -50,7 +51,7 @@ type Peers interface {
 	// reason for each of the others. Both maps are keyed by Raft ID.
 	MemberStatuses(
 		ctx context.Context, st *raftfsm.State, query *sentinelv1.GetStatusRequest,
-	) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]string)
+	) (statuses map[string]*sentinelv1.GetStatusResponse, unreachable map[string]connfault.Fault)
 }
 
 // Reporter builds this node's status and merges it with those of the other members.

@@ -84,5 +84,5 @@ func HasDatabaseUnknown(kept string) bool { return strings.Contains(kept, databa
 const NoState = "this node has no state yet"
 
 // SecretsDiffer begins the refusal that a node sends to a node with another cluster secret. The
-// handshake and gRPC both preserve only the text of a refusal.
+// handshake preserves only the text of a refusal.
 const SecretsDiffer = "the cluster secrets differ"

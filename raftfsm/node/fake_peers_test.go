@@ -213,3 +213,5 @@ func (c memClient) BeginRepair(
 ) (*peerv1.BeginRepairResponse, error) {
 	return call(ctx, c, r, peerv1.PeerServiceServer.BeginRepair)
 }
+
+func (memPeers) Fault(string) error { return nil }

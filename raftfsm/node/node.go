@@ -97,7 +97,6 @@ func newNode(o Options, h hooks) (*Node, error) {
 		}
 	}
 	var creds *link.Credentials
-	refusal := func(string) string { return "" }
 	if h.transport == nil {
 		n.peerUsers = loadPeerUsers(&n.o, id.Get().ClusterID != "", n.log)
 		auth := link.Auth{
@@ -106,21 +105,17 @@ func newNode(o Options, h hooks) (*Node, error) {
 		}
 		n.link = link.New(o.RaftListener, auth, o.Raft, o.DialContext, n.log)
 		creds = link.NewCredentials(auth, n.log)
-		refusal = creds.Refusal
 	}
 	conns := h.peers
 	if conns == nil {
 		conns = link.NewPool(creds, o.DialContext)
 	}
-	n.wire(id, file, conns, creds, refusal)
+	n.wire(id, file, conns, creds)
 	return n, nil
 }
 
-// wire creates the parts of the node in dependency order. refusal returns the reason for which the
-// node at an address last rejected the handshake.
-func (n *Node) wire(
-	id *identity.Identity, file *integrityFile, conns peerPool, creds *link.Credentials, refusal func(string) string,
-) {
+// wire creates the parts of the node in dependency order.
+func (n *Node) wire(id *identity.Identity, file *integrityFile, conns peerPool, creds *link.Credentials) {
 	o, log, stopping := &n.o, n.log, make(chan struct{})
 	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: o.StallLimit}}
 	server := &raftServer{
@@ -149,7 +144,7 @@ func (n *Node) wire(
 	n.finder = &leaderFinder{o: o, log: log, server: server, client: client, registrar: n.registrar}
 	n.formation = formation.New(id, formation.Options{
 		NodeID: o.NodeID, ClusterName: o.ClusterName, Expect: o.BootstrapExpect, Peers: o.Peers,
-		Self: n.registrar.registration(), Dial: conns.Dial, Resolve: n.hooks.resolve, Refusal: refusal,
+		Self: n.registrar.registration(), Dial: conns.Dial, Resolve: n.hooks.resolve,
 		CheckPeers: n.checkNewCluster, Now: n.hooks.now, Log: log,
 	})
 	n.admission = &admission{

@@ -26,6 +26,7 @@ type peerPool interface {
 	Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error)
 	Warm(address string)
 	Conn(address string) (*grpc.ClientConn, error)
+	Fault(address string) error
 	ReadyConn(ctx context.Context, address string) (*grpc.ClientConn, error)
 	Dial(address string) (peerv1.PeerServiceClient, io.Closer, error)
 	Close() error
@@ -99,7 +100,7 @@ func (n *Node) LeaderConn(ctx context.Context) (*grpc.ClientConn, error) {
 
 // NodeConn returns a gRPC connection to the member with the given Raft ID. The Node owns the
 // connection. If the connection is not ready, NodeConn briefly tries to reconnect. If that fails,
-// it still returns the connection, and calls on it return the error.
+// it returns a [connfault.Fault] if the cause is known. Otherwise, calls on the connection return the error.
 func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error) {
 	node, ok := n.State().Node(raftID)
 	if !ok {
@@ -116,6 +117,9 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 		if !cc.WaitForStateChange(ctx, s) {
 			break
 		}
+	}
+	if err := n.client.conns.Fault(node.GRPC.String()); err != nil {
+		return nil, err
 	}
 	return cc, nil
 }

@@ -2,9 +2,9 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,12 +14,11 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/operation"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
-	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 )
 
@@ -196,8 +195,8 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 		}
 		a.console.Noticef("outcome unknown: %s%s", a.console.Describe(err), hint)
 	default:
-		if exit.IsNoNode(err) {
-			reportUnreachable(a.console, err)
+		if none, ok := errors.AsType[*client.NoNodeError](err); ok {
+			a.reportUnreachable(err, none)
 		} else {
 			a.console.Noticef("%s", a.console.Describe(err))
 		}
@@ -211,21 +210,6 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 func isDryRun(cmd *cobra.Command) bool {
 	dryRun, err := cmd.Flags().GetBool("dry-run")
 	return err == nil && dryRun
-}
-
-// reportUnreachable reports that no node was reached, and what to try next.
-func reportUnreachable(out *console.Console, err error) {
-	width := terminal.Width(out.Err)
-	check := "On the node's host, check that sentineld is running: systemctl status sentineld"
-	if doctor.PlatformOf(os.Getpid(), os.Getenv) != doctor.OnHost {
-		check = "Check that the node's container is running."
-	}
-	lines := slices.Concat(
-		render.Wrap("sentinelctl: ", out.Describe(err), width),
-		render.Wrap("  - ", "To use another node, pass --endpoints HOST:26479 or set SENTINELCTL_ENDPOINTS.", width),
-		render.Wrap("  - ", check, width),
-		render.Wrap("  - ", "If it is running, check its bind and grpc-port settings, and the firewall.", width))
-	_, _ = fmt.Fprintln(out.Err, strings.Join(lines, "\n"))
 }
 
 // ms converts milliseconds from the API to a duration.

@@ -78,25 +78,20 @@ func runOnSlowNodes(t *testing.T, args []string, nodes ...*slowNode) result {
 
 func TestReadsSurviveAnUnresponsiveNode(t *testing.T) {
 	const forever, waitsForMember = time.Hour, 500 * time.Millisecond
-	for name, nodes := range map[string]func() []*slowNode{
-		"before the handshake": func() []*slowNode { return []*slowNode{{connectDelay: forever}, {delay: waitsForMember}} },
-		"after the handshake":  func() []*slowNode { return []*slowNode{{delay: forever}, {delay: waitsForMember}} },
-		"twice":                func() []*slowNode { return []*slowNode{{delay: forever}, {delay: forever}, {}} },
-		"next node is distant": func() []*slowNode { return []*slowNode{{delay: forever}, {connectDelay: waitsForMember}} },
-		"first node is distant": func() []*slowNode {
-			return []*slowNode{{connectDelay: waitsForMember}, {delay: forever}}
-		},
-		"first node is only slow": func() []*slowNode {
-			return []*slowNode{{delay: 1500 * time.Millisecond}, {delay: forever}}
-		},
-		"only the slow node accepts the caller": func() []*slowNode {
-			return []*slowNode{{delay: 1500 * time.Millisecond}, {err: status.Error(codes.PermissionDenied, "denied")}}
-		},
+	denied := status.Error(codes.PermissionDenied, "denied")
+	for name, nodes := range map[string][]*slowNode{
+		"before the handshake":  {{connectDelay: forever}, {delay: waitsForMember}},
+		"after the handshake":   {{delay: forever}, {delay: waitsForMember}},
+		"twice":                 {{delay: forever}, {delay: forever}, {}},
+		"next node is distant":  {{delay: forever}, {connectDelay: waitsForMember}},
+		"first node is distant": {{connectDelay: waitsForMember}, {delay: forever}},
+		"first node is slow":    {{delay: 3 * waitsForMember}, {delay: forever}},
+		"next node refuses":     {{delay: 3 * waitsForMember}, {err: denied}},
 	} {
 		for _, command := range []string{"status", "doctor", "masters", "nodes", "events", "proxy list"} {
 			t.Run(name+"/"+command, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					r := runOnSlowNodes(t, strings.Fields(command), nodes()...)
+					r := runOnSlowNodes(t, strings.Fields(command), nodes...)
 					if r.status != exit.OK || strings.Contains(r.stderr, "local state") {
 						t.Errorf("got %+v; want a response that the leader has confirmed", r)
 					}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
@@ -58,6 +60,7 @@ type Session struct {
 	cluster  *client.Client
 
 	unconfirmed unconfirmedChanges
+	faults      faultRecorder
 }
 
 // New returns a session that prints its warnings on c. The session connects on first use, so its
@@ -78,12 +81,13 @@ func (s *Session) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	secure, err := s.tlsOptions()
+	creds, err := s.transportCredentials()
 	if err != nil {
 		return nil, err
 	}
 	// The nodes use the agent to distinguish operators from applications.
 	agent := []grpc.DialOption{grpc.WithUserAgent("sentinelctl")}
+	secure := s.faults.dialOptions(creds)
 	proof := localkey.DialOptions(secretMethods...)
 	c, err := client.Dial(s.Settings.EndpointList(),
 		slices.Concat(agent, secure, login, proof, s.unconfirmed.dialOptions(), s.Settings.DialOptions)...)
@@ -134,13 +138,13 @@ func (s *Session) UsePassword(password string) {
 	s.cluster, s.password = nil, password
 }
 
-// tlsOptions returns the dial options for TLS, or nil if TLS is disabled.
-func (s *Session) tlsOptions() ([]grpc.DialOption, error) {
+// transportCredentials returns the credentials for TLS, or those for plaintext if TLS is disabled.
+func (s *Session) transportCredentials() (credentials.TransportCredentials, error) {
 	config, err := s.TLSConfig("")
 	if config == nil {
-		return nil, err
+		return insecure.NewCredentials(), err
 	}
-	return []grpc.DialOption{client.WithTLS(config)}, nil
+	return credentials.NewTLS(config), nil
 }
 
 // TLSConfig returns the TLS configuration for a host, or nil if TLS is disabled. An empty host

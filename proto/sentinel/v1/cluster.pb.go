@@ -187,8 +187,8 @@ type GetStatusResponse struct {
 	Epoch uint64 `protobuf:"varint,26,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// True if it is safe to stop one node. This requires all of the following. There is a leader, and it can reach every
 	// member. Every member responds and is caught up and, unless it is an observer, probes and votes. Every master is up.
-	// A failover would succeed for every master that has replicas, and no failover is in progress. Nothing else is listed
-	// in problems.
+	// A failover would succeed for every master that has replicas, and no failover is in progress. The cluster has finished
+	// forming, and has at least three voters or is configured to have only one node. Nothing else is listed in problems.
 	Healthy bool `protobuf:"varint,27,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	// Human-readable descriptions of the problems.
 	Problems []string `protobuf:"bytes,28,rep,name=problems,proto3" json:"problems,omitempty"`

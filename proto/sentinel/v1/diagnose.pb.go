@@ -1200,8 +1200,11 @@ type PortExamination struct {
 	// Why the connection failed; empty if any attempt succeeded.
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// The number of connection attempts, and how many of them failed.
-	Attempts      uint32 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	Failures      uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
+	Attempts uint32 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Failures uint32 `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`
+	// The cause of the error, if the host refused the connection or if its name did not resolve.
+	Refused       bool `protobuf:"varint,7,opt,name=refused,proto3" json:"refused,omitempty"`
+	Unresolved    bool `protobuf:"varint,8,opt,name=unresolved,proto3" json:"unresolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1276,6 +1279,20 @@ func (x *PortExamination) GetFailures() uint32 {
 		return x.Failures
 	}
 	return 0
+}
+
+func (x *PortExamination) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *PortExamination) GetUnresolved() bool {
+	if x != nil {
+		return x.Unresolved
+	}
+	return false
 }
 
 // NameExamination is a host name that does not resolve.
@@ -1944,14 +1961,18 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x06inodes\x18\a \x01(\x03R\x06inodes\x12 \n" +
 	"\ffsync_p50_ms\x18\b \x01(\x01R\n" +
 	"fsyncP50Ms\x12#\n" +
-	"\rfsync_samples\x18\t \x01(\x03R\ffsyncSamples\"\xd3\x01\n" +
+	"\rfsync_samples\x18\t \x01(\x03R\ffsyncSamples\"\x8d\x02\n" +
 	"\x0fPortExamination\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12)\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x15.sentinel.v1.PortKindR\x04kind\x12.\n" +
 	"\aaddress\x18\x03 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1a\n" +
 	"\battempts\x18\x05 \x01(\rR\battempts\x12\x1a\n" +
-	"\bfailures\x18\x06 \x01(\rR\bfailures\"S\n" +
+	"\bfailures\x18\x06 \x01(\rR\bfailures\x12\x18\n" +
+	"\arefused\x18\a \x01(\bR\arefused\x12\x1e\n" +
+	"\n" +
+	"unresolved\x18\b \x01(\bR\n" +
+	"unresolved\"S\n" +
 	"\x0fNameExamination\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +

@@ -2,13 +2,13 @@ package formation
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -277,17 +277,16 @@ func TestDecideIgnoresOrder(t *testing.T) {
 
 // Errors from real connections result in messages that say what to check.
 func TestExplainNoResponseAddsAdviceToConnectionErrors(t *testing.T) {
-	for text, want := range map[string]string{
-		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: connection refused"`: "is sentineld running there",
-		`rpc error: code = Unavailable desc = connection error: desc = "transport: authentication handshake failed: node at 10.0.0.9:1: it did not respond like a sentineld node; check that this is its grpc port: ` +
-			`handshake message is too long"`: "not a gRPC port",
-		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: i/o timeout"`:               "firewall",
-		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: no route to host"`: "10.0.0.9:1: no route to host: is the host up, and does every firewall",
-		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp: lookup n9: no such host"`:              "10.0.0.9:1: Error while dialing: dial tcp: lookup n9: no such host",
+	for kind, want := range map[connfault.Kind]string{
+		connfault.Refused:            "is sentineld running there",
+		connfault.OtherProgram:       "not a gRPC port",
+		connfault.Unreachable:        "firewall",
+		connfault.Hung:               "accepts connections",
+		connfault.CertificateInvalid: "10.0.0.9:1: the error",
 	} {
-		if got := explainNoResponse("10.0.0.9:1", errors.New(text)); !strings.Contains(got, want) ||
-			strings.Contains(got, "rpc error") {
-			t.Errorf("%s: got %q, want %q", text, got, want)
+		got := explainNoResponse("10.0.0.9:1", connfault.Fault{Kind: kind, Text: "the error"})
+		if !strings.Contains(got, want) {
+			t.Errorf("cause %d: got %q, want %q", kind, got, want)
 		}
 	}
 	if got := explainNoResponse("10.0.0.9:1", context.DeadlineExceeded); !strings.Contains(got, "firewall") {

@@ -52,12 +52,10 @@ type Options struct {
 	Peers       []string // HOST:GRPCPORT
 	// Self is the registration that is sent in Join requests.
 	Self *raftlogv1.RegisterNode
-	// Dial connects to a resolved HOST:PORT. The Closer closes the connection.
+	// Dial connects to a resolved HOST:PORT. The Closer closes the connection. A call that cannot
+	// connect returns a [connfault.Fault].
 	Dial    func(address string) (peerv1.PeerServiceClient, io.Closer, error)
 	Resolve Resolver
-	// Refusal returns the reason why the node at a resolved address refuses this node's
-	// connections, or "" if it does not.
-	Refusal func(address string) string
 	// CheckPeers is called with the peers' responses before each attempt to join or found a cluster. If it
 	// returns an error, Run returns that error. It may be nil.
 	CheckPeers func(context.Context, []*peerv1.DescribeResponse) error
@@ -271,8 +269,8 @@ func (f *Formation) describeAll(ctx context.Context, entries []peerEntry) map[ne
 	for _, a := range order {
 		if asked[a].err == nil {
 			out[a] = asked[a].d
-		} else if why := f.o.Refusal(a.String()); why != "" {
-			f.refused = append(f.refused, fmt.Sprintf("the node at %s: %s", a, why))
+		} else if why, refused := refusalOf(asked[a].err); refused {
+			f.refused = append(f.refused, why)
 			continue
 		} else {
 			f.unresponsive = append(f.unresponsive, explainNoResponse(a.String(), asked[a].err))

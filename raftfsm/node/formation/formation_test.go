@@ -56,7 +56,7 @@ func TestFormationReportsWhyItIsRefused(t *testing.T) {
 		}
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
-		const why = "the node at 10.0.0.2:1: the cluster secrets differ"
+		const why = "node at 10.0.0.2:1: the cluster secrets differ"
 		wantNoCluster(t, n, why, 1)
 		const unreachable = "; 10.0.0.1:1: connection refused: is sentineld running there with this grpc-port?"
 		if got := n.formation.Waiting(); got != why+unreachable || !strings.Contains(n.log.String(), "level=WARN") {

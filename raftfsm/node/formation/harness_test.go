@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
@@ -96,7 +97,7 @@ func (n *testNode) start() {
 	}
 	f := New(id, Options{
 		NodeID: n.name, ClusterName: "prod", Expect: n.expect, Peers: n.peers, Self: self, Dial: n.dial,
-		Resolve: n.h.resolve, Refusal: n.refusal, Now: n.now, Log: slog.New(slog.NewTextHandler(&n.log, nil)),
+		Resolve: n.h.resolve, Now: n.now, Log: slog.New(slog.NewTextHandler(&n.log, nil)),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -174,7 +175,7 @@ type memClient struct {
 	address string
 }
 
-var errUnreachable = errors.New("dial tcp 10.0.0.9:1: connect: connection refused")
+var errUnreachable = connfault.Fault{Kind: connfault.Refused, Text: "dial tcp 10.0.0.9:1: connection refused"}
 
 // find returns the node at the address after 1 ms, or an error if none is reachable.
 func (w memClient) find(ctx context.Context) (*testNode, *Formation, error) {
@@ -188,6 +189,9 @@ func (w memClient) find(ctx context.Context) (*testNode, *Formation, error) {
 	defer h.mu.Unlock()
 	to := h.nodes[w.address]
 	if to == nil || !to.up || !w.from.up || (h.cut != nil && to != w.from && h.cut(w.from, to)) {
+		if why := w.from.refusal(w.address); why != "" {
+			return nil, nil, connfault.Fault{Kind: connfault.Rejected, Text: "node at " + w.address + ": " + why}
+		}
 		return nil, nil, errUnreachable
 	}
 	return to, to.formation, nil

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,27 +23,12 @@ import (
 type Credentials struct {
 	auth currentAuth
 	log  *sparselog.Logger
-
-	mu sync.Mutex
-	// refused records, by dialed address, the last handshake if it was refused. Entries expire
-	// after refusalTTL.
-	refused map[string]refusedDial
-}
-
-// refusalTTL is how long the reason for a refused connection is kept. Formation reads it
-// immediately.
-const refusalTTL = time.Minute
-
-// refusedDial records when and why a node refused a connection.
-type refusedDial struct {
-	at     time.Time
-	reason string
 }
 
 // NewCredentials returns gRPC transport credentials that authenticate nodes to each other with
 // auth. They work for both the client and the server side of a connection.
 func NewCredentials(auth Auth, log *slog.Logger) *Credentials {
-	c := &Credentials{log: sparselog.New(log), refused: map[string]refusedDial{}}
+	c := &Credentials{log: sparselog.New(log)}
 	c.auth.Store(&auth)
 	return c
 }
@@ -54,28 +37,6 @@ func NewCredentials(auth Auth, log *slog.Logger) *Credentials {
 // either has changed. Open connections are not affected.
 func (c *Credentials) Rekey(secret, secondary raftfsm.Secret) (changed bool) {
 	return c.auth.rekey(secret, secondary)
-}
-
-// Refusal returns the reason why the node at a resolved HOST:PORT refused this node's last
-// connection, or "" if it did not. It is needed because gRPC passes only the text of a handshake
-// error to callers.
-func (c *Credentials) Refusal(address string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.refused[address].reason
-}
-
-// recordDial stores the result of a handshake for Refusal, and deletes expired entries.
-func (c *Credentials) recordDial(address string, err error) {
-	now := time.Now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.refused, func(of string, r refusedDial) bool {
-		return of == address || now.Sub(r.at) >= refusalTTL
-	})
-	if r, ok := errors.AsType[refusal](err); ok {
-		c.refused[address] = refusedDial{now, r.reason}
-	}
 }
 
 // Check performs a handshake on conn only to test whether the other node accepts it. If the
@@ -88,8 +49,8 @@ func (c *Credentials) Check(conn net.Conn) error {
 	return nil
 }
 
-// ClientHandshake implements credentials.TransportCredentials. It records the result for
-// [Credentials.Refusal], and gives up after handshakeTimeout or when ctx is done.
+// ClientHandshake implements credentials.TransportCredentials. It gives up after handshakeTimeout
+// or when ctx is done.
 func (c *Credentials) ClientHandshake(
 	ctx context.Context,
 	_ string,
@@ -107,7 +68,6 @@ func (c *Credentials) ClientHandshake(
 	if !stop() {
 		err = errors.Join(ctx.Err(), err)
 	}
-	c.recordDial(conn.RemoteAddr().String(), err)
 	if err != nil {
 		return nil, nil, fmt.Errorf("node at %s: %w", conn.RemoteAddr(), err)
 	}
@@ -142,8 +102,7 @@ func (c *Credentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "sentineld-link"}
 }
 
-// Clone implements credentials.TransportCredentials. All connections of a node share the record of
-// refusals.
+// Clone implements credentials.TransportCredentials. All connections of a node share the secrets.
 func (c *Credentials) Clone() credentials.TransportCredentials { return c }
 
 // OverrideServerName implements credentials.TransportCredentials; there is no server name to

@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -11,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -165,22 +163,4 @@ func TestFirstByteIsNotConsumed(t *testing.T) {
 	if _, _, err := firstByte(far); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("an idle connection past its deadline: got %v, want %v", err, os.ErrDeadlineExceeded)
 	}
-}
-
-// Node addresses keep changing, so the reason for a refused connection must expire.
-func TestRefusalReasonsExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := NewCredentials(authOf("n1-a", "s3cret"), slog.New(slog.DiscardHandler))
-		for i := range 100 {
-			address := fmt.Sprintf("10.0.0.%d:1", i)
-			c.recordDial(address, errSecretsDiffer)
-			if got := c.Refusal(address); got != errSecretsDiffer.reason {
-				t.Errorf("%s: got %q; want %q", address, got, errSecretsDiffer.reason)
-			}
-			time.Sleep(refusalTTL / 2)
-		}
-		if len(c.refused) != 2 {
-			t.Errorf("%d refusals are kept; want those of the last minute", len(c.refused))
-		}
-	})
 }

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -308,6 +309,9 @@ func readFrame(r io.Reader, into any) ([]byte, error) {
 // remoteRefusal returns the error for a refusal by the other node, with the untrusted reason
 // quoted.
 func remoteRefusal(reason string) error {
+	if strings.HasPrefix(reason, frozen.SecretsDiffer) {
+		return errSecretsDiffer
+	}
 	return refusal{"refused by the other node: " + sparselog.Quote(reason)}
 }
 

@@ -35,7 +35,7 @@ var errClosed = errors.New("the node is stopping")
 // Pool holds one gRPC connection to each recently called node.
 type Pool struct {
 	creds  credentials.TransportCredentials
-	dialer DialFunc // nil means plain TCP
+	dialer DialFunc
 
 	mu     sync.Mutex
 	open   map[string]*pooledConn
@@ -45,21 +45,27 @@ type Pool struct {
 // pooledConn is a connection in a Pool. Its fields are guarded by Pool.mu.
 type pooledConn struct {
 	*grpc.ClientConn
+	faults    *faultRecorder
 	lastUsed  time.Time   // when Conn last returned it
 	idleTimer *time.Timer // calls closeIdle
 }
 
 // NewPool returns an empty Pool. dialer opens connections to other nodes, and nil means plain TCP.
 func NewPool(creds credentials.TransportCredentials, dialer DialFunc) *Pool {
+	if dialer == nil {
+		dialer = new(net.Dialer).DialContext
+	}
 	return &Pool{creds: creds, dialer: dialer, open: map[string]*pooledConn{}}
 }
 
 // newConn creates a gRPC client for an address. It does not connect yet.
-func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
+func (p *Pool) newConn(address string) (*pooledConn, error) {
+	faults := &faultRecorder{TransportCredentials: p.creds, dialer: p.dialer}
 	// With the passthrough scheme, the dialer resolves the name again for each attempt. Proxy
 	// settings from the environment do not apply between nodes.
 	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(p.creds), grpc.WithNoProxy(), grpc.WithIdleTimeout(poolIdleTimeout),
+		grpc.WithTransportCredentials(faults), grpc.WithContextDialer(faults.dial), grpc.WithNoProxy(),
+		grpc.WithIdleTimeout(poolIdleTimeout),
 		// After a partition has healed, calls must not be stuck on a connection that TCP has not
 		// given up yet.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
@@ -73,16 +79,11 @@ func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
 			MinConnectTimeout: ConnectTimeout,
 		}),
 	}
-	if p.dialer != nil {
-		options = append(options, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return p.dialer(ctx, "tcp", address)
-		}))
-	}
 	cc, err := grpc.NewClient("passthrough:///"+address, options...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to node %s: %w", address, err)
 	}
-	return cc, nil
+	return &pooledConn{ClientConn: cc, faults: faults}, nil
 }
 
 // Conn returns the pooled connection to the node at an address, creating it if necessary. It does
@@ -96,16 +97,26 @@ func (p *Pool) Conn(address string) (*grpc.ClientConn, error) {
 	}
 	c := p.open[address]
 	if c == nil {
-		cc, err := p.newConn(address)
-		if err != nil {
+		var err error
+		if c, err = p.newConn(address); err != nil {
 			return nil, err
 		}
-		c = &pooledConn{ClientConn: cc}
 		c.idleTimer = time.AfterFunc(poolIdleTimeout, func() { p.closeIdle(address, c) })
 		p.open[address] = c
 	}
 	c.lastUsed = time.Now()
 	return c.ClientConn, nil
+}
+
+// Fault returns a [connfault.Fault] if calls to an address currently fail, because the node there could not be
+// dialed or authenticated. Otherwise it returns nil.
+func (p *Pool) Fault(address string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c := p.open[address]; c != nil && c.GetState() == connectivity.TransientFailure {
+		return c.faults.err()
+	}
+	return nil
 }
 
 // closeIdle closes a connection if it is idle and was not recently handed out. Otherwise it
@@ -167,13 +178,13 @@ func (p *Pool) ReadyConn(ctx context.Context, address string) (*grpc.ClientConn,
 }
 
 // Dial returns a client with its own connection outside the pool. The client connects at its first
-// call, and the caller must close it.
+// call, and the caller must close it. If it cannot connect, a call returns a [connfault.Fault].
 func (p *Pool) Dial(address string) (peerv1.PeerServiceClient, io.Closer, error) {
 	cc, err := p.newConn(address)
 	if err != nil {
 		return nil, nil, err
 	}
-	return peerv1.NewPeerServiceClient(cc), cc, nil
+	return peerv1.NewPeerServiceClient(typedConn{cc}), cc, nil
 }
 
 // Close closes every pooled connection. Calls in progress fail, and so do later calls of Conn and
