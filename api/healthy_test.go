@@ -9,12 +9,22 @@ import (
 	"google.golang.org/grpc/codes"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// voterAndObserver is the smallest healthy cluster with two nodes.
-var voterAndObserver = []raftfsm.Server{{ID: "a-1", Voter: true}, {ID: "b-1"}}
+// connectThirdVoter starts node c, and makes it reachable from the others. Two voters are never healthy.
+func connectThirdVoter(t *testing.T, others ...*harness) {
+	t.Helper()
+	third := newHarness(t)
+	third.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "c-1", "c"
+	})
+	for _, r := range others {
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.Heard, b.Peers["c-1"] = append(b.Status.Heard, "c-1"), third.conn
+		})
+	}
+}
 
 // TestHealthyMeansThatAFailoverWouldSucceed checks that every node reports a master as healthy
 // according to the leader's readiness check.
@@ -33,7 +43,6 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			leader, follower := newHarness(t), newHarness(t)
 			for _, r := range []*harness{leader, follower} {
-				r.node.SetServers(voterAndObserver...)
 				r.monitor(t, "m", "10.0.0.1")
 				if !c.noReplica {
 					r.replica(t, "10.0.0.2")
@@ -48,6 +57,7 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 				b.Status.Role, b.Status.RaftID, b.Status.NodeID, b.Leader = "follower", "b-1", "b", leader.conn
 				b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn}
 			})
+			connectThirdVoter(t, leader, follower)
 			for _, r := range []*harness{leader, follower} {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 				if err != nil || st.GetHealthy() != c.healthy || !c.healthy &&
@@ -151,7 +161,6 @@ func TestAPausedMasterIsNotHealthy(t *testing.T) {
 func TestNodeWithoutProbeResultsIsAProblem(t *testing.T) {
 	queried, notProbing := newHarness(t), newHarness(t, func(o *Options) { o.Fleet = fakeFleet{} })
 	for _, r := range []*harness{queried, notProbing} {
-		r.node.SetServers(voterAndObserver...)
 		r.monitor(t, "m", "10.0.0.1")
 		r.reached(t, "run1")
 	}
@@ -161,6 +170,7 @@ func TestNodeWithoutProbeResultsIsAProblem(t *testing.T) {
 	notProbing.node.Set(func(b *fakenode.Behavior) {
 		b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "b-1", "b"
 	})
+	connectThirdVoter(t, queried)
 	st, err := queried.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	const want = "node b has no response yet from 1 of 1 masters, and would not detect their failure"
 	if err != nil || st.GetHealthy() || !slices.Equal(st.GetProblems(), []string{want}) {
