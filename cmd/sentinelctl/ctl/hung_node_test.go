@@ -78,7 +78,6 @@ func runOnSlowNodes(t *testing.T, args []string, nodes ...*slowNode) result {
 
 func TestReadsSurviveAnUnresponsiveNode(t *testing.T) {
 	const forever, waitsForMember = time.Hour, 500 * time.Millisecond
-	denied := status.Error(codes.PermissionDenied, "denied")
 	for name, nodes := range map[string][]*slowNode{
 		"before the handshake":  {{connectDelay: forever}, {delay: waitsForMember}},
 		"after the handshake":   {{delay: forever}, {delay: waitsForMember}},
@@ -86,7 +85,6 @@ func TestReadsSurviveAnUnresponsiveNode(t *testing.T) {
 		"next node is distant":  {{delay: forever}, {connectDelay: waitsForMember}},
 		"first node is distant": {{connectDelay: waitsForMember}, {delay: forever}},
 		"first node is slow":    {{delay: 3 * waitsForMember}, {delay: forever}},
-		"next node refuses":     {{delay: 3 * waitsForMember}, {err: denied}},
 	} {
 		for _, command := range []string{"status", "doctor", "masters", "nodes", "events", "proxy list"} {
 			t.Run(name+"/"+command, func(t *testing.T) {
@@ -99,6 +97,17 @@ func TestReadsSurviveAnUnresponsiveNode(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Only the node on the caller's host accepts access to its data directory as credentials.
+func TestRefusedCredentialsDoNotCancelASlowRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own := &slowNode{delay: 1500 * time.Millisecond}
+		other := &slowNode{err: status.Error(codes.PermissionDenied, "")}
+		if r := runOnSlowNodes(t, []string{"nodes"}, own, other); r.status != exit.OK || other.calls.Load() == 0 {
+			t.Errorf("got %+v; want the response of the slow node, after the other has refused", r)
+		}
+	})
 }
 
 func TestChangeIsNotRepeatedAfterAnUnresponsiveNode(t *testing.T) {
