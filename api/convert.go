@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
+	"github.com/raftsentinel/raftsentinel/api/inventory"
 	"github.com/raftsentinel/raftsentinel/api/message"
 	"github.com/raftsentinel/raftsentinel/api/status"
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -136,7 +137,7 @@ func (v view) observe(a raftfsm.Addr) Observation {
 	return o
 }
 
-// instance converts an instance of m, with the votes against it and this node's observation.
+// instance converts an instance of m, with the votes against it, this node's observation and its state.
 func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Instance {
 	out := &sentinelv1.Instance{
 		Address: message.Address(in.Addr), Announced: message.Address(v.st.Announced(in.Addr)),
@@ -161,6 +162,11 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 		out.Unsuitability = &sentinelv1.Unsuitability{Code: u.Code, Detail: u.Detail}
 	}
 	out.Observation = v.observation(m, in.Addr)
+	var switchedAt time.Time
+	if f := m.LastSwitch(); f != nil {
+		switchedAt = time.UnixMilli(f.SwitchedAtMs)
+	}
+	out.State = inventory.State(out, v.observe(in.Addr), switchedAt)
 	return out
 }
 

@@ -103,6 +103,19 @@ func (d *draft) reopenLoss(m *Master, a Addr) {
 	m.History[slices.Index(m.History, f)] = &reopened
 }
 
+// LastSwitch returns the newest failover that switched the master, which may still be open, or nil.
+func (m *Master) LastSwitch() *Failover {
+	if f := m.Failover; f != nil && f.Switched {
+		return f
+	}
+	for _, f := range slices.Backward(m.History) {
+		if f.Switched {
+			return f
+		}
+	}
+	return nil
+}
+
 // LastSwitchFrom returns the newest failover that replaced the instance at a as the master, or nil.
 func (m *Master) LastSwitchFrom(a Addr) *Failover {
 	if f := m.Failover; f != nil && f.Switched && f.From == a {

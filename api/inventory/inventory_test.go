@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -41,6 +42,9 @@ func TestSummaryHasOnlyCurrentValues(t *testing.T) {
 			in.Quarantine, o.LinkUp = &sentinelv1.Quarantine{}, false
 		}},
 		{"sdown", false, false, func(_ *instance, o *observation) { o.Down = true }},
+		{"sdown", false, false, func(in *instance, o *observation) {
+			in.Maintenance, o.Down = &sentinelv1.Pause{}, true
+		}},
 		{"disconnected", false, false, func(_ *instance, o *observation) { o.Connected = false }},
 		{"silent", false, false, func(_ *instance, o *observation) { o.PingPendingMs = 6000 }},
 		{"auth-rejected", false, false, func(_ *instance, o *observation) { o.AuthRejected = true }},
@@ -53,6 +57,7 @@ func TestSummaryHasOnlyCurrentValues(t *testing.T) {
 	} {
 		in := healthyReplica()
 		tt.change(in, in.GetObservation())
+		in.State = State(in, detector.Observation{Info: info}, time.Time{})
 		s := Summarize("m", in, &observation{Connected: true}, info)
 		for _, known := range []bool{
 			s.Keys != nil, s.UsedMemoryBytes != nil, s.MaxMemoryBytes != nil, s.Clients != nil, s.InfoAgeMs != nil,
@@ -66,6 +71,27 @@ func TestSummaryHasOnlyCurrentValues(t *testing.T) {
 	s := Summarize("m", healthyReplica(), &observation{Down: true}, &detector.Info{})
 	if s.LagBytes != nil || s.UsedMemoryBytes != nil || s.MaxMemoryBytes != nil || s.Clients != nil {
 		t.Errorf("with a dead master and an incomplete INFO: got %v", s)
+	}
+}
+
+func TestStateOfReplicationDependsOnTheReading(t *testing.T) {
+	switchedAt := time.Unix(1000, 0)
+	before, after := switchedAt.Add(-time.Second), switchedAt.Add(time.Second)
+	promoted, unlinked := healthyReplica(), healthyReplica()
+	promoted.Role, unlinked.Observation.LinkUp = sentinelv1.Role_ROLE_MASTER, false
+	for _, tt := range []struct {
+		in   *instance
+		seen detector.Observation
+		want string
+	}{
+		{promoted, detector.Observation{InfoAt: before}, "unknown"},
+		{promoted, detector.Observation{InfoAt: after}, "wrong-role"},
+		{healthyReplica(), detector.Observation{InfoAt: before}, "ok"},
+		{unlinked, detector.Observation{InfoAt: after, Info: &detector.Info{SyncInProgress: true}}, "syncing"},
+	} {
+		if got := State(tt.in, tt.seen, switchedAt); got != tt.want {
+			t.Errorf("%v: got %s, want %s", tt.in, got, tt.want)
+		}
 	}
 }
 

@@ -2,7 +2,6 @@ package web
 
 import (
 	"math"
-	"slices"
 	"strings"
 	"sync"
 
@@ -39,7 +38,7 @@ func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 	name := "master"
 	r := masterView{
 		m: m, announced: s.st.Announced(m.Address), labels: []*dto.LabelPair{{Name: &name, Value: &m.Name}},
-		downVotes: s.st.DownVotes(m, m.Address), maxLag: math.NaN(), lastFailover: lastSwitch(m),
+		downVotes: s.st.DownVotes(m, m.Address), maxLag: math.NaN(), lastFailover: m.LastSwitch(),
 	}
 	for _, in := range m.Instances {
 		o, probed := s.observe(in.Addr)
@@ -94,20 +93,6 @@ func (s *scrape) countReplica(r *masterView, a raftfsm.Addr, o api.Observation) 
 	if o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !o.Info.Loading {
 		r.inSync++
 	}
-}
-
-// lastSwitch returns the latest failover that switched the master, which may still be in progress,
-// or nil.
-func lastSwitch(m *raftfsm.Master) *raftfsm.Failover {
-	if f := m.Failover; f != nil && f.Switched {
-		return f
-	}
-	for _, f := range slices.Backward(m.History) {
-		if f.Switched {
-			return f
-		}
-	}
-	return nil
 }
 
 // up reports whether the master has been reached, and neither the cluster nor this node considers

@@ -123,6 +123,14 @@ const scenarios = {
     await page.locator(".instances .name a").first().click()
     await page.locator(".tree").waitFor()
     assert.doesNotMatch(streams.at(-1), /instances/, "the instances are still requested")
+
+    // A dead replica in maintenance gets no down votes, but no page counts it as healthy.
+    await lab("maintain")
+    await lab("kill")
+    await page.locator(".card", { hasText: "127.0.0.2" }).getByText("sdown, maint.").waitFor()
+    await see("with 3 replicas, 1 down")
+    await page.getByRole("link", { name: "All masters" }).click()
+    await page.locator(".rows .row", { hasText: "1 maint." }).getByText("maintenance", { exact: true }).waitFor()
   },
 
   async reading() {
@@ -419,7 +427,7 @@ const scenarios = {
 
     // A master's page shows the same states.
     const seen = more => ({ down: false, connected: true, auth_rejected: false, last_reply_age_ms: 10, info_age_ms: 10, version: "8.0.0", loading: false, follows: null, link_up: false, lag_bytes: 0, link_down_ms: 0, tls_error: "", ...more })
-    const instance = (port, observation, votes = []) => ({ address: a(port), votes, observation: seen(observation), maintenance: null })
+    const instance = (port, observation, state = "ok", votes = []) => ({ address: a(port), state, votes, observation: seen(observation), maintenance: null })
     const follows = port => ({ follows: a(port), link_up: true })
     const detail = (name, more, failovers = []) => tell("master", { options: [["quorum", "2"], ["down-after-milliseconds", "30000"]], failovers: { failovers }, now_ms: Date.parse(since), master: {
       name, address: a(1), epoch: 2, status: "MASTER_STATUS_OK", options: { quorum: 2 }, down_votes: 0, pause: null, hold: null, failover: null,
@@ -435,7 +443,7 @@ const scenarios = {
     }
     await open("c")
     await overview([problem("master_silent", "c", "master c at 10.0.0.1:1 has not responded for 8 s; it is considered down after 30 s", { settling: true })])
-    await detail("c", { instances: [instance(1, { connected: false, last_reply_age_ms: 8000, last_error: "connection refused" }), instance(2, follows(1))] })
+    await detail("c", { instances: [instance(1, { connected: false, last_reply_age_ms: 8000, last_error: "connection refused" }, "disconnected"), instance(2, follows(1))] })
     await explain()
     await see("The master is not responding.")
     await see("Last error: connection refused")
@@ -446,7 +454,7 @@ const scenarios = {
     await overview([stuck])
     const vote = node_id => ({ node_id, cause: "CAUSE_REFUSED", since })
     await detail("b", {
-      status: "MASTER_STATUS_ODOWN", failover: { to: a(2), switched: false }, instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }, ["n1", "n2"].map(vote)), instance(2, { follows: a(1) })],
+      status: "MASTER_STATUS_ODOWN", failover: { to: a(2), switched: false }, instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }, "sdown", ["n1", "n2"].map(vote)), instance(2, { follows: a(1) }, "link-down")],
     })
     await explain({ failover_blockers: [{ code: "in_progress", detail: "a failover to 10.0.0.1:2 is in progress (epoch 3)" }, { code: "rights", detail: "replica 10.0.0.1:2 does not let sentineld use REPLICAOF" }] })
     await see("The failover is stuck.")
@@ -458,7 +466,7 @@ const scenarios = {
     // The page of a master that only this node considers down.
     await open("e")
     await overview([...lonely, { ...silent, master: "e" }], "")
-    await detail("e", { status: "MASTER_STATUS_SDOWN", instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }), instance(2, { ...follows(1), link_up: false })] })
+    await detail("e", { status: "MASTER_STATUS_SDOWN", instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }, "sdown"), instance(2, { ...follows(1), link_up: false }, "link-down")] })
     await explain({ failover_blockers: [{ code: "no_leader", detail: "there is no leader" }] })
     await see("This node sees the master as down.")
     await see("Failover blockers")
@@ -471,11 +479,11 @@ const scenarios = {
     await explain({ writes_need: [a(2), a(3)] })
     await see("Up and ready for failover.")
     await see("The master accepts writes only while 10.0.0.1:2 and 10.0.0.1:3 are in sync.")
-    await detail("e", { instances: [instance(1), instance(2, follows(1)), instance(3, { ...follows(1), down: true, auth_rejected: true }, [{ ...vote("n1"), cause: "CAUSE_AUTH" }])] })
+    await detail("e", { instances: [instance(1), instance(2, follows(1)), instance(3, { ...follows(1), down: true, auth_rejected: true }, "auth-rejected", [{ ...vote("n1"), cause: "CAUSE_AUTH" }])] })
     await overview([problem("min_replicas_unmet", "e", "master e is missing replica 10.0.0.1:3", { effect: "clients get NOREPLICAS" })])
     await see("Up, but there is a problem.")
     await see("clients get NOREPLICAS.")
-    await texts(".card .badge", "up", "up", "auth failed")
+    await texts(".card .badge", "ok", "ok", "auth-rejected")
     await look("writes-refused")
 
     // In synchronous mode, a member that may skip writes is not shown as an ordinary member.
@@ -504,7 +512,7 @@ const scenarios = {
     // The recorded master replicates from another instance.
     await open("d")
     await overview([problem("held", "d", "master d is held", { commands: ["sentinelctl resume d --adopt 10.0.0.1:2"] })])
-    await detail("d", { hold: { ...ada, actor: "", reason: "10.0.0.1:2 reports that it is a master" }, instances: [instance(1, follows(2)), instance(2), instance(3, { down: true, connected: false }, [vote("n1")])] })
+    await detail("d", { hold: { ...ada, actor: "", reason: "10.0.0.1:2 reports that it is a master" }, instances: [instance(1, follows(2), "wrong-role"), instance(2, {}, "wrong-role"), instance(3, { down: true, connected: false }, "sdown", [vote("n1")])] })
     await see("sentinelctl resume d --adopt 10.0.0.1:2")
     assert.equal(await page.locator(".tree .root > .card b").innerText(), "10.0.0.1:2")
     assert.equal(await page.getByRole("button", { name: /over|Pause/ }).count(), 0)

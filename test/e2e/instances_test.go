@@ -48,6 +48,8 @@ func TestInstancesShowsCurrentReadings(t *testing.T) {
 		rows[0], rows[1] = rows[1], rows[0]
 	}
 	shows(rows, "--host", "127.0.0.2")
+	s.start("masters").expectExit(exit.OK, "1/2 available")
+	s.start("replicas", "m").expectExit(exit.OK, dead.Addr()+"  sdown ")
 	s.start("instances", "--host", "127.0.0.3").expectExit(exit.Refused, `no monitored master has an instance on`)
 
 	s.must(launcher.KillAll(l.Nodes[1].Process, l.Nodes[2].Process))

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/api/inventory"
 	"github.com/raftsentinel/raftsentinel/config/options"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -52,9 +52,11 @@ type masterRow struct {
 	Votes    uint32 `json:"votes"`
 	Quorum   int32  `json:"quorum"`
 	Replicas uint32 `json:"replicas"`
-	// Down counts the replicas that at least one node considers down.
-	Down  int    `json:"down"`
-	Epoch uint64 `json:"epoch"`
+	// Down counts the replicas that at least one node has voted down. Maintenance counts those in maintenance mode.
+	// They get no votes, so a watch does not show whether they are down.
+	Down        int    `json:"down"`
+	Maintenance int    `json:"maintenance"`
+	Epoch       uint64 `json:"epoch"`
 	// Paused describes who paused the master, when and why. Held is the reason for a hold. Moving
 	// is the address that a failover in progress promotes. Each is null if it does not apply.
 	Paused json.RawMessage `json:"paused"`
@@ -70,8 +72,12 @@ func rowOf(m *sentinelv1.Master) masterRow {
 		Epoch: m.GetEpoch(), Status: strings.ToLower(strings.TrimPrefix(m.GetStatus().String(), "MASTER_STATUS_")),
 	}
 	for _, in := range m.GetInstances() {
-		if slices.ContainsFunc(in.GetVotes(), (*sentinelv1.Vote).GetCounts) && hostPort(in.GetAddress()) != r.Address {
+		switch {
+		case in.GetRole() != sentinelv1.Role_ROLE_REPLICA:
+		case in.GetState() == inventory.StateDown:
 			r.Down++
+		case in.GetMaintenance() != nil:
+			r.Maintenance++
 		}
 	}
 	if m.GetPause() != nil {

@@ -58,3 +58,16 @@ func TestPageOfADivergedNodeIsSentTheCause(t *testing.T) {
 		}
 	}
 }
+
+func TestRowCountsReplicasThatAreDownOrInMaintenance(t *testing.T) {
+	const replica = sentinelv1.Role_ROLE_REPLICA
+	r := rowOf(&sentinelv1.Master{Instances: []*sentinelv1.Instance{
+		{Role: sentinelv1.Role_ROLE_MASTER, State: "sdown"},
+		{Role: replica, State: "sdown"},
+		{Role: replica, State: "unknown"},
+		{Role: replica, State: "unknown", Maintenance: &sentinelv1.Pause{}},
+	}})
+	if r.Down != 1 || r.Maintenance != 1 {
+		t.Errorf("got %+v; want one replica down, and one in maintenance", r)
+	}
+}

@@ -34,7 +34,8 @@ to stderr. The NOTE column gives the reason for the STATUS. Common values of STA
   problem      The master or one of its replicas has some other problem.
 
 A master without replicas cannot be failed over, but its STATUS is still ok. The NOTE column points
-out that it has no replica.`,
+out that it has no replica. In the REPLICAS column, "1/2 available" means that one of two replicas is
+in maintenance mode or has a fault. "sentinelctl replicas NAME" shows which.`,
 		Example: `  sentinelctl masters
 
   # Print the list as JSON for a script
@@ -69,33 +70,13 @@ func mastersTable(masters []*sentinelv1.Master, c failoverChecks, v *sentinelv1.
 	return t.OmitIfEmpty("ZONE")
 }
 
-// formatReplicaCount returns the number of replicas, such as "2". If the contacted node sees that
-// some are down or not replicating, it returns a ratio, such as "1/2 up".
+// formatReplicaCount returns the number of replicas, such as "2", or a ratio such as "1/2 available".
 func formatReplicaCount(m *sentinelv1.Master) string {
-	up, all := 0, 0
-	// While the master is down, no replica can have a replication link, so a missing link is
-	// ignored.
-	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN ||
-		m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
-	for _, in := range m.GetInstances() {
-		if in.GetRole() != sentinelv1.Role_ROLE_REPLICA {
-			continue
-		}
-		all++
-		o := in.GetObservation()
-		if o == nil {
-			// The contacted node does not probe.
-			return strconv.FormatUint(uint64(m.GetReplicaCount()), 10)
-		}
-		serving := o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading()
-		if serving && (o.GetLinkUp() || down) {
-			up++
-		}
+	available, all := render.AvailableReplicas(m), m.GetReplicaCount()
+	if available == all {
+		return strconv.FormatUint(uint64(all), 10)
 	}
-	if up == all {
-		return strconv.FormatUint(uint64(m.GetReplicaCount()), 10)
-	}
-	return fmt.Sprintf("%d/%d up", up, all)
+	return fmt.Sprintf("%d/%d available", available, all)
 }
 
 // masterCmd returns "master", which shows the status and options of one master.
@@ -157,7 +138,9 @@ func replicasCmd(a *app) *cobra.Command {
 		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
 The values come from the sentineld node that handles the request. In synchronous mode, the list also
 shows whether each replica is a member of the in-sync set or is joining it. A member that may skip
-writes is shown as unsuitable, and is not promoted automatically.`,
+writes is shown as unsuitable, and is not promoted automatically.
+
+STATUS is the state of the replica. "sentinelctl instances --help" explains the states.`,
 		Example:           "  sentinelctl replicas mymaster",
 		Args:              argsBetween(1, 1),
 		ValidArgsFunction: completer{a}.master,
@@ -210,7 +193,7 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	o := in.GetObservation()
 	if o == nil || o.GetInfoAgeMs() < 0 {
 		return []any{
-			client.HostPort(in.GetAddress()), render.InstanceStatus(in), "?", "?", "?", "?", "?", "?",
+			client.HostPort(in.GetAddress()), render.InstanceState(in), "?", "?", "?", "?", "?", "?",
 			strings.Join(by, ", "),
 		}
 	}
@@ -221,13 +204,13 @@ func replicaRow(in *sentinelv1.Instance) []any {
 	if o.GetDown() || !o.GetConnected() { // The values are stale, so show their age.
 		old := render.Age(time.Duration(o.GetInfoAgeMs())*time.Millisecond) + " ago"
 		return []any{
-			client.HostPort(in.GetAddress()), render.InstanceStatus(in),
+			client.HostPort(in.GetAddress()), render.InstanceState(in),
 			strings.TrimLeft(render.Link(o)+", "+old, ", "), client.HostPort(o.GetFollows()),
 			"?", fmt.Sprintf("%d, %s", o.GetOffsetBytes(), old), priority, "?", strings.Join(by, ", "),
 		}
 	}
 	return []any{
-		client.HostPort(in.GetAddress()), render.InstanceStatus(in), render.Link(o), client.HostPort(o.GetFollows()),
+		client.HostPort(in.GetAddress()), render.InstanceState(in), render.Link(o), client.HostPort(o.GetFollows()),
 		render.Bytes(o.GetLagBytes()), o.GetOffsetBytes(), priority, fmt.Sprintf("%.2f ms", o.GetPingMs()),
 		strings.Join(by, ", "),
 	}

@@ -129,7 +129,7 @@ func TestUnknownValueIsShownAsAQuestionMark(t *testing.T) {
 func TestValuesOfADownReplicaAreMarkedStale(t *testing.T) {
 	var out strings.Builder
 	rows := replicasTable([]*sentinelv1.Instance{{
-		Address: addr("h", 1), Observation: &sentinelv1.Observation{
+		Address: addr("h", 1), State: "sdown", Observation: &sentinelv1.Observation{
 			Down: true, InfoAgeMs: 61000, LinkUp: true, Follows: addr("m", 1), OffsetBytes: 700,
 			LagBytes: 5, PingMs: 0.25,
 		},

@@ -35,10 +35,13 @@ func sample() *cluster {
 		Status:  sentinelv1.MasterStatus_MASTER_STATUS_OK,
 		Options: options, Voters: 3, ReplicaCount: 2, HistoryCount: 1,
 		Instances: []*sentinelv1.Instance{
-			{Address: addr("10.0.0.1", 6379), Role: sentinelv1.Role_ROLE_MASTER},
-			{Address: addr("10.0.0.2", 6379), Role: sentinelv1.Role_ROLE_REPLICA, Observation: follows(6379, true, 0)},
+			{Address: addr("10.0.0.1", 6379), Role: sentinelv1.Role_ROLE_MASTER, State: "ok"},
 			{
-				Address: addr("fe80::1", 6380), Role: sentinelv1.Role_ROLE_REPLICA,
+				Address: addr("10.0.0.2", 6379), Role: sentinelv1.Role_ROLE_REPLICA, State: "ok",
+				Observation: follows(6379, true, 0),
+			},
+			{
+				Address: addr("fe80::1", 6380), Role: sentinelv1.Role_ROLE_REPLICA, State: "link-down",
 				Observation: follows(6379, false, 12_345_678),
 				Votes:       []*sentinelv1.Vote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_TIMEOUT}},
 			},

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/api/inventory"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -361,14 +362,13 @@ func checkAllUp(m *sentinelv1.Master, master string, replicas int) error {
 		return fmt.Errorf("the node has discovered %d of %d replicas", m.GetReplicaCount(), replicas)
 	}
 	for _, in := range m.GetInstances() {
-		o, addr := in.GetObservation(), client.HostPort(in.GetAddress())
+		addr, follows := client.HostPort(in.GetAddress()), client.HostPort(in.GetObservation().GetFollows())
 		switch {
-		case o == nil || !o.GetConnected() || o.GetDown() || o.GetInfoAgeMs() < 0 || o.GetLoading():
-			return fmt.Errorf("%s does not respond to the node yet", addr)
+		case in.GetState() != inventory.StateOK:
+			return fmt.Errorf("the state of %s is %s", addr, render.InstanceState(in))
 		case in.GetReportedRole() != in.GetRole():
 			return fmt.Errorf("%s is not yet a %s", addr, render.Enum(in.GetRole()))
-		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA &&
-			(!o.GetLinkUp() || client.HostPort(o.GetFollows()) != master):
+		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA && follows != master:
 			return fmt.Errorf("%s does not replicate from %s yet", addr, master)
 		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA && in.GetSyncedReplId() == "":
 			return fmt.Errorf("%s has not been seen in sync yet", addr)

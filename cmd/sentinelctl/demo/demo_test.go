@@ -82,22 +82,20 @@ func TestCompletedFailoverRequiresEveryEvent(t *testing.T) {
 // TestCheckAllUpRejectsUnhealthyGroups checks what a node must report before the group counts as healthy.
 func TestCheckAllUpRejectsUnhealthyGroups(t *testing.T) {
 	good := func() *sentinelv1.Master {
-		o := func() *sentinelv1.Observation { return &sentinelv1.Observation{Connected: true, InfoAgeMs: 1} }
 		m := &sentinelv1.Master{
 			Address: addr("h", 1), Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, ReplicaCount: 1,
 			Instances: []*sentinelv1.Instance{
 				{
 					Address: addr("h", 1), Role: sentinelv1.Role_ROLE_MASTER, ReportedRole: sentinelv1.Role_ROLE_MASTER,
-					Observation: o(),
+					State: "ok",
 				},
 				{
 					Address: addr("h", 2), Role: sentinelv1.Role_ROLE_REPLICA,
 					ReportedRole: sentinelv1.Role_ROLE_REPLICA,
-					SyncedReplId: "id", Observation: o(),
+					SyncedReplId: "id", State: "ok", Observation: &sentinelv1.Observation{Follows: addr("h", 1)},
 				},
 			},
 		}
-		m.Instances[1].Observation.LinkUp, m.Instances[1].Observation.Follows = true, addr("h", 1)
 		return m
 	}
 	if err := checkAllUp(good(), "h:1", 1); err != nil {
@@ -107,12 +105,9 @@ func TestCheckAllUpRejectsUnhealthyGroups(t *testing.T) {
 		"another master":   func(m *sentinelv1.Master) { m.Address = addr("h", 2) },
 		"down":             func(m *sentinelv1.Master) { m.Status = sentinelv1.MasterStatus_MASTER_STATUS_SDOWN },
 		"too few replicas": func(m *sentinelv1.Master) { m.ReplicaCount = 0 },
-		"never seen":       func(m *sentinelv1.Master) { m.Instances[1].Observation = nil },
-		"not connected":    func(m *sentinelv1.Master) { m.Instances[0].Observation.Connected = false },
-		"no INFO":          func(m *sentinelv1.Master) { m.Instances[1].Observation.InfoAgeMs = -1 },
-		"loading":          func(m *sentinelv1.Master) { m.Instances[1].Observation.Loading = true },
+		"never seen":       func(m *sentinelv1.Master) { m.Instances[0].State = "unknown" },
 		"wrong role":       func(m *sentinelv1.Master) { m.Instances[1].ReportedRole = sentinelv1.Role_ROLE_MASTER },
-		"link down":        func(m *sentinelv1.Master) { m.Instances[1].Observation.LinkUp = false },
+		"link down":        func(m *sentinelv1.Master) { m.Instances[1].State = "link-down" },
 		"wrong upstream":   func(m *sentinelv1.Master) { m.Instances[1].Observation.Follows = addr("h", 3) },
 		"never in sync":    func(m *sentinelv1.Master) { m.Instances[1].SyncedReplId = "" },
 	} {

@@ -27,8 +27,8 @@ func Instances(list []*sentinelv1.InstanceSummary, width int) (t *Table, footer 
 			releases[release] = true
 			footer = "All instances with a current reading run " + Printable(release) + "."
 		}
-		t.Add(s.GetMaster(), client.HostPort(s.GetAddress()), s.GetZone(), Enum(s.GetRole()), instanceState(s), lag,
-			orUnknown(s.Keys, decimal), memoryUse(s), orUnknown(s.Clients, decimal), release)
+		t.Add(s.GetMaster(), client.HostPort(s.GetAddress()), s.GetZone(), Enum(s.GetRole()), stateWithMaintenance(s),
+			lag, orUnknown(s.Keys, decimal), memoryUse(s), orUnknown(s.Clients, decimal), release)
 	}
 	t.OmitIfEmpty("ZONE")
 	if width == 0 || len(releases) != 1 || t.unwrappedWidth() <= width {
@@ -53,8 +53,8 @@ func (t *Table) unwrappedWidth() int {
 	return total
 }
 
-// instanceState returns the state, combined with the maintenance mode.
-func instanceState(s *sentinelv1.InstanceSummary) string {
+// stateWithMaintenance returns the state, combined with the maintenance mode.
+func stateWithMaintenance(s *sentinelv1.InstanceSummary) string {
 	switch {
 	case !s.GetMaintenance():
 		return s.GetState()

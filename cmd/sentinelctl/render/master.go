@@ -179,10 +179,34 @@ func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instanc
 	return nil
 }
 
-// InstanceStatus returns the status of a Redis instance as the queried node sees it, in one word
-// such as "ok", "sdown" or "quarantined". It returns "?" if the node has no observation, unless the
-// instance is quarantined.
-func InstanceStatus(in *sentinelv1.Instance) string { return cmp.Or(inventory.Status(in), "?") }
+// InstanceState returns the state that the node has given an instance. It is unknown if the node has sent none.
+func InstanceState(in *sentinelv1.Instance) string {
+	return cmp.Or(in.GetState(), inventory.StateUnknown)
+}
+
+// AvailableReplicas counts the replicas of m that are neither in maintenance mode nor known to have a fault.
+func AvailableReplicas(m *sentinelv1.Master) uint32 {
+	masterIsDown := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN ||
+		m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN
+	available := m.GetReplicaCount()
+	for _, in := range m.GetInstances() {
+		if in.GetRole() == sentinelv1.Role_ROLE_REPLICA && !isAvailable(in, masterIsDown) {
+			available--
+		}
+	}
+	return available
+}
+
+func isAvailable(replica *sentinelv1.Instance, masterIsDown bool) bool {
+	state := InstanceState(replica)
+	switch {
+	case replica.GetMaintenance() != nil:
+		return false
+	case masterIsDown && (state == inventory.StateLinkDown || state == inventory.StateDetached):
+		return true // No replica can have a replication link now.
+	}
+	return !inventory.HasFault(state)
+}
 
 // Link returns the state of a replica's replication link: "up", "never up", or "down" with a
 // duration. It returns "" for a master or if o is nil.

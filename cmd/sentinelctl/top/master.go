@@ -1,12 +1,14 @@
 package top
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/api/inventory"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -46,21 +48,17 @@ func (m *Model) masterPage() []line {
 }
 
 // instanceTable returns the instance table. The instances and their down votes come from now, the
-// watched state, and the queried node's observations come from seen.
+// watched state, and their states and the queried node's observations come from seen.
 func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 	rows := [][]string{{"INSTANCE", "ZONE", "ROLE", "STATUS", "REPLICA OF", "LINK", "LAG", "PING"}}
 	styles := []style{head}
 	var below [][]line
 	for _, in := range now.GetInstances() {
 		at := client.HostPort(in.GetAddress())
-		o := render.InstanceAt(seen, in.GetAddress()).GetObservation()
-		row := []string{
-			at, render.Enum(in.GetRole()),
-			render.InstanceStatus(&sentinelv1.Instance{
-				Observation: o, Unconfirmed: in.GetUnconfirmed(), Quarantine: in.GetQuarantine(),
-			}), "?", "?", "?", "?",
-		}
-		s := plain
+		// Until the first poll, only the watch has a state.
+		polled := cmp.Or(render.InstanceAt(seen, in.GetAddress()), in)
+		o, state := polled.GetObservation(), render.InstanceState(polled)
+		row := []string{at, render.Enum(in.GetRole()), state, "?", "?", "?", "?"}
 		if o != nil && o.GetInfoAgeMs() >= 0 {
 			row = append(row[:3], client.HostPort(o.GetFollows()), render.Link(o), "", "?")
 			if o.GetFollows() != nil {
@@ -69,13 +67,13 @@ func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 			if !o.GetDown() && o.GetConnected() {
 				row[6] = fmt.Sprintf("%.2f ms", o.GetPingMs())
 			}
-			if o.GetDown() || !o.GetConnected() || o.GetFollows() != nil && !o.GetLinkUp() {
-				s = busy
-			}
-			if now.GetHold() != nil && in.GetRole() == sentinelv1.Role_ROLE_REPLICA && row[2] == "ok" &&
-				o.GetFollows() == nil {
-				row[2], s = "claims master", bad
-			}
+		}
+		s := plain
+		switch {
+		case state == inventory.StateWrongRole && now.GetHold() != nil:
+			s = bad
+		case inventory.HasFault(state):
+			s = busy
 		}
 		var more []line
 		if len(in.GetVotes()) > 0 {
@@ -109,10 +107,7 @@ func (m *Model) fenceLines(r *row, d *Detail) []line {
 	var needed, missing []string
 	for _, a := range d.Explain.GetWritesNeed() {
 		needed = append(needed, client.HostPort(a))
-		o := render.InstanceAt(d.Master, a).GetObservation()
-		// The node may not have probed the previous master since the switch.
-		unlinked := !o.GetLinkUp() && (o.GetFollows() != nil || r.m.GetHold() != nil)
-		if o != nil && (o.GetDown() || !o.GetConnected() || unlinked) {
+		if inventory.HasFault(render.InstanceState(render.InstanceAt(d.Master, a))) {
 			missing = append(missing, client.HostPort(a))
 		}
 	}

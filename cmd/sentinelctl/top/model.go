@@ -217,29 +217,22 @@ func sameCheck(a, b *sentinelv1.FailoverCheck) bool {
 		slices.EqualFunc(a.GetWarnings(), b.GetWarnings(), equal)
 }
 
-// newRow returns the row for a master. check and problem may be nil. Replicas with a counted down
-// vote are not counted as up.
+// newRow returns the row for a master. check and problem may be nil.
 func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) *row {
 	r := &row{
 		m: m, check: check, problem: problem, name: render.Printable(m.GetName()),
 		status:  render.MasterStatus(m, check, problem),
 		address: client.HostPort(m.GetAddress()), note: render.Printable(render.MasterNote(m, check, problem)),
 	}
-	up := m.GetReplicaCount()
-	for _, in := range m.GetInstances() {
-		if in.GetRole() == sentinelv1.Role_ROLE_REPLICA &&
-			slices.ContainsFunc(in.GetVotes(), (*sentinelv1.Vote).GetCounts) {
-			up--
-		}
-	}
-	r.replicas = fmt.Sprint(up)
-	if up < m.GetReplicaCount() {
-		r.replicas = fmt.Sprintf("%d/%d", up, m.GetReplicaCount())
+	available := render.AvailableReplicas(m)
+	r.replicas = fmt.Sprint(available)
+	if available < m.GetReplicaCount() {
+		r.replicas = fmt.Sprintf("%d/%d", available, m.GetReplicaCount())
 	}
 	r.rank = slices.Index([]bool{
 		r.status == "odown" || problem.GetClientsFailing(), m.GetHold() != nil,
 		m.GetFailover() != nil || r.status == "silent",
-		!r.isUp(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
+		!r.isUp(), r.status != "ok", available < m.GetReplicaCount(), r.note != "", true,
 	}, true)
 	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note + " " + m.GetZone())
 	return r

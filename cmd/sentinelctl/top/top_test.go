@@ -115,6 +115,7 @@ func switched() Update {
 	m := group("orders", 2)
 	m.Epoch, m.Address = 1, addr("10.0.2.3", 6379)
 	m.Instances[0].Role, m.Instances[2].Role = sentinelv1.Role_ROLE_REPLICA, sentinelv1.Role_ROLE_MASTER
+	m.Instances[0].State = "sdown"
 	m.Instances[0].Votes = []*sentinelv1.Vote{
 		{Counts: true, NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED},
 		{Counts: true, NodeId: "n3", Cause: sentinelv1.Cause_CAUSE_REFUSED},
@@ -138,6 +139,7 @@ func switched() Update {
 		Connected: true, LinkUp: true, Follows: m.GetAddress(), LagBytes: 42, PingMs: 0.25,
 	}
 	seen.Instances[2].Observation = &sentinelv1.Observation{Connected: true, PingMs: 0.2}
+	seen.Instances[0].State, seen.Instances[1].State, seen.Instances[2].State = "sdown", "ok", "ok"
 	n.Poll.Detail = &Detail{
 		Name: "orders", Master: seen,
 		Explain: &sentinelv1.ExplainMasterResponse{
@@ -163,7 +165,7 @@ func held() Update {
 	n := switched()
 	m := n.Masters["orders"]
 	m.Hold = &sentinelv1.Pause{Reason: "10.0.2.2:6379 reports that it is a master"}
-	m.Instances[0].Votes = nil
+	m.Instances[0].Votes, m.Instances[0].State = nil, "unknown"
 	blockers := []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + m.GetHold().GetReason()}}
 	n.Poll.Checks = []*sentinelv1.FailoverCheck{{Name: "orders", Blockers: blockers}}
 	n.Poll.Status.Verdict = only(&sentinelv1.Finding{
@@ -174,6 +176,7 @@ func held() Update {
 	d.Master.Instances[0].Observation = &sentinelv1.Observation{
 		Connected: true, Follows: m.GetAddress(), LinkDownMs: 2000,
 	}
+	d.Master.Instances[0].State, d.Master.Instances[1].State = "link-down", "wrong-role"
 	d.Explain = &sentinelv1.ExplainMasterResponse{
 		FailoverBlockers: blockers, WritesNeed: []*sentinelv1.Address{addr("10.0.2.1", 6379), addr("10.0.2.2", 6379)},
 	}

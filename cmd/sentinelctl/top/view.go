@@ -302,7 +302,7 @@ Esc          go back; in the master list, clear the filter
 F10 q        quit
 
 MASTER*      * marks the sort column; ^ means reverse order
-REPLICAS     number of replicas; 1/2 means that 1 of 2 replicas is up
+REPLICAS     number of replicas; 1/2 means that 1 of 2 replicas is available
 
 The first line and the problems are the same as in sentinelctl status.
 Times are UTC. This view is read-only; to make changes, see sentinelctl --help.`

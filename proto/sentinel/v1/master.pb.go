@@ -1044,6 +1044,9 @@ type Instance struct {
 	// Set in synchronous mode if the replica may acknowledge writes without having them. It is not promoted
 	// automatically, and is in the in-sync set only while no suitable replica is.
 	Unsuitability *Unsuitability `protobuf:"bytes,19,opt,name=unsuitability,proto3" json:"unsuitability,omitempty"`
+	// Whether the instance works, in one word: see InstanceSummary.state. It does not depend on maintenance mode. Without
+	// an observation, as in watches, it is "sdown", "quarantined" or "unknown". Empty if the node is older than v0.17.0.
+	State         string `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1209,6 +1212,13 @@ func (x *Instance) GetUnsuitability() *Unsuitability {
 		return x.Unsuitability
 	}
 	return nil
+}
+
+func (x *Instance) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
 }
 
 // Unsuitability is the reason why a replica is unsuitable for synchronous mode.
@@ -1932,7 +1942,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"unsuitable\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xa6\x06\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xbc\x06\n" +
 	"\bInstance\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12%\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x11.sentinel.v1.RoleR\x04role\x126\n" +
@@ -1957,7 +1967,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\vzone_source\x18\x11 \x01(\x0e2\x17.sentinel.v1.ZoneSourceR\n" +
 	"zoneSource\x12\x1a\n" +
 	"\bdetached\x18\x12 \x01(\bR\bdetached\x12@\n" +
-	"\runsuitability\x18\x13 \x01(\v2\x1a.sentinel.v1.UnsuitabilityR\runsuitability\";\n" +
+	"\runsuitability\x18\x13 \x01(\v2\x1a.sentinel.v1.UnsuitabilityR\runsuitability\x12\x14\n" +
+	"\x05state\x18\x14 \x01(\tR\x05state\";\n" +
 	"\rUnsuitability\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xc6\x01\n" +

@@ -1,5 +1,6 @@
 import { useMemo } from "preact/hooks"
 import { at, bytes, count } from "./format"
+import { badgeOf, isFailing } from "./health"
 import { inventory, roleOf, type Listed } from "./inventory"
 import { live } from "./live"
 import { list, masterLink, type Route } from "./route"
@@ -7,9 +8,6 @@ import { useVisibleRows } from "./visible"
 
 /** The heading of a host. It counts all instances of the host, including those that a filter hides. */
 interface Host { host: string; instances: number; masters: number; failing: number }
-
-/** The states in which an instance does not serve its clients. */
-const failing = new Set(["sdown", "silent", "disconnected", "error", "auth-rejected", "tls-rejected"])
 
 const shows: Record<string, [string, (i: Listed) => boolean]> = {
   "": ["All", () => true],
@@ -29,7 +27,7 @@ function select(r: Route): { lines: (Host | Listed)[]; matches: number } {
     if (host?.host !== i.address.host) { host = { host: i.address.host, instances: 0, masters: 0, failing: 0 }; headed = false }
     host.instances++
     if (roleOf(i) === "master") host.masters++
-    if (failing.has(i.state)) host.failing++
+    if (isFailing(i.state)) host.failing++
     if (!shown(i) || !words.every(w => i.key.includes(w))) continue
     if (!headed) { lines.push(host); headed = true }
     lines.push(i)
@@ -87,9 +85,8 @@ function HostCell({ h }: { h: Host }) {
 }
 
 function Cells({ i }: { i: Listed }) {
-  const ok = i.state === "ok"
-  const state = !i.maintenance ? i.state : ok ? "maintenance" : i.state + ", maint."
-  const kind = live.lost || i.state === "unknown" ? "plain" : failing.has(i.state) && !i.maintenance ? "bad" : ok && !i.maintenance ? "good" : "busy"
+  const [colour, state] = badgeOf(i.state, i.maintenance)
+  const kind = live.lost ? "plain" : colour
   return <>
     <span class="name" role="cell" title={i.master}><a href={masterLink(i.master)}>{i.master}</a></span>
     <span class="address" role="cell" title={at(i.address)}>{at(i.address)}</span>

@@ -1,6 +1,7 @@
 import { Candidates } from "./candidates"
 import { Failovers } from "./failovers"
 import { colour, Findings, isProblem } from "./findings"
+import { badgeOf, isFailing } from "./health"
 import { live } from "./live"
 import { MasterOrders, ReplicaOrders } from "./orders"
 import { membership, predictedLoss } from "./sync"
@@ -21,7 +22,7 @@ function Shown({ d }: { d: Detail }) {
   const m = sinceSwitch(d)
   const x = live.explanation
   const replicas = m.instances.filter(i => !isMaster(i, m))
-  const down = replicas.filter(i => i.votes.length > 0).length
+  const down = replicas.filter(i => isFailing(i.state)).length
   const v = live.overview?.status.verdict
   const found = v?.findings.filter(f => f.master === m.name || !f.master && isProblem(f)) ?? []
   return <>
@@ -77,8 +78,6 @@ function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined)
   return m.instances.length > 1 ? "Up, but a failover is not possible now" : "Up, but there is no replica to fail over to"
 }
 
-const isSilent = (o: Observation) => !o.connected || o.last_reply_age_ms > 5000
-
 /**
  * Reports whether an instance claims the master role. The recorded role is used if there is no
  * current observation, and for the recorded master unless it is held, because a new master may not
@@ -113,20 +112,16 @@ function Tree({ m }: { m: Master }) {
 
 /** Returns the style of the line to a replica. */
 function linkOf(i: Instance): string {
-  const o = i.observation
-  return !o || o.down || !o.connected ? "bad" : o.info_age_ms < 0 ? "unread" : o.link_up ? "good" : "bad"
+  return i.state === "ok" ? "good" : i.state === "unknown" ? "unread" : "bad"
 }
 
 function Card({ i, m }: { i: Instance; m: Master }) {
   const o = i.observation
   const top = saysMaster(i, m)
-  const [kind, state] = i.maintenance ? ["busy", "maintenance"] : i.quarantine && !o?.down ? ["busy", "quarantined"]
-    : !o ? ["busy", "not probed yet"] : o.auth_rejected ? ["bad", "auth failed"]
-    : i.votes.length > 0 || o.down ? ["bad", "down"] : !o.connected ? ["bad", "not connected"] : isSilent(o) ? ["busy", "unresponsive"] : o.loading ? ["busy", "loading"]
-      : top || o.link_up || o.info_age_ms < 0 ? ["good", "up"] : ["bad", "link down"]
+  const [kind, state] = badgeOf(i.state, !!i.maintenance)
   return <div class={"card " + kind}>
     <p><b>{at(i.address)}</b> <span class={"badge " + kind}>{state}</span></p>
-    <p>{top ? "master" : "replica"}{i.zone && ` in zone ${i.zone}`}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
+    <p>{top ? "master" : "replica"}{i.zone && ` in zone ${i.zone}`}{o && (isFailing(i.state) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
       : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, {o.valkey_version ? `Valkey ${o.valkey_version}` : `Redis ${o.version}`}</span>}</>)}</p>
     {top !== isMaster(i, m) && <p>The cluster expects this instance to be {top ? "a replica" : "the master"}.</p>}
     {m.sync_set && !isMaster(i, m) && <p>{membership(m, i.address)}</p>}

@@ -122,7 +122,7 @@ function RowOf({ m, at, height }: { m: Known; at: number; height: number }) {
     <span class="name" role="cell"><a href={masterLink(m.name)}>{m.name}</a></span>
     <span class="address" role="cell">{m.moving !== null && m.moving !== m.address ? "→ " + m.moving
       : <>{m.address}{m.zone && <span class="dim"> {m.zone}</span>}</>}</span>
-    <span class="replicas" role="cell">{m.replicas}<span class="unit"> replica{m.replicas !== 1 && "s"}</span>{m.down > 0 && `, ${m.down} down`}</span>
+    <span class="replicas" role="cell">{m.replicas}<span class="unit"> replica{m.replicas !== 1 && "s"}</span>{m.down > 0 && `, ${m.down} down`}{m.maintenance > 0 && `, ${m.maintenance} maint.`}</span>
     <span class="epoch" role="cell">{m.epoch}</span>
   </div>
 }

@@ -24,6 +24,7 @@ export function stateOf(m: Row, p: Problem | undefined): State {
   }
   if (m.paused !== null) return { rank: 8, text: "paused", kind: "busy" }
   if (m.down > 0) return { rank: 9, text: "replica down", kind: "busy" }
+  if (m.maintenance > 0) return { rank: 9, text: "maintenance", kind: "busy" }
   if (m.replicas === 0) return { rank: 10, text: "no replica", kind: "busy" }
   return { rank: 11, text: "ok", kind: "good" }
 }

@@ -13,6 +13,7 @@ export interface Row {
   quorum: number
   replicas: number
   down: number
+  maintenance: number
   epoch: number
   paused: Pause | null
   held: string | null
@@ -86,13 +87,11 @@ export interface Vote { node_id: string; cause: string; since: string | null }
 export interface Observation {
   down: boolean
   connected: boolean
-  auth_rejected: boolean
   last_reply_age_ms: number
   info_age_ms: number
   version: string
   valkey_version: string
   offset_bytes: number
-  loading: boolean
   follows: Address | null
   link_up: boolean
   lag_bytes: number
@@ -104,6 +103,7 @@ export interface Observation {
 
 export interface Instance {
   address: Address
+  state: string
   votes: Vote[]
   observation: Observation | null
   maintenance: Pause | null
