@@ -243,6 +243,7 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 		Actor:         v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
 		KeptFiles: f.KeptFiles.Paths, KeptDatabaseUnknown: f.KeptFiles.DatabaseUnknown,
 		Durability: sentinelv1.Durability(f.Durability), Failback: f.Failback,
+		LastInSyncAt: message.Timestamp(f.LastInSyncAtMs), LossDescription: doctor.DescribeLoss(f),
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{

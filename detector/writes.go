@@ -170,6 +170,24 @@ func (w Writes) OldestMissingWrite(h History, read time.Time) (first time.Time, 
 	return w.divergedAt, true
 }
 
+// LastInSync returns the time of the latest reading in which the master had no write beyond the position h. It returns
+// the zero time if no reading shows that.
+func (w Writes) LastInSync(h History) time.Time {
+	offsetHidesWrites := !w.divergedAt.IsZero() && !w.divergedAt.After(w.readAt)
+	if !w.isComparable(h) || offsetHidesWrites {
+		return time.Time{}
+	}
+	if w.offset <= h.Offset {
+		return w.readAt
+	}
+	for _, m := range slices.Backward(w.marks) {
+		if m.offset <= h.Offset {
+			return m.readAt
+		}
+	}
+	return time.Time{}
+}
+
 // Understatement returns by how much the oldest missing write would be older than [Writes.OldestMissingWrite]
 // estimates, if the writes between two readings had arrived at a steady rate.
 func (w Writes) Understatement(h History, read time.Time) time.Duration {

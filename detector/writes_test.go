@@ -252,3 +252,33 @@ func TestRateOfChangesOutlastsSaves(t *testing.T) {
 		t.Errorf("got %v changes per second, known %v; want 4", got, known)
 	}
 }
+
+func TestLastInSyncNeedsAReadingWithoutMissingWrites(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	master := func(offset, written int64) *Info {
+		return &Info{Role: raftfsm.RoleMaster, RunID: "1", ReplID: "a", Offset: offset, Written: written, BacklogFrom: 1}
+	}
+	w := Writes{}.Add(at(10), master(100, 1), &shortTimeout).Add(at(20), master(200, 2), &shortTimeout).
+		Add(at(30), master(200, 2), &shortTimeout)
+	restarted, withoutBacklog := master(0, 0), master(200, 3)
+	restarted.RunID, restarted.ReplID, withoutBacklog.BacklogFrom = "2", "b", 0
+	for name, tt := range map[string]struct {
+		w    Writes
+		h    History
+		want time.Time
+	}{
+		"ahead":                {w, History{ReplID: "a", Offset: 250}, at(30)},
+		"idle master":          {w, History{ReplID: "a", Offset: 200}, at(30)},
+		"lagging":              {w, History{ReplID: "a", Offset: 199}, at(10)},
+		"behind every reading": {w, History{ReplID: "a", Offset: 99}, time.Time{}},
+		"another history":      {w, History{ReplID: "b", Offset: 250}, time.Time{}},
+		"after a restart":      {w.Add(at(40), restarted, &shortTimeout), History{ReplID: "a", Offset: 250}, at(30)},
+		"the offset hides writes": {
+			w.Add(at(40), withoutBacklog, &shortTimeout), History{ReplID: "a", Offset: 200}, time.Time{},
+		},
+	} {
+		if got := tt.w.LastInSync(tt.h); !got.Equal(tt.want) {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}

@@ -152,7 +152,7 @@ func masterCases() []findingCase {
 					},
 				}
 			}), "recent_failover",
-			"master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; 300 bytes of writes lost);",
+			"master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; writes lost: 300 B);",
 		},
 		{"just down", masterFindings(down(time.Second)), dead + "~", ""},
 		{

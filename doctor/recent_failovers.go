@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -18,8 +19,8 @@ func checkRecentFailovers(rep *reporter, w MasterView) {
 	var each []string
 	for _, f := range all {
 		at := time.UnixMilli(f.SwitchedAtMs).UTC().Format("15:04:05 UTC")
-		each = append(each,
-			fmt.Sprintf("at %s from %s (%s; %s)", at, f.From, describeFailoverCause(f), describeLoss(f)))
+		each = append(each, fmt.Sprintf("at %s from %s (%s; writes lost: %s)", at, f.From, describeFailoverCause(f),
+			cmp.Or(DescribeLoss(f), "unknown")))
 	}
 	times := ""
 	if len(all) > 1 {
@@ -51,21 +52,4 @@ func describeFailoverCause(f *raftfsm.Failover) string {
 		}
 	}
 	return f.OriginalReason()
-}
-
-// describeLoss describes the writes that a failover lost, as sentinelctl history does.
-func describeLoss(f *raftfsm.Failover) string {
-	switch loss := f.Loss; {
-	case f.Durability == raftfsm.DurabilityGuaranteed:
-		return "no write that was acknowledged through a proxy was lost"
-	case f.Durability == raftfsm.DurabilityNotGuaranteed:
-		return "outside the promise of synchronous mode, so acknowledged writes may have been lost"
-	case loss.Kind == raftfsm.LossExact && loss.Bytes == 0:
-		return "no writes lost"
-	case loss.Kind == raftfsm.LossExact:
-		return text.Bytes(loss.Bytes) + " of writes lost"
-	case loss.Kind == raftfsm.LossLowerBound && loss.Bytes > 0:
-		return "at least " + text.Bytes(loss.Bytes) + " of writes lost"
-	}
-	return "data loss unknown"
 }

@@ -145,7 +145,7 @@ func syncSetCases() []findingCase {
 		{"an old reset", syncFindings(resetAgo(2 * time.Hour)), "", ""},
 		{
 			"a guaranteed failover", syncFindings(failedOver(raftfsm.DurabilityGuaranteed)),
-			"recent_failover", "no write that was acknowledged through a proxy was lost",
+			"recent_failover", "writes lost: 0 acknowledged through a proxy",
 		},
 		{
 			"a failover outside the promise", syncFindings(failedOver(raftfsm.DurabilityNotGuaranteed)),

@@ -169,6 +169,9 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	f := *e.Failover
 	f.Switched, f.SwitchedIndex, f.SwitchedAtMs = true, d.index, d.header.GetProposedAtMs()
 	f.PromotedOffset = c.GetOffset()
+	if d.s.level >= lastInSyncLevel {
+		f.LastInSyncAtMs = c.GetLastInSyncAtMs()
+	}
 	f.Steps = appendSteps(f.Steps, mapSlice(c.GetSteps(), stepOf))
 	e.Failover = &f
 	if in, known := e.Instance(to); known && c.GetPromoted() != nil {

@@ -52,6 +52,9 @@ type Failover struct {
 	Failback bool
 	// Dropped is the period of writes that the candidate was missing.
 	Dropped Dropped
+	// LastInSyncAtMs is a time at which the old master had no write that the new master is missing, or 0 if no such
+	// time is known. It is only displayed. Unlike Dropped, it is no estimate.
+	LastInSyncAtMs int64
 	// InSync is set if the candidate was a member of the in-sync set when the failover began.
 	// Durability is set at the switch.
 	InSync     bool

@@ -35,6 +35,9 @@ const linksLevel = 15
 // cautiousReasonsLevel is the level from which the event of a quarantine claims only what its evidence shows.
 const cautiousReasonsLevel = 15
 
+// lastInSyncLevel is the level from which the state records [Failover.LastInSyncAtMs].
+const lastInSyncLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	switch c.GetOp().(type) {

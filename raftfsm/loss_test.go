@@ -229,3 +229,18 @@ func TestExactLossBecomesALowerBoundIfTheOldMasterReturns(t *testing.T) {
 		}
 	}
 }
+
+// A node of the previous release ignores the time, so no node may record it before level 15.
+func TestLastInSyncTimeIsRecordedFromLevel15(t *testing.T) {
+	for level, want := range map[uint32]int64{14: 0, 15: 1234} {
+		l := newLogAt(t, level)
+		l.ok(monitor("m", 1))
+		l.ok(l.facts("m", 2))
+		c := switchTo("m", l.ok(l.begin("m", 2, forced(0))).Epoch, 1, 2)
+		c.GetSwitchMaster().LastInSyncAtMs = 1234
+		l.ok(c)
+		if got := l.reload().master("m").LastSwitch().LastInSyncAtMs; got != want {
+			t.Errorf("level %d: got %d, want %d", level, got, want)
+		}
+	}
+}

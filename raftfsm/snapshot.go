@@ -477,7 +477,8 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
 		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept,
 		Drill: f.Drill, InSync: f.InSync, Durability: f.Durability, Failback: f.Failback,
-		DroppedMs: f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
+		LastInSyncAtMs: f.LastInSyncAtMs,
+		DroppedMs:      f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
 		Candidates: mapSlice(f.Candidates, Candidate.Proto), Steps: mapSlice(f.Steps, Step.Proto),
 	}
 }
@@ -502,6 +503,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 		Kept:      r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
 		NoData: r.GetNoData(), FirstReason: r.GetFirstReason(), KeptFiles: keptFilesOf(r.GetKeptFiles()),
 		InSync: r.GetInSync(), Durability: r.GetDurability(), Failback: r.GetFailback(),
+		LastInSyncAtMs: r.GetLastInSyncAtMs(),
 	}
 }
 

@@ -55,6 +55,17 @@ func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	return loss
 }
 
+// LastInSyncAtMs returns [raftfsm.Failover.LastInSyncAtMs] for a failover whose candidate has been promoted. It uses
+// the position at the promotion, because the candidate may have restarted since it was chosen.
+func LastInSyncAtMs(v observed.View, f *raftfsm.Failover, promoted *detector.Info) int64 {
+	old, _ := v.Observe(f.From)
+	at := old.Writes.LastInSync(detector.History{ReplID: promoted.ReplID2, Offset: promoted.SecondOffset - 1})
+	if at.IsZero() {
+		return 0
+	}
+	return at.UnixMilli()
+}
+
 // LostWrites describes where the writes that the committed master never had begin in the stream of another master.
 type LostWrites struct {
 	// Offset is that of the first such write.

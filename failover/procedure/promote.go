@@ -179,12 +179,15 @@ func (x *execution) switchMaster(
 	}
 	in := raftfsm.Instance{}
 	var branch *raftlogv1.Branch
+	var lastInSyncAtMs int64
 	st := x.cluster.State()
 	if m, ok := st.Master(x.group.name); ok {
 		in, _ = m.Instance(f.To)
-		if b, ok := lineage.NewBranch(x.group.View(st, m), f, info); ok {
+		v := x.group.View(st, m)
+		if b, ok := lineage.NewBranch(v, f, info); ok {
 			branch = b.Proto()
 		}
+		lastInSyncAtMs = lineage.LastInSyncAtMs(v, f, info)
 	}
 	_, err := x.Propose(ctx,
 		&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
@@ -200,6 +203,7 @@ func (x *execution) switchMaster(
 				ReplId2:      sanitize(info.ReplID2),
 				SecondOffset: info.SecondOffset, SyncedReplId: in.SyncedReplID,
 			},
+			LastInSyncAtMs: lastInSyncAtMs,
 		}}})
 	if err != nil {
 		return false, err

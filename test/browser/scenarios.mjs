@@ -189,6 +189,7 @@ const scenarios = {
     await page.goto(url + "/#/")
     await see("No problems found")
     await see("Recent failovers")
+    await see(/^Writes lost: .*at most \d+ s before the switch/)
     const node = await lab("kill-other")
     await page.locator(".nodes li.busy", { hasText: node }).waitFor()
     await see("1 problem needs attention")
@@ -500,7 +501,7 @@ const scenarios = {
     const moved = {
       operation_id: "1", master: "a", epoch: 2, kind: "FAILOVER_KIND_PLANNED", from: a(2), to: a(1), reason: "ordered by ada", votes: [], candidates: [],
       steps: [{ name: "switch", instance: null, at_ms: 20.4, took_ms: 6, detail: "" }],
-      outcome: "FAILOVER_OUTCOME_COMPLETED", end_reason: "", loss_kind: "", loss_bytes: null, begun_at: since, switched_at: "2026-12-23T12:00:00.014Z", actor: "ada", kept_writes: "",
+      outcome: "FAILOVER_OUTCOME_COMPLETED", end_reason: "", loss_description: "", loss_bytes: null, begun_at: since, switched_at: "2026-12-23T12:00:00.014Z", actor: "ada", kept_writes: "",
     }
     const read = { ...follows(2), info_age_ms: 5000, lag_bytes: -1 }
     await detail("a", { instances: [instance(1, { info_age_ms: 0 }), instance(2, { ...follows(1), info_age_ms: 0 }), instance(3, read)] }, [moved])

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
@@ -73,7 +75,7 @@ func (l *testLab) checkLossInPartition(name string) {
 }
 
 // checkLossInCrash kills a master under writes and restarts it. The recorded loss must be unknown
-// or a lower bound.
+// or a lower bound, and history must show when the replica was last in sync.
 func (l *testLab) checkLossInCrash(name string) {
 	s := l.newGroup(name, groupOptions{config: withoutReplPings()})
 	defer s.remove()
@@ -82,8 +84,13 @@ func (l *testLab) checkLossInCrash(name string) {
 		writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
 	l.sleep(downAfter / 2)
 	l.must(master.Kill())
+	killedAt := time.Now()
 	to := s.waitNewMaster(master)
 	w.Stop()
+	s.start("history", name).expectExit(exit.OK, " s before the switch (last seen in sync at ")
+	if at := s.failovers()[0].GetLastInSyncAt().AsTime(); at.After(killedAt) {
+		l.t.Errorf("the replica was last in sync at %v, after the crash at %v", at, killedAt)
+	}
 	// The write that was in flight may have been executed.
 	most := s.missingBytes(w, to) + failedWriteBytes(w)
 	l.must(master.Restart(l.t.Context()))

@@ -278,7 +278,7 @@ func failsOverTwice(l *testLab) {
 	}
 	f := s.waitReported(reportLimit, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At,
 		"refused connections")
-	if losses := regexp.MustCompile(`4\d{3} bytes of writes lost`).FindAllString(f.GetText(), -1); len(losses) != 2 {
+	if losses := regexp.MustCompile(`lost: (at least )?4\d{3} B`).FindAllString(f.GetText(), -1); len(losses) != 2 {
 		l.t.Errorf("got %q; want the lost writes of both failovers", f.GetText())
 	}
 	s.runCommands(f)

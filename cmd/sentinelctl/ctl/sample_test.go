@@ -59,9 +59,12 @@ func sample() *cluster {
 		Reason:   "objectively down, 2 of 2 votes",
 		Outcome:  sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
 		LossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, LossBytes: new(int64(4200)),
-		KeptWrites:   "14 commands, 900 bytes, on n2 in /var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp",
-		KeptFiles:    []string{"/var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp"},
-		LeaderNodeId: "n2", BegunAt: at(1001), SwitchedAt: at(1012), EndedAt: at(1040), BegunRevision: 30,
+		KeptWrites: "14 commands, 900 bytes, on n2 in /var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp",
+		KeptFiles:  []string{"/var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp"},
+
+		LastInSyncAt:    at(-6000),
+		LossDescription: "at least 4200 B, at most 8 s before the switch (last seen in sync at 11:59:54 UTC)",
+		LeaderNodeId:    "n2", BegunAt: at(1001), SwitchedAt: at(1012), EndedAt: at(1040), BegunRevision: 30,
 		SwitchedRevision: 31, EndedRevision: 34,
 		Votes: []*sentinelv1.FailoverVote{
 			{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED, Since: at(0), ReportedAt: at(1000)},

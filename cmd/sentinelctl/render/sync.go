@@ -1,32 +1,21 @@
 package render
 
 import (
+	"cmp"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// These texts replace the size of a loss in synchronous mode, where offsets also count barriers.
-const (
-	noAcknowledgedLoss = "0 acknowledged through a proxy"
-	lossOutsidePromise = "unknown, outside the promise of synchronous mode"
-)
-
 // FailoverLoss describes the writes that a failover lost. It returns "" if the record does not have
-// that information.
+// that information. A node of the previous release sends only the size.
 func FailoverLoss(f *sentinelv1.Failover) string {
-	switch f.GetDurability() {
-	case sentinelv1.Durability_DURABILITY_GUARANTEED:
-		return noAcknowledgedLoss
-	case sentinelv1.Durability_DURABILITY_NOT_GUARANTEED:
-		return lossOutsidePromise
-	case sentinelv1.Durability_DURABILITY_UNSPECIFIED:
-	}
-	return Loss(f.GetLossKind(), f.GetLossBytes())
+	return cmp.Or(f.GetLossDescription(), Loss(f.GetLossKind(), f.GetLossBytes()))
 }
 
 // PredictedLoss describes the writes that a failover would lose now.
@@ -35,9 +24,9 @@ func PredictedLoss(e *sentinelv1.ExplainMasterResponse) string {
 	case e.GetSyncSet() == nil || e.GetWinner() == nil:
 		return Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes())
 	case Membership(e.GetSyncSet(), e.GetWinner()) == member:
-		return noAcknowledgedLoss
+		return text.NoAcknowledgedLoss
 	}
-	return lossOutsidePromise
+	return text.LossOutsidePromise
 }
 
 const member = "member"

@@ -4491,9 +4491,11 @@ type SwitchMaster struct {
 	// Its offset then.
 	Offset int64 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Level 12. Where its new replication history began.
-	Branch        *Branch `protobuf:"bytes,8,opt,name=branch,proto3" json:"branch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Branch *Branch `protobuf:"bytes,8,opt,name=branch,proto3" json:"branch,omitempty"`
+	// Level 15. The time of the last reading of the old master whose writes the promoted instance all has; 0 if unknown.
+	LastInSyncAtMs int64 `protobuf:"varint,9,opt,name=last_in_sync_at_ms,json=lastInSyncAtMs,proto3" json:"last_in_sync_at_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SwitchMaster) Reset() {
@@ -4580,6 +4582,13 @@ func (x *SwitchMaster) GetBranch() *Branch {
 		return x.Branch
 	}
 	return nil
+}
+
+func (x *SwitchMaster) GetLastInSyncAtMs() int64 {
+	if x != nil {
+		return x.LastInSyncAtMs
+	}
+	return 0
 }
 
 // RecordStep adds a step to an open failover.
@@ -8290,6 +8299,7 @@ type FailoverRecord struct {
 	InSync         bool                   `protobuf:"varint,36,opt,name=in_sync,json=inSync,proto3" json:"in_sync,omitempty"`
 	Durability     Durability             `protobuf:"varint,37,opt,name=durability,proto3,enum=raftlog.v1.Durability" json:"durability,omitempty"`
 	Failback       bool                   `protobuf:"varint,38,opt,name=failback,proto3" json:"failback,omitempty"`
+	LastInSyncAtMs int64                  `protobuf:"varint,39,opt,name=last_in_sync_at_ms,json=lastInSyncAtMs,proto3" json:"last_in_sync_at_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -8588,6 +8598,13 @@ func (x *FailoverRecord) GetFailback() bool {
 		return x.Failback
 	}
 	return false
+}
+
+func (x *FailoverRecord) GetLastInSyncAtMs() int64 {
+	if x != nil {
+		return x.LastInSyncAtMs
+	}
+	return 0
 }
 
 // PauseRecord is a pause or a hold.
@@ -9477,7 +9494,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\ffirst_reason\x18\x11 \x01(\tR\vfirstReason\x12\x17\n" +
 	"\ain_sync\x18\x12 \x01(\bR\x06inSync\x12\x1a\n" +
 	"\bfailback\x18\x13 \x01(\bR\bfailbackB\r\n" +
-	"\v_dropped_ms\"\xad\x02\n" +
+	"\v_dropped_ms\"\xd9\x02\n" +
 	"\fSwitchMaster\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12'\n" +
@@ -9486,7 +9503,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05steps\x18\x05 \x03(\v2\x10.raftlog.v1.StepR\x05steps\x125\n" +
 	"\bpromoted\x18\x06 \x01(\v2\x19.raftlog.v1.InstanceFactsR\bpromoted\x12\x16\n" +
 	"\x06offset\x18\a \x01(\x03R\x06offset\x12*\n" +
-	"\x06branch\x18\b \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"`\n" +
+	"\x06branch\x18\b \x01(\v2\x12.raftlog.v1.BranchR\x06branch\x12*\n" +
+	"\x12last_in_sync_at_ms\x18\t \x01(\x03R\x0elastInSyncAtMs\"`\n" +
 	"\n" +
 	"RecordStep\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
@@ -9834,7 +9852,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x11RecordSafeRestart\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12/\n" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x18\n" +
-	"\aenabled\x18\x03 \x01(\bR\aenabled\"\xca\n" +
+	"\aenabled\x18\x03 \x01(\bR\aenabled\"\xf6\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -9885,7 +9903,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"durability\x18% \x01(\x0e2\x16.raftlog.v1.DurabilityR\n" +
 	"durability\x12\x1a\n" +
-	"\bfailback\x18& \x01(\bR\bfailbackB\r\n" +
+	"\bfailback\x18& \x01(\bR\bfailback\x12*\n" +
+	"\x12last_in_sync_at_ms\x18' \x01(\x03R\x0elastInSyncAtMsB\r\n" +
 	"\v_dropped_ms\"\x9b\x02\n" +
 	"\vPauseRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +

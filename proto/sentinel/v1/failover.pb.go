@@ -302,9 +302,15 @@ type Failover struct {
 	KeptDatabaseUnknown bool       `protobuf:"varint,30,opt,name=kept_database_unknown,json=keptDatabaseUnknown,proto3" json:"kept_database_unknown,omitempty"`
 	Durability          Durability `protobuf:"varint,31,opt,name=durability,proto3,enum=sentinel.v1.Durability" json:"durability,omitempty"`
 	// The cluster started this switchover to return the master to its home zone.
-	Failback      bool `protobuf:"varint,32,opt,name=failback,proto3" json:"failback,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failback bool `protobuf:"varint,32,opt,name=failback,proto3" json:"failback,omitempty"`
+	// The new master has every write that the old master had executed at this time, so only later writes can be lost.
+	// Unset if the leader's readings do not show such a time, and for a failover before feature level 15.
+	LastInSyncAt *timestamppb.Timestamp `protobuf:"bytes,33,opt,name=last_in_sync_at,json=lastInSyncAt,proto3" json:"last_in_sync_at,omitempty"`
+	// What is known about the lost writes, for people to read. Empty if the record has no loss, or if the node is older
+	// than v0.17.0.
+	LossDescription string `protobuf:"bytes,34,opt,name=loss_description,json=lossDescription,proto3" json:"loss_description,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Failover) Reset() {
@@ -559,6 +565,20 @@ func (x *Failover) GetFailback() bool {
 		return x.Failback
 	}
 	return false
+}
+
+func (x *Failover) GetLastInSyncAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastInSyncAt
+	}
+	return nil
+}
+
+func (x *Failover) GetLossDescription() string {
+	if x != nil {
+		return x.LossDescription
+	}
+	return ""
 }
 
 // FailoverVote is a down vote that a failover decision was based on.
@@ -916,8 +936,7 @@ var File_proto_sentinel_v1_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\x92\n" +
-	"\n" +
+	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\x80\v\n" +
 	"\bFailover\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
@@ -960,7 +979,9 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
 	"durability\x18\x1f \x01(\x0e2\x17.sentinel.v1.DurabilityR\n" +
 	"durability\x12\x1a\n" +
-	"\bfailback\x18  \x01(\bR\bfailbackB\r\n" +
+	"\bfailback\x18  \x01(\bR\bfailback\x12A\n" +
+	"\x0flast_in_sync_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\flastInSyncAt\x12)\n" +
+	"\x10loss_description\x18\" \x01(\tR\x0flossDescriptionB\r\n" +
 	"\v_loss_bytes\"\xc0\x01\n" +
 	"\fFailoverVote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +
@@ -1057,17 +1078,18 @@ var file_proto_sentinel_v1_failover_proto_depIdxs = []int32{
 	10, // 10: sentinel.v1.Failover.switched_at:type_name -> google.protobuf.Timestamp
 	10, // 11: sentinel.v1.Failover.ended_at:type_name -> google.protobuf.Timestamp
 	3,  // 12: sentinel.v1.Failover.durability:type_name -> sentinel.v1.Durability
-	11, // 13: sentinel.v1.FailoverVote.cause:type_name -> sentinel.v1.Cause
-	10, // 14: sentinel.v1.FailoverVote.since:type_name -> google.protobuf.Timestamp
-	10, // 15: sentinel.v1.FailoverVote.reported_at:type_name -> google.protobuf.Timestamp
-	9,  // 16: sentinel.v1.Candidate.address:type_name -> sentinel.v1.Address
-	7,  // 17: sentinel.v1.Candidate.harms:type_name -> sentinel.v1.Harm
-	9,  // 18: sentinel.v1.Step.instance:type_name -> sentinel.v1.Address
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	10, // 13: sentinel.v1.Failover.last_in_sync_at:type_name -> google.protobuf.Timestamp
+	11, // 14: sentinel.v1.FailoverVote.cause:type_name -> sentinel.v1.Cause
+	10, // 15: sentinel.v1.FailoverVote.since:type_name -> google.protobuf.Timestamp
+	10, // 16: sentinel.v1.FailoverVote.reported_at:type_name -> google.protobuf.Timestamp
+	9,  // 17: sentinel.v1.Candidate.address:type_name -> sentinel.v1.Address
+	7,  // 18: sentinel.v1.Candidate.harms:type_name -> sentinel.v1.Harm
+	9,  // 19: sentinel.v1.Step.instance:type_name -> sentinel.v1.Address
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_failover_proto_init() }

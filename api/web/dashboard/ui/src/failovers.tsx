@@ -1,7 +1,6 @@
 import type { Failover } from "./types"
 import { at, isOpen, kindOf, seenDown, stepDetail, stepName, time, took, word } from "./format"
 import { Candidates } from "./candidates"
-import { failoverLoss } from "./sync"
 
 /** Lists the recent failovers, newest first, with the newest one expanded. */
 export function Failovers({ list }: { list: Failover[] }) {
@@ -12,6 +11,7 @@ export function Failovers({ list }: { list: Failover[] }) {
       <summary>
         <Outcome f={f} />{" "}
         <b>{kindOf(f)} {f.epoch}</b> to {at(f.to)} <span class="dim">{time(f.begun_at)}</span>
+        {!!f.loss_bytes && <> <span class="badge busy">writes lost</span></>}
       </summary>
       <Story f={f} />
     </details>)}
@@ -24,7 +24,7 @@ export function Outcome({ f }: { f: Failover }) {
 }
 
 function Story({ f }: { f: Failover }) {
-  const lost = failoverLoss(f)
+  const lost = f.loss_description
   const end = Math.max(1, ...f.steps.map(s => s.at_ms))
   return <>
     {f.reason && <p>Reason: {f.reason}.</p>}

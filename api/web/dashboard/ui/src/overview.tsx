@@ -79,6 +79,7 @@ function Last({ list }: { list: Failover[] }) {
     <h2>Recent failovers</h2>
     <ul class="last">{list.map(f => <li key={f.operation_id}>
       <Outcome f={f} /> <a href={masterLink(f.master)}>{f.master}</a> {kindOf(f)} to {at(f.to)}{f.switched_at && ` in ${took(f)}`} <span class="dim">{time(f.begun_at)}</span>
+      {f.switched && f.loss_description && <div class={f.loss_bytes ? "" : "dim"}>Writes lost: {f.loss_description}.</div>}
     </li>)}</ul>
   </section>
 }

@@ -18,15 +18,6 @@ export function membership(m: Master, a: Address): string {
   return r.unsuitable ? "In the in-sync set, but unsuitable: it may skip writes." : "Member of the in-sync set."
 }
 
-/** Describes the writes that a failover lost. */
-export function failoverLoss(f: Failover): string {
-  switch (f.durability) {
-    case "DURABILITY_GUARANTEED": return noAcknowledgedLoss
-    case "DURABILITY_NOT_GUARANTEED": return lossOutsidePromise
-  }
-  return loss(f.loss_kind, f.loss_bytes)
-}
-
 /** Describes the writes that a failover would lose now. */
 export function predictedLoss(m: Master, x: Explanation): string {
   if (!m.sync_set) return loss(x.predicted_loss_kind, x.predicted_loss_bytes)

@@ -140,15 +140,14 @@ export interface Failover {
   steps: Step[]
   outcome: string
   end_reason: string
-  loss_kind: string
   loss_bytes: number | null
+  loss_description: string
   begun_at: string
   switched_at: string | null
   actor: string
   kept_writes: string
   drill: boolean
   failback: boolean
-  durability: string
 }
 
 export interface SyncSet { replicas: { address: Address; joining: boolean; unsuitable: boolean }[] }
