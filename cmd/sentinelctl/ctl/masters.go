@@ -34,8 +34,8 @@ to stderr. The NOTE column gives the reason for the STATUS. Common values of STA
   problem      The master or one of its replicas has some other problem.
 
 A master without replicas cannot be failed over, but its STATUS is still ok. The NOTE column points
-out that it has no replica. In the REPLICAS column, "1/2 available" means that one of two replicas is
-in maintenance mode or has a fault. "sentinelctl replicas NAME" shows which.`,
+out that it has no replica. In the REPLICAS column, "1/2 available" means that one of two replicas
+is in maintenance mode or has a fault. "sentinelctl replicas NAME" shows which.`,
 		Example: `  sentinelctl masters
 
   # Print the list as JSON for a script

@@ -147,6 +147,7 @@ func TestDiscardAllReportsAPartialResult(t *testing.T) {
 
 func TestQuarantineIsShown(t *testing.T) {
 	fake, m, in := withQuarantine()
+	in.State = "quarantined"
 	fake.events = []*sentinelv1.Event{
 		{
 			Kind: raftfsm.EventGuess, Master: m.GetName(), Instance: m.GetAddress(), At: at(0),

@@ -43,7 +43,7 @@ func (m *Model) masterPage() []line {
 	}
 	out = append(out, m.fenceLines(r, d)...)
 	out = append(out, m.candidateLines(d.Explain)...)
-	out = append(out, failoverTable(d.Failovers)...)
+	out = append(out, m.failoverTable(d.Failovers)...)
 	return append(append(out, line{head, " EVENTS, newest first"}), m.eventsOf(m.selected)...)
 }
 
@@ -93,7 +93,11 @@ func (m *Model) instanceTable(now, seen *sentinelv1.Master) []line {
 		row = slices.Insert(row, 1, in.GetZone())
 		rows, styles, below = append(rows, row), append(styles, s), append(below, more)
 	}
-	lines := table(render.OmitEmptyColumn(rows, "ZONE"), styles)
+	return withDetails(table(render.OmitEmptyColumn(rows, "ZONE"), styles), below)
+}
+
+// withDetails returns the lines of a table, with the lines in below[i] after row i. The heading is not a row.
+func withDetails(lines []line, below [][]line) []line {
 	out := lines[:1:1]
 	for i, l := range lines[1:] {
 		out = append(append(out, l), below[i]...)
@@ -153,9 +157,10 @@ func (m *Model) candidateLines(e *sentinelv1.ExplainMasterResponse) []line {
 }
 
 // failoverTable returns the table of a master's failovers, or a heading and "none recorded" if
-// there are none.
-func failoverTable(all []*sentinelv1.Failover) []line {
-	rows, styles := [][]string{{"FAILOVERS", "EPOCH", "KIND", "TO", "OUTCOME", "TOOK", "LOST", "FROM"}}, []style{head}
+// there are none. A loss is too long for a column, so it follows its row.
+func (m *Model) failoverTable(all []*sentinelv1.Failover) []line {
+	rows, styles := [][]string{{"FAILOVERS", "EPOCH", "KIND", "TO", "OUTCOME", "TOOK", "FROM"}}, []style{head}
+	var below [][]line
 	for _, f := range all {
 		kind := render.Enum(f.GetKind())
 		if f.GetFailback() {
@@ -164,13 +169,16 @@ func failoverTable(all []*sentinelv1.Failover) []line {
 		rows = append(rows, []string{
 			f.GetBegunAt().AsTime().UTC().Format(time.DateTime)[5:], fmt.Sprint(f.GetEpoch()), kind,
 			client.HostPort(f.GetTo()),
-			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), render.FailoverLoss(f),
-			client.HostPort(f.GetFrom()),
+			render.Outcome(f.GetOutcome()), render.SwitchDuration(f), client.HostPort(f.GetFrom()),
 		})
-		styles = append(styles, plain)
+		var more []line
+		if loss := render.FailoverLoss(f); loss != "" {
+			more = m.wrap(plain, 3, "writes lost: "+loss)
+		}
+		styles, below = append(styles, plain), append(below, more)
 	}
 	if len(all) == 0 {
 		return []line{{head, " FAILOVERS"}, {plain, " none recorded"}}
 	}
-	return table(rows, styles)
+	return withDetails(table(rows, styles), below)
 }

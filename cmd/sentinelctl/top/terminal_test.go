@@ -46,8 +46,10 @@ var (
 	cut    = regexp.MustCompile(`(?m)\S*\.\.$`) // an address that the line has no room for
 	// The wording of advice and warnings is tested in the package that produces it. Warnings also
 	// depend on the machine.
-	advice    = regexp.MustCompile(`(?m)^   no client impact\n(   \S.*\n)+|^ \d+ more \(F5\): warning.*\n`)
-	warnings  = regexp.MustCompile(`; \d+ warnings?\b.*`)
+	advice   = regexp.MustCompile(`(?m)^   no client impact\n(   \S.*\n)+|^ \d+ more \(F5\): warning.*\n`)
+	warnings = regexp.MustCompile(`; \d+ warnings?\b.*`)
+	// The length of a period, and so the wrapping of its description, differs from run to run.
+	period    = regexp.MustCompile(`\d+ s before the switch[^)]*\)`)
 	durations = regexp.MustCompile(`\d+(\.\d+)? ms`)
 )
 
@@ -58,6 +60,7 @@ func (m *terminal) screen(t *testing.T, end string) string {
 	text, _, _ = strings.Cut(text, "\n "+end)
 	text = warnings.ReplaceAllString(text, "")
 	text = cut.ReplaceAllString(advice.ReplaceAllString(text, ""), "..")
+	text = period.ReplaceAllString(text, "N s before the switch ..")
 	text = durations.ReplaceAllString(times.ReplaceAllString(text, "TIME"), "N ms")
 	return strings.TrimSpace(spaces.ReplaceAllString(text, "$1"))
 }
@@ -120,8 +123,9 @@ FAILOVER CANDIDATE
 C; writes lost: unknown
 warning: replica A is down: connection refused
 not chosen: A: it is down: connection refused
-FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
-TIME 1 automatic B completed N ms unknown ..`
+FAILOVERS EPOCH KIND TO OUTCOME TOOK FROM
+TIME 1 automatic B completed N ms A
+writes lost: at most N s before the switch ..`
 
 const moved = `
 Clients are served. 1 problem needs attention
@@ -137,9 +141,11 @@ FAILOVER CANDIDATE
 B; writes lost: unknown
 warning: replica A is down: connection refused
 not chosen: A: it is down: connection refused
-FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
-TIME 2 planned C completed N ms 0 B ..
-TIME 1 automatic B completed N ms unknown ..`
+FAILOVERS EPOCH KIND TO OUTCOME TOOK FROM
+TIME 2 planned C completed N ms B
+writes lost: 0 B
+TIME 1 automatic B completed N ms A
+writes lost: at most N s before the switch ..`
 
 // TestTopInARealTerminal runs sentinelctl top in a real terminal on a real cluster, through a
 // crash, a switchover and the loss of all nodes.
