@@ -43,6 +43,7 @@ func (s *adminService) FailoverMaster(
 	if err != nil {
 		return nil, err
 	}
+	order.EligibleOnly = req.GetEligibleOnly()
 	return s.starter.start(ctx, order, orderConditions{
 		expectedRevision: req.GetExpectedRevision(), validateOnly: req.GetValidateOnly(),
 		check: func(m *raftfsm.Master) error { return policy.CheckManualFailover(m, req.GetForce()) },
@@ -75,21 +76,26 @@ func (s *adminService) MarkDrill(
 type orderRequest interface {
 	GetName() string
 	GetTo() *sentinelv1.Address
+	GetExpectedMaster() *sentinelv1.Address
 	GetRequestId() string
 }
 
-// parseOrder checks the syntax of the request ID and the target address, and converts the request
+// parseOrder checks the syntax of the request ID and the addresses, and converts the request
 // to an [Order]. It does not check that the master or the target exists.
 func (fs *failoverStarter) parseOrder(ctx context.Context, kind raftfsm.FailoverKind, req orderRequest) (Order, error) {
 	order := Order{Master: req.GetName(), Kind: kind, OperationID: req.GetRequestId(), Actor: fs.auth.actor(ctx)}
 	if err := request.CheckText("request_id", order.OperationID, 128); err != nil {
 		return order, err
 	}
-	if req.GetTo() == nil {
-		return order, nil
-	}
 	var err error
-	order.To, err = parseAddress("to", req.GetTo())
+	if req.GetExpectedMaster() != nil {
+		if order.From, err = parseAddress("expected_master", req.GetExpectedMaster()); err != nil {
+			return order, err
+		}
+	}
+	if req.GetTo() != nil {
+		order.To, err = parseAddress("to", req.GetTo())
+	}
 	return order, err
 }
 
@@ -121,6 +127,9 @@ func (fs *failoverStarter) start(
 	}
 	if done, err := fs.findExisting(st, order); done != nil || err != nil {
 		return done, err
+	}
+	if err := order.CheckMaster(m); err != nil {
+		return nil, fs.errs.readError(err)
 	}
 	if err := checkOrder(st, m, order.To, t.expectedRevision); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package procedure
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -20,6 +21,8 @@ func PlanOrder(v observed.View, o failover.Order) (steps.Begin, error) {
 		choose = choosePlanned
 	}
 	sel, refusal := choose(v, o)
+	// The step names the master of this view, and the state machine refuses the step for any other.
+	refusal = cmp.Or(o.CheckMaster(v.Master), refusal)
 	if refusal != nil && !HasOperation(v.Master, o.OperationID) {
 		return steps.Begin{}, refusal
 	}
@@ -30,7 +33,7 @@ func PlanOrder(v observed.View, o failover.Order) (steps.Begin, error) {
 
 // chooseForced selects the candidate of a forced failover.
 func chooseForced(v observed.View, o failover.Order) (sel candidates.Selection, refusal error) {
-	if o.To.IsZero() {
+	if o.To.IsZero() || o.EligibleOnly {
 		sel = candidates.SelectManual(v, o.To)
 	} else {
 		sel = candidates.SelectNamed(v, o.To)

@@ -966,8 +966,15 @@ type FailoverMasterRequest struct {
 	RequestId        string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The master to replace, such as failover.from of a dry run. If another instance is the master when the failover is
+	// committed, the call is refused with CONFLICT. If unset, any master is replaced. Versions before 0.17.0 ignore this
+	// field.
+	ExpectedMaster *Address `protobuf:"bytes,7,opt,name=expected_master,json=expectedMaster,proto3" json:"expected_master,omitempty"`
+	// Refuse the replica in `to` unless it is eligible for promotion. By default, naming a replica overrides objections
+	// such as a quarantine or replica-priority 0. Versions before 0.17.0 ignore this field.
+	EligibleOnly  bool `protobuf:"varint,8,opt,name=eligible_only,json=eligibleOnly,proto3" json:"eligible_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FailoverMasterRequest) Reset() {
@@ -1038,6 +1045,20 @@ func (x *FailoverMasterRequest) GetExpectedRevision() uint64 {
 func (x *FailoverMasterRequest) GetValidateOnly() bool {
 	if x != nil {
 		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *FailoverMasterRequest) GetExpectedMaster() *Address {
+	if x != nil {
+		return x.ExpectedMaster
+	}
+	return nil
+}
+
+func (x *FailoverMasterRequest) GetEligibleOnly() bool {
+	if x != nil {
+		return x.EligibleOnly
 	}
 	return false
 }
@@ -1147,9 +1168,11 @@ type SwitchoverMasterRequest struct {
 	Force bool `protobuf:"varint,7,opt,name=force,proto3" json:"force,omitempty"`
 	// Reject a replica whose promotion would harm clients (see Candidate.harms), or whose settings cannot be read. By
 	// default, such a replica is chosen last, and harms are only warnings. If this is set, force has no effect.
-	RefuseHarm    bool `protobuf:"varint,8,opt,name=refuse_harm,json=refuseHarm,proto3" json:"refuse_harm,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RefuseHarm bool `protobuf:"varint,8,opt,name=refuse_harm,json=refuseHarm,proto3" json:"refuse_harm,omitempty"`
+	// The master to replace, as in FailoverMasterRequest.
+	ExpectedMaster *Address `protobuf:"bytes,9,opt,name=expected_master,json=expectedMaster,proto3" json:"expected_master,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SwitchoverMasterRequest) Reset() {
@@ -1236,6 +1259,13 @@ func (x *SwitchoverMasterRequest) GetRefuseHarm() bool {
 		return x.RefuseHarm
 	}
 	return false
+}
+
+func (x *SwitchoverMasterRequest) GetExpectedMaster() *Address {
+	if x != nil {
+		return x.ExpectedMaster
+	}
+	return nil
 }
 
 // SwitchoverMasterResponse reports the progress of a switchover.
@@ -4864,7 +4894,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achanged\"\xd8\x01\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"\xbc\x02\n" +
 	"\x15FailoverMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x02to\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x02to\x12\x14\n" +
@@ -4872,7 +4902,9 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12+\n" +
 	"\x11expected_revision\x18\x05 \x01(\x04R\x10expectedRevision\x12#\n" +
-	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\"\xd9\x01\n" +
+	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12=\n" +
+	"\x0fexpected_master\x18\a \x01(\v2\x14.sentinel.v1.AddressR\x0eexpectedMaster\x12#\n" +
+	"\religible_only\x18\b \x01(\bR\feligibleOnly\"\xd9\x01\n" +
 	"\x16FailoverMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -4880,7 +4912,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12!\n" +
 	"\foperation_id\x18\x04 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x121\n" +
-	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\x9b\x02\n" +
+	"\bfailover\x18\x06 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\xda\x02\n" +
 	"\x17SwitchoverMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x02to\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x02to\x12\x1d\n" +
@@ -4891,7 +4923,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12\x14\n" +
 	"\x05force\x18\a \x01(\bR\x05force\x12\x1f\n" +
 	"\vrefuse_harm\x18\b \x01(\bR\n" +
-	"refuseHarm\"\xbe\x02\n" +
+	"refuseHarm\x12=\n" +
+	"\x0fexpected_master\x18\t \x01(\v2\x14.sentinel.v1.AddressR\x0eexpectedMaster\"\xbe\x02\n" +
 	"\x18SwitchoverMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -5336,116 +5369,118 @@ var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	68, // 10: sentinel.v1.ForgetReplicaResponse.quarantine:type_name -> sentinel.v1.Quarantine
 	63, // 11: sentinel.v1.RecordSafeRestartRequest.instance:type_name -> sentinel.v1.Address
 	63, // 12: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
-	69, // 13: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	63, // 14: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
-	69, // 15: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	69, // 16: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
-	63, // 17: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	66, // 18: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	63, // 19: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	66, // 20: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	63, // 21: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
-	66, // 22: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
-	63, // 23: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
-	69, // 24: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
-	63, // 25: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
-	63, // 26: sentinel.v1.PauseMasterRequest.restore_instance:type_name -> sentinel.v1.Address
-	66, // 27: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
-	63, // 28: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
-	66, // 29: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
-	70, // 30: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
-	39, // 31: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
-	70, // 32: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	36, // 33: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
-	39, // 34: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
-	39, // 35: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
-	70, // 36: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
-	63, // 37: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
-	71, // 38: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
-	39, // 39: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
-	39, // 40: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
-	72, // 41: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
-	63, // 42: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
-	71, // 43: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
-	39, // 44: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
-	63, // 45: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
-	73, // 46: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
-	70, // 47: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	69, // 48: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
-	70, // 49: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
-	44, // 50: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	44, // 51: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
-	44, // 52: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	49, // 53: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
-	49, // 54: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
-	56, // 55: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	74, // 56: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
-	56, // 57: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
-	0,  // 58: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
-	2,  // 59: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
-	4,  // 60: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
-	6,  // 61: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
-	8,  // 62: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
-	12, // 63: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
-	14, // 64: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
-	16, // 65: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
-	18, // 66: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
-	20, // 67: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
-	22, // 68: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
-	24, // 69: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
-	26, // 70: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
-	10, // 71: sentinel.v1.AdminService.RecordSafeRestart:input_type -> sentinel.v1.RecordSafeRestartRequest
-	28, // 72: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
-	30, // 73: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
-	32, // 74: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
-	37, // 75: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
-	34, // 76: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
-	40, // 77: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	42, // 78: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
-	45, // 79: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	47, // 80: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	50, // 81: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	52, // 82: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	54, // 83: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	75, // 84: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
-	57, // 85: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	59, // 86: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	61, // 87: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 88: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 89: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 90: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 91: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 92: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	13, // 93: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	15, // 94: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	17, // 95: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	19, // 96: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	21, // 97: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	23, // 98: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
-	25, // 99: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	27, // 100: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	11, // 101: sentinel.v1.AdminService.RecordSafeRestart:output_type -> sentinel.v1.RecordSafeRestartResponse
-	29, // 102: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	31, // 103: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	33, // 104: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	38, // 105: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	35, // 106: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	41, // 107: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	43, // 108: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	46, // 109: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	48, // 110: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	51, // 111: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	53, // 112: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	55, // 113: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	76, // 114: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
-	58, // 115: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	60, // 116: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	62, // 117: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	88, // [88:118] is the sub-list for method output_type
-	58, // [58:88] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	63, // 13: sentinel.v1.FailoverMasterRequest.expected_master:type_name -> sentinel.v1.Address
+	69, // 14: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	63, // 15: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
+	63, // 16: sentinel.v1.SwitchoverMasterRequest.expected_master:type_name -> sentinel.v1.Address
+	69, // 17: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	69, // 18: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
+	63, // 19: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	66, // 20: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	63, // 21: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	66, // 22: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	63, // 23: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
+	66, // 24: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
+	63, // 25: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
+	69, // 26: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
+	63, // 27: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
+	63, // 28: sentinel.v1.PauseMasterRequest.restore_instance:type_name -> sentinel.v1.Address
+	66, // 29: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
+	63, // 30: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
+	66, // 31: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
+	70, // 32: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
+	39, // 33: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
+	70, // 34: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	36, // 35: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
+	39, // 36: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
+	39, // 37: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
+	70, // 38: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
+	63, // 39: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
+	71, // 40: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
+	39, // 41: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
+	39, // 42: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
+	72, // 43: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
+	63, // 44: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
+	71, // 45: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
+	39, // 46: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
+	63, // 47: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
+	73, // 48: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
+	70, // 49: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	69, // 50: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
+	70, // 51: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
+	44, // 52: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	44, // 53: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
+	44, // 54: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	49, // 55: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
+	49, // 56: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
+	56, // 57: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
+	74, // 58: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
+	56, // 59: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	0,  // 60: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
+	2,  // 61: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
+	4,  // 62: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
+	6,  // 63: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
+	8,  // 64: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
+	12, // 65: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
+	14, // 66: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
+	16, // 67: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
+	18, // 68: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
+	20, // 69: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
+	22, // 70: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
+	24, // 71: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
+	26, // 72: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
+	10, // 73: sentinel.v1.AdminService.RecordSafeRestart:input_type -> sentinel.v1.RecordSafeRestartRequest
+	28, // 74: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
+	30, // 75: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
+	32, // 76: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
+	37, // 77: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
+	34, // 78: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
+	40, // 79: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
+	42, // 80: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	45, // 81: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	47, // 82: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	50, // 83: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	52, // 84: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	54, // 85: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	75, // 86: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
+	57, // 87: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	59, // 88: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	61, // 89: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 90: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 91: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 92: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 93: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 94: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	13, // 95: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	15, // 96: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	17, // 97: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	19, // 98: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	21, // 99: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	23, // 100: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	25, // 101: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	27, // 102: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	11, // 103: sentinel.v1.AdminService.RecordSafeRestart:output_type -> sentinel.v1.RecordSafeRestartResponse
+	29, // 104: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	31, // 105: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	33, // 106: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	38, // 107: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	35, // 108: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	41, // 109: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	43, // 110: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	46, // 111: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	48, // 112: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	51, // 113: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	53, // 114: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	55, // 115: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	76, // 116: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
+	58, // 117: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	60, // 118: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	62, // 119: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	90, // [90:120] is the sub-list for method output_type
+	60, // [60:90] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_admin_proto_init() }
