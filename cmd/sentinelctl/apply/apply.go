@@ -3,6 +3,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/applyplan"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/config"
@@ -80,6 +82,11 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	if err != nil {
 		return err
 	}
+	return preview.Repeat(a.Console, yes, func() error { return a.applyConfig(ctx, w, dryRun, prune, yes) })
+}
+
+// applyConfig is one attempt of [Applier.Apply].
+func (a *Applier) applyConfig(ctx context.Context, w *config.DesiredState, dryRun, prune, yes bool) error {
 	present, err := a.Cluster.CommittedMasters(ctx)
 	if err != nil {
 		return err
@@ -127,6 +134,11 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	if err != nil {
 		return err
 	}
+	if !yes && !dryRun && slices.ContainsFunc(unprotected, quarantine.ExistsIn) {
+		if err := a.limitToShownQuarantines(ctx, out.Masters, present); err != nil {
+			return err
+		}
+	}
 	if prune {
 		for _, name := range extra {
 			removals = append(removals, applyplan.Remove(present[name]))
@@ -142,6 +154,30 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	a.applyChanges(ctx, first, removals, dryRun)
 	out.Masters = append(out.Masters, removals...)
 	return a.printOutcome(&out, &out.Changed, slices.Concat(first, removals), dryRun)
+}
+
+// limitToShownQuarantines makes the changes that disable quarantines delete only the data that the prompt
+// showed. It reads the masters again, and makes those changes depend on the revisions that it has checked.
+func (a *Applier) limitToShownQuarantines(
+	ctx context.Context, changes []*applyplan.Change, shown map[string]*sentinelv1.Master,
+) error {
+	now, err := a.Cluster.CommittedMasters(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range changes {
+		q, ok := c.Request.(*sentinelv1.UpdateMasterRequest)
+		m := now[c.Name]
+		if !ok || !quarantine.IsDisabledBy(q) || m == nil {
+			continue
+		}
+		before := shown[c.Name]
+		if err := cmp.Or(preview.CheckMaster(before, m), quarantine.CheckNoneAdded(before, m)); err != nil {
+			return err
+		}
+		q.ExpectedRevision = cmp.Or(q.GetExpectedRevision(), m.GetRevision())
+	}
+	return nil
 }
 
 // refuseFile returns the error for faults that were found before the first change.

@@ -15,6 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -62,11 +63,22 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	summary := summaryOf(b, len(data))
+	return preview.Repeat(r.Console, r.Yes, func() error { return r.confirmAndRestore(ctx, b, data) })
+}
+
+// validate returns the changes that a restore of data would make now.
+func (r *Restorer) validate(ctx context.Context, data []byte) (*sentinelv1.RestoreBackupResponse, error) {
 	plan, err := r.sendBackup(ctx, data, true)
 	if status.Code(err) == codes.DeadlineExceeded {
-		return exit.With(exit.Unreachable, errors.New(exit.Message(err)+"; nothing was changed"))
+		return nil, exit.With(exit.Unreachable, errors.New(exit.Message(err)+"; nothing was changed"))
 	}
+	return plan, err
+}
+
+// confirmAndRestore is one attempt of [Restorer.Run]. b is the parsed data.
+func (r *Restorer) confirmAndRestore(ctx context.Context, b *raftfsm.Backup, data []byte) error {
+	summary := summaryOf(b, len(data))
+	plan, err := r.validate(ctx, data)
 	if err != nil {
 		return err
 	}
@@ -87,6 +99,15 @@ func (r *Restorer) Run(ctx context.Context, file string) error {
 	if err := r.Console.Confirm(r.Yes, "restore %s, taken at %s, with all masters paused%s", summary, summary.TakenAt,
 		gone); err != nil {
 		return err
+	}
+	if !r.Yes {
+		now, err := r.validate(ctx, data)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(now.GetRemoved(), plan.GetRemoved()) {
+			return preview.Outdatedf("the restore would now remove other masters")
+		}
 	}
 	done, err := r.sendBackup(ctx, data, false)
 	// The connection broke, and no node confirmed that nothing changed.

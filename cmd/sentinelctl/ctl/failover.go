@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/operation"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
@@ -55,7 +58,7 @@ proxy. If the replica is not a member, the command prints a warning before it st
 					return err
 				}
 			}
-			return runFailover(cmd.Context(), a, q, yes)
+			return preview.Repeat(a.console, yes, func() error { return runFailover(cmd.Context(), a, q, yes) })
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
@@ -66,9 +69,8 @@ proxy. If the replica is not a member, the command prints a warning before it st
 	return cmd
 }
 
-// runFailover asks for confirmation unless yes is set, starts a manual failover, follows it and
-// prints its record. It fails if the master was not switched. If q names the current master, it
-// succeeds without starting a failover. For a dry run, it only prints the plan.
+// runFailover asks for confirmation unless yes is set, and performs a manual failover. If q names
+// the current master, it succeeds without starting a failover. For a dry run, it only prints the plan.
 func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterRequest, yes bool) error {
 	r := a.session.Reader()
 	before, err := r.Master(ctx, q.GetName())
@@ -81,30 +83,61 @@ func runFailover(ctx context.Context, a *app, q *sentinelv1.FailoverMasterReques
 			ClusterId: before.GetClusterId(), Revision: before.GetRevision(), Epoch: m.GetEpoch(),
 		}, q)
 	}
-	order := func(q *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
-		return a.session.API.FailoverMaster(ctx, q)
+	start := func(q *sentinelv1.FailoverMasterRequest) error { return startFailover(ctx, a, m, q) }
+	if yes && !q.GetValidateOnly() && m.GetSyncSet() == nil {
+		return start(q)
 	}
-	if !yes || q.GetValidateOnly() || m.GetSyncSet() != nil {
-		// Validate first, so that the user is not asked to confirm a request that would be refused.
-		trial := proto.CloneOf(q)
-		trial.ValidateOnly = true
-		planned, err := order(trial)
-		if err != nil {
-			return err
-		}
-		warnOutsidePromise(a.console, m, planned.GetFailover())
-		if q.GetValidateOnly() {
-			if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
-				a.console.Noticef("warning: this would %s", failoverPrompt(m, q))
-			}
-			return printPlannedFailover(a.console, planned, q)
-		}
-	}
-	if err := a.console.Confirm(yes, "%s", failoverPrompt(m, q)); err != nil {
+	// Validate first, so that the user is not asked to confirm a request that would be refused.
+	trial := proto.CloneOf(q)
+	trial.ValidateOnly = true
+	resp, err := a.session.API.FailoverMaster(ctx, trial)
+	if err != nil {
 		return err
 	}
+	planned := resp.GetFailover()
+	warnOutsidePromise(a.console, m, planned)
+	switch {
+	case q.GetValidateOnly() || planned == nil:
+		if render.InstanceAt(m, planned.GetTo()).GetQuarantine() != nil {
+			a.console.Noticef("warning: this would %s", failoverPrompt(m, planned))
+		}
+		return printPlannedFailover(a.console, resp, q)
+	case yes:
+		return start(q)
+	}
+	if err := a.console.Confirm(false, "%s", failoverPrompt(m, planned)); err != nil {
+		return err
+	}
+	confirmed := proto.CloneOf(q)
+	confirmed.ExpectedMaster, confirmed.To = m.GetAddress(), planned.GetTo()
+	// The user has accepted an objection to the replica only if the prompt showed one.
+	confirmed.EligibleOnly = q.GetTo() == nil || chosenCandidate(planned).GetDetail() == ""
+	err = preview.Commit(ctx, a.session, m, func(*sentinelv1.Master) error { return start(confirmed) })
+	return markIneligibleAsOutdated(err)
+}
+
+// markIneligibleAsOutdated makes [preview.Repeat] ask again if a confirmed replica can no longer be
+// promoted.
+func markIneligibleAsOutdated(err error) error {
+	if reason, _ := exit.Reason(err); reason == "NO_GOOD_REPLICA" {
+		return preview.Outdated(err)
+	}
+	return err
+}
+
+// chosenCandidate returns the measurements of the replica that f promotes, or nil.
+func chosenCandidate(f *sentinelv1.Failover) *sentinelv1.Candidate {
+	if i := slices.IndexFunc(f.GetCandidates(), (*sentinelv1.Candidate).GetChosen); i >= 0 {
+		return f.GetCandidates()[i]
+	}
+	return nil
+}
+
+// startFailover starts a manual failover of m, follows it and prints its record. It fails if the
+// master was not switched.
+func startFailover(ctx context.Context, a *app, m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) error {
 	tracker := a.tracker(false)
-	resp, err := order(q)
+	resp, err := a.session.API.FailoverMaster(ctx, q)
 	if err != nil {
 		return tracker.ReportID(ctx, err, q.GetRequestId())
 	}
@@ -165,26 +198,25 @@ func printAlreadyMaster(
 // failoverPrompt returns the confirmation text for a manual failover, which names the new master
 // and the data that will be lost. For a quarantined target, it warns that the target's data
 // replaces the data of all other instances.
-func failoverPrompt(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
-	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
+func failoverPrompt(m *sentinelv1.Master, planned *sentinelv1.Failover) string {
+	if render.InstanceAt(m, planned.GetTo()).GetQuarantine() != nil {
 		return fmt.Sprintf(
 			"make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
 				"All writes that the quarantined instance does not have are permanently lost",
-			quarantine.WithKeyCount(m, q.GetTo()),
+			quarantine.WithKeyCount(m, planned.GetTo()),
 			m.GetName(),
 			quarantine.WithKeyCount(m, m.GetAddress()),
 		)
 	}
-	to := "the best replica"
-	lag := ""
-	if q.GetTo() != nil {
-		to = client.HostPort(q.GetTo())
-		for _, in := range m.GetInstances() {
-			if client.HostPort(in.GetAddress()) == to && in.GetObservation() != nil {
-				lag = fmt.Sprintf(" (%s behind when last seen)", render.Bytes(in.GetObservation().GetLagBytes()))
-			}
-		}
+	candidate := chosenCandidate(planned)
+	lag, objection := "", ""
+	if candidate != nil && candidate.GetBehindBytes() >= 0 {
+		lag = fmt.Sprintf(" (%s behind when last seen)", render.Bytes(candidate.GetBehindBytes()))
 	}
-	return fmt.Sprintf("make %s%s the master of %s, replacing %s (status: %s). Unreplicated writes will be lost",
-		to, lag, m.GetName(), client.HostPort(m.GetAddress()), render.Enum(m.GetStatus()))
+	if candidate.GetDetail() != "" {
+		objection = ". The replica is normally not eligible: " + render.Printable(candidate.GetDetail())
+	}
+	return fmt.Sprintf("make %s%s the master of %s, replacing %s (status: %s). Unreplicated writes will be lost%s",
+		client.HostPort(planned.GetTo()), lag, m.GetName(), client.HostPort(m.GetAddress()),
+		render.Enum(m.GetStatus()), objection)
 }

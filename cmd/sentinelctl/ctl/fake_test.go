@@ -49,6 +49,8 @@ type cluster struct {
 	bundleErr error
 	// fail is the error for every call that changes the state or needs a leader.
 	fail error
+	// failConfirmed is the error for every change that is not a dry run.
+	failConfirmed error
 	// hang makes the same calls block until the caller gives up.
 	hang bool
 	// silent keeps operations from ever being reported as finished.
@@ -112,11 +114,20 @@ func (c *cluster) note(ctx context.Context, q proto.Message, how sentinelv1.Cons
 	if how == sentinelv1.Consistency_CONSISTENCY_LOCAL {
 		return nil
 	}
+	if isChange(q) && c.failConfirmed != nil {
+		return c.failConfirmed
+	}
 	if c.hang {
 		<-ctx.Done()
 		return status.FromContextError(ctx.Err()).Err()
 	}
 	return c.fail
+}
+
+// isChange reports whether a request is a change, and not a dry run.
+func isChange(q proto.Message) bool {
+	change, ok := q.(interface{ GetValidateOnly() bool })
+	return ok && !change.GetValidateOnly()
 }
 
 func ageOf(how sentinelv1.Consistency) int64 {
@@ -366,6 +377,9 @@ func (c *cluster) FailoverMaster(
 	open := c.open()
 	if proto.Equal(q.GetTo(), c.masters[0].GetAddress()) {
 		return &sentinelv1.FailoverMasterResponse{ClusterId: "c1", Revision: 43, Epoch: open.GetEpoch()}, nil
+	}
+	if q.GetValidateOnly() {
+		open.To = cmp.Or(q.GetTo(), open.GetTo())
 	}
 	return &sentinelv1.FailoverMasterResponse{
 		ClusterId: "c1", Revision: 43, Changed: true, OperationId: q.GetRequestId(), Epoch: open.GetEpoch(),

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
@@ -177,19 +177,11 @@ replicate-users=yes replaces the Redis users of the replicas.
 				return err
 			}
 			q.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
-			if quarantine.IsDisabledBy(q) && !yes {
-				now, err := a.session.LeaderReader().Master(cmd.Context(), q.GetName())
-				if err != nil {
-					return err
-				}
-				if err := quarantine.ConfirmDisabling(a.console, yes, now.GetMaster()); err != nil {
-					return err
-				}
+			q.OverwriteUsers = q.GetOptions().GetReplicateUsers()
+			if yes || !quarantine.IsDisabledBy(q) && !q.GetOverwriteUsers() {
+				return updateOptions(cmd.Context(), a, q)
 			}
-			if err := confirmUserReplication(cmd.Context(), a, q, yes); err != nil {
-				return err
-			}
-			return updateOptions(cmd.Context(), a, q)
+			return preview.Repeat(a.console, false, func() error { return confirmUpdate(cmd.Context(), a, q) })
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
@@ -218,31 +210,6 @@ func updateOptions(ctx context.Context, a *app, q *sentinelv1.UpdateMasterReques
 		}
 	}
 	return err
-}
-
-// confirmUserReplication shows the users that the replicas would gain and lose if q turns replicate-users
-// on, and asks for confirmation. It then allows q to overwrite those users.
-func confirmUserReplication(ctx context.Context, a *app, q *sentinelv1.UpdateMasterRequest, yes bool) error {
-	if q.OverwriteUsers = q.GetOptions().GetReplicateUsers(); !q.GetOverwriteUsers() || yes {
-		return nil
-	}
-	now, err := a.session.LeaderReader().Master(ctx, q.GetName())
-	if err != nil || now.GetMaster().GetOptions().GetReplicateUsers() {
-		return err
-	}
-	dryRun := proto.CloneOf(q)
-	dryRun.ValidateOnly = true
-	preview, err := a.session.API.UpdateMaster(ctx, dryRun)
-	if err != nil {
-		return err
-	}
-	for _, effect := range preview.GetWarnings() {
-		a.console.Noticef("%s", render.Printable(effect))
-	}
-	if len(preview.GetWarnings()) == 0 {
-		a.console.Noticef("every replica already has the master's users")
-	}
-	return a.console.Confirm(false, "keep the Redis users of every replica of %s equal to the master's", q.GetName())
 }
 
 // optionPairs converts the "OPTION VALUE" syntax of SENTINEL SET to OPTION=VALUE, and passes other

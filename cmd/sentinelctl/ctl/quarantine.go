@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -59,7 +60,9 @@ after the list was printed stays quarantined.`,
 			case all && len(args) == 2:
 				return exit.Usagef("--all selects every quarantined instance, so it cannot be used with HOST:PORT")
 			case all:
-				return discardAllQuarantined(cmd.Context(), a, args[0], yes)
+				return preview.Repeat(a.console, yes, func() error {
+					return discardAllQuarantined(cmd.Context(), a, args[0], yes)
+				})
 			case len(args) == 1:
 				return exit.Usagef("specify the instance as HOST:PORT after the master's name, or use --all")
 			}
@@ -67,7 +70,9 @@ after the list was printed stays quarantined.`,
 			if err != nil {
 				return err
 			}
-			return discardQuarantined(cmd.Context(), a, args[0], at, yes)
+			return preview.Repeat(a.console, yes, func() error {
+				return discardQuarantined(cmd.Context(), a, args[0], at, yes)
+			})
 		},
 	}
 	discard.Flags().BoolVar(&all, "all", false, "discard the data of all quarantined instances of the master")
@@ -91,8 +96,12 @@ func discardQuarantined(ctx context.Context, a *app, name string, at *sentinelv1
 	if err != nil {
 		return err
 	}
-	return changeAndPrint(ctx, a.console, a.session.API.DiscardQuarantine, quarantine.DiscardRequest(m, at),
-		quarantine.EndedMessage(at), client.HostPort(at)+" is not quarantined; nothing was changed")
+	resp, err := quarantine.Discard(ctx, a.session.API, m, at)
+	if err != nil {
+		return err
+	}
+	return a.console.PrintChange(resp, quarantine.EndedMessage(at),
+		client.HostPort(at)+" is not quarantined; nothing was changed")
 }
 
 // discardAllQuarantined ends all quarantines of a master after one confirmation. It discards only
@@ -110,7 +119,7 @@ func discardAllQuarantined(ctx context.Context, a *app, name string, yes bool) e
 	discarded, remaining := []string{}, []string{}
 	for _, at := range instances {
 		if err == nil {
-			if _, err = a.session.API.DiscardQuarantine(ctx, quarantine.DiscardRequest(m, at)); err == nil {
+			if _, err = quarantine.Discard(ctx, a.session.API, m, at); err == nil {
 				discarded, lines = append(discarded, client.HostPort(at)), append(lines, quarantine.EndedMessage(at))
 				continue
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -73,17 +74,16 @@ The overridden check is also recorded in the resume event.`,
 			if err != nil {
 				return err
 			}
-			if enforce && len(names) > 0 {
-				err := a.console.Confirm(
-					yes,
-					"make every instance of %s replicate from the recorded master. Data that exists only on the other instances will be lost",
-					strings.Join(names, ", "),
-				)
+			if !enforce || yes || len(names) == 0 {
+				return resumeEach(cmd.Context(), a, q, names, nil)
+			}
+			return preview.Repeat(a.console, false, func() error {
+				shown, err := confirmEnforce(cmd.Context(), a, names)
 				if err != nil {
 					return err
 				}
-			}
-			return resumeEach(cmd.Context(), a, q, names)
+				return resumeEach(cmd.Context(), a, q, names, shown)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "resume all masters that are paused or held")
@@ -121,14 +121,48 @@ func mastersToResume(ctx context.Context, a *app, all bool, args []string, usage
 	return names, nil
 }
 
+// confirmEnforce asks whether the recorded masters should be enforced, and returns them by name.
+func confirmEnforce(ctx context.Context, a *app, names []string) (map[string]*sentinelv1.Master, error) {
+	shown := map[string]*sentinelv1.Master{}
+	var recorded []string
+	for _, name := range names {
+		m, err := a.session.LeaderMaster(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		shown[name], recorded = m, append(recorded, name+" at "+client.HostPort(m.GetAddress()))
+	}
+	return shown, a.console.Confirm(false, "make every instance of %s replicate from the recorded master (%s). "+
+		"Data that exists only on the other instances will be lost",
+		strings.Join(names, ", "), strings.Join(recorded, ", "))
+}
+
+// sendResume sends q. If a prompt has shown the master, the request applies only to that master.
+func sendResume(
+	ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, shown *sentinelv1.Master,
+) (resp *sentinelv1.ResumeMasterResponse, err error) {
+	if shown == nil {
+		return a.session.API.ResumeMaster(ctx, q)
+	}
+	err = preview.Commit(ctx, a.session, shown, func(now *sentinelv1.Master) (err error) {
+		q.ExpectedRevision = now.GetRevision()
+		resp, err = a.session.API.ResumeMaster(ctx, q)
+		return err
+	})
+	return resp, err
+}
+
 // resumeEach sends q once for each master, overwriting q.Name, and prints each outcome. A failure
-// for one master does not stop the others, but makes resumeEach return an error.
-func resumeEach(ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, names []string) error {
+// for one master does not stop the others, but makes resumeEach return an error. shown has the
+// masters that a prompt has shown, by name.
+func resumeEach(
+	ctx context.Context, a *app, q *sentinelv1.ResumeMasterRequest, names []string, shown map[string]*sentinelv1.Master,
+) error {
 	var failed []string
 	var last error
 	for _, name := range names {
 		q.Name = name
-		resp, err := a.session.API.ResumeMaster(ctx, q)
+		resp, err := sendResume(ctx, a, q, shown[name])
 		if err != nil && len(names) == 1 {
 			return err
 		}

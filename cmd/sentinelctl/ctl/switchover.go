@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/operation"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -66,12 +68,12 @@ Exit codes:
 					return err
 				}
 			}
-			if !dry && !yes && a.console.IsTerminal(a.console.In) {
-				if err := confirmHarm(cmd.Context(), a, q); err != nil {
-					return err
-				}
+			if dry || yes || !a.console.IsTerminal(a.console.In) {
+				return runSwitchover(cmd.Context(), a, q, verbose)
 			}
-			return runSwitchover(cmd.Context(), a, q, verbose)
+			return preview.Repeat(a.console, false, func() error {
+				return confirmSwitchover(cmd.Context(), a, q, verbose)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
@@ -86,18 +88,29 @@ Exit codes:
 	return cmd
 }
 
-// confirmHarm asks for confirmation if the switchover q would harm clients. It then sets q.To, so that
-// the confirmed replica is promoted. If the prediction fails, the switchover itself reports the reason.
-func confirmHarm(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest) error {
+// confirmSwitchover runs the switchover q, but first asks for confirmation if it would harm clients.
+// If the prediction fails, the switchover itself reports the reason.
+func confirmSwitchover(ctx context.Context, a *app, q *sentinelv1.SwitchoverMasterRequest, verbose bool) error {
 	e, _ := a.session.API.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: q.GetName()})
 	to := cmp.Or(q.GetTo(), e.GetPlannedWinner())
 	harms := render.Harms(e)[client.HostPort(to)]
 	if harms == "" {
-		return nil
+		return runSwitchover(ctx, a, q, verbose)
 	}
-	q.To = to
-	return a.console.Confirm(false, "make %s the master of %s and harm clients: %s", client.HostPort(to),
-		render.Printable(q.GetName()), render.Printable(harms))
+	m, err := a.session.LeaderMaster(ctx, q.GetName())
+	if err != nil {
+		return err
+	}
+	err = a.console.Confirm(false, "make %s the master of %s, replacing %s, and harm clients: %s", client.HostPort(to),
+		render.Printable(q.GetName()), client.HostPort(m.GetAddress()), render.Printable(harms))
+	if err != nil {
+		return err
+	}
+	confirmed := proto.CloneOf(q)
+	confirmed.ExpectedMaster, confirmed.To = m.GetAddress(), to
+	return markIneligibleAsOutdated(preview.Commit(ctx, a.session, m, func(*sentinelv1.Master) error {
+		return runSwitchover(ctx, a, confirmed, verbose)
+	}))
 }
 
 // runSwitchover starts a switchover, follows it until it finishes, and prints the result. It fails

@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
@@ -42,6 +43,11 @@ type Copier struct {
 // replica's data after the copy, Run ends the quarantine unless KeepQuarantine is set, and the
 // replica then resyncs.
 func (cp *Copier) Run(ctx context.Context, name string, at *sentinelv1.Address) error {
+	return preview.Repeat(cp.Console, cp.Yes, func() error { return cp.confirmAndCopy(ctx, name, at) })
+}
+
+// confirmAndCopy is one attempt of [Copier.Run].
+func (cp *Copier) confirmAndCopy(ctx context.Context, name string, at *sentinelv1.Address) error {
 	m, err := cp.Cluster.CommittedMaster(ctx, name)
 	if err != nil {
 		return err
@@ -123,8 +129,17 @@ func (cp *Copier) confirmQuarantineCopy(ctx context.Context, m *sentinelv1.Maste
 		"warning: %s is quarantined, so it has not received recent deletions. Keys that were deleted on the master will come back.",
 		client.HostPort(at),
 	)
-	return cp.Console.Confirm(cp.Yes, "copy the missing keys from %s to the master %s%s",
+	err := cp.Console.Confirm(cp.Yes, "copy the missing keys from %s to the master %s%s",
 		quarantine.WithKeyCount(m, at), quarantine.WithKeyCount(m, m.GetAddress()), then)
+	if err != nil {
+		return err
+	}
+	// A former master may still accept the keys, and would lose them in its resync.
+	now, err := cp.Cluster.CommittedMaster(ctx, m.GetName())
+	if err != nil {
+		return err
+	}
+	return preview.CheckMaster(m, now)
 }
 
 // copyQuarantined copies the keys that only the quarantined instance has to the master, and prints

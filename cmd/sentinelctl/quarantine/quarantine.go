@@ -5,12 +5,16 @@ package quarantine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/preview"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -36,6 +40,17 @@ func CheckDiscard(ctx context.Context, api API, m *sentinelv1.Master, at *sentin
 	return err
 }
 
+// Discard ends the quarantine of an instance, unless the master has changed since a prompt showed m.
+func Discard(
+	ctx context.Context, api API, m *sentinelv1.Master, at *sentinelv1.Address,
+) (*sentinelv1.DiscardQuarantineResponse, error) {
+	resp, err := api.DiscardQuarantine(ctx, DiscardRequest(m, at))
+	if status.Code(err) == codes.Aborted {
+		err = preview.Outdated(err)
+	}
+	return resp, err
+}
+
 // EndedMessage returns the message for an instance whose quarantine has ended.
 func EndedMessage(at *sentinelv1.Address) string {
 	return "the quarantine of " + client.HostPort(at) + " has ended; it will resync from the master"
@@ -53,6 +68,23 @@ func WithKeyCount(m *sentinelv1.Master, at *sentinelv1.Address) string {
 func IsDisabledBy(q *sentinelv1.UpdateMasterRequest) bool {
 	o := q.GetOptions()
 	return o != nil && o.Quarantine != nil && !o.GetQuarantine()
+}
+
+// ExistsIn reports whether m has a quarantined instance.
+func ExistsIn(m *sentinelv1.Master) bool {
+	isQuarantined := func(in *sentinelv1.Instance) bool { return in.GetQuarantine() != nil }
+	return slices.ContainsFunc(m.GetInstances(), isQuarantined)
+}
+
+// CheckNoneAdded refuses to disable quarantines if that would delete the data of an instance that
+// [ConfirmDisabling] did not show.
+func CheckNoneAdded(shown, now *sentinelv1.Master) error {
+	for _, in := range now.GetInstances() {
+		if at := in.GetAddress(); in.GetQuarantine() != nil && render.InstanceAt(shown, at).GetQuarantine() == nil {
+			return preview.Outdatedf("%s has been quarantined in the meantime", client.HostPort(at))
+		}
+	}
+	return nil
 }
 
 // ConfirmDisabling asks for confirmation before the option quarantine is set to no, because the
