@@ -59,6 +59,75 @@ async function look(name) {
   }
 }
 
+/** Serves the page from its files, and replaces its event stream with one that tell writes to. */
+async function mockNode() {
+  await context.route("**/*", route => {
+    const path = new URL(route.request().url()).pathname
+    return route.fulfill({ path: "../../api/web/dashboard/page/" + (path === "/" ? "index.html" : path.replace("/dashboard/", "")) })
+  })
+  await page.addInitScript(() => {
+    globalThis.EventSource = class extends EventTarget {
+      constructor(url) { super(); this.url = url; globalThis.source = this }
+      close() { this.closed = true }
+    }
+  })
+  await page.clock.install()
+}
+
+// The messages of the mocked node.
+const tell = (event, data) => page.evaluate(([event, data]) => source.dispatchEvent(new MessageEvent(event, { data: JSON.stringify(data) })), [event, data])
+const a = port => ({ host: "10.0.0.1", port })
+const since = "2026-12-23T12:00:00Z"
+const ada = { actor: "ada", reason: "new kernel", since, until: null }
+const row = (name, more) => ({ name, address: "10.0.0.1:1", status: "ok", votes: 0, quorum: 2, replicas: 2, down: 0, epoch: 0, paused: null, held: null, moving: null, ...more })
+const masters = (...masters) => tell("masters", { cluster: "c", revision: 1, reset: true, synced: true, masters, removed: null })
+const problem = (code, master, text, more) => ({ severity: "SEVERITY_PROBLEM", code, master, affected_masters: [], text, effect: "", advice: "", commands: [], settling: false, ...more })
+const nodes = ["n1", "n2", "n3"].map(n => ({ node_id: n, raft_id: n, voter: true, leader: n === "n1", self: n === "n1", role: "x", heard: true, http: a(80), uptime_ms: 9e6, last_contact_ms: 0, lag_entries: 0, drain: null }))
+const overview = (findings, leader_node_id = "n1", age_ms = 0, verdict = {}) => {
+  const problems = findings.filter(f => f.severity === "SEVERITY_PROBLEM"), n = problems.length
+  const headline = "Clients are served. " + (["No problems found", "1 problem needs attention"][n] ?? `${n} problems need attention`)
+  return tell("overview", {
+    who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
+    incidents: { entries: findings, more: 0 }, worst: Object.fromEntries(problems.map(p => [p.master, p])),
+    status: {
+      cluster_name: "prod", revision: 1, node_id: "n1", leader_node_id, masters: 3, uptime_ms: 9e6, age_ms,
+      verdict: { headline, service: "SERVICE_SERVED", unknown_masters: [], failing_masters: [], findings, problems: n, warnings: findings.length - n, need_operator: n, ...verdict },
+    },
+  })
+}
+  const seen = more => ({ down: false, connected: true, auth_rejected: false, last_reply_age_ms: 10, info_age_ms: 10, version: "8.0.0", loading: false, follows: null, link_up: false, lag_bytes: 0, link_down_ms: 0, tls_error: "", ...more })
+  const instance = (port, observation, state = "ok", votes = []) => ({ address: a(port), state, votes, observation: seen(observation), maintenance: null })
+  const follows = port => ({ follows: a(port), link_up: true })
+  const detail = (name, more, failovers = []) => tell("master", { options: [["quorum", "2"], ["down-after-milliseconds", "30000"]], failovers: { failovers }, now_ms: Date.parse(since), master: {
+    name, address: a(1), epoch: 2, status: "MASTER_STATUS_OK", options: { quorum: 2 }, down_votes: 0, pause: null, hold: null, failover: null,
+    instances: [instance(1), instance(2, follows(1)), instance(3, follows(1))], ...more,
+  } })
+  const explain = more => tell("explain", {
+    winner: a(2), failover_blockers: [], switchover_blockers: [], warnings: [], writes_need: [], predicted_loss_kind: "LOSS_KIND_UNKNOWN", predicted_loss_bytes: null,
+    candidates: [{ address: a(2), chosen: true, rejection: "", detail: "", priority: 100, behind_bytes: 0 }, { address: a(3), chosen: false, rejection: "priority", detail: "priority 100; 10.0.0.1:2 has 10", priority: 100, behind_bytes: 0 }], ...more,
+  })
+
+const texts = (of, ...want) => page.waitForFunction(([of, want]) => [...document.querySelectorAll(of)].map(e => e.innerText).join("; ") === want, [of, want.join("; ")])
+const states = (...want) => texts(".rows .badge", ...want)
+const focused = selector => page.waitForFunction(selector => document.activeElement.matches(selector), selector)
+
+/** Counts the elements with green text or a green border. */
+const greens = () => page.evaluate(() => [...document.querySelectorAll("main *")]
+  .flatMap(e => [getComputedStyle(e), getComputedStyle(e, "::before")])
+  .filter(style => [style.color, style.borderLeftColor, style.backgroundColor].some(colour => {
+    const [r, g, b] = colour.match(/[\d.]+/g).map(Number)
+    return g > r + 10 && g > b + 10
+  })).length)
+
+async function login(user, password) {
+  await page.getByLabel("User").fill(user)
+  await page.getByLabel("Password").fill(password)
+  await page.keyboard.press("Enter")
+}
+
+const dialog = page.getByRole("dialog")
+const confirmButton = dialog.locator("button.primary")
+
 const scenarios = {
   async site() {
     // The theme asks GitHub for the repository's stars. The test stays on this machine.
@@ -124,6 +193,13 @@ const scenarios = {
     await page.locator(".tree").waitFor()
     assert.doesNotMatch(streams.at(-1), /instances/, "the instances are still requested")
 
+    // The search and the focus survive the visit to the master.
+    await page.getByRole("link", { name: "Instances" }).click()
+    await see("3 of 4 instances")
+    await focused(".instances .name a")
+    await page.locator(".instances .name a").first().click()
+    await page.locator(".tree").waitFor()
+
     // A dead replica in maintenance gets no down votes, but no page counts it as healthy.
     await lab("maintain")
     await lab("kill")
@@ -135,7 +211,7 @@ const scenarios = {
 
   async reading() {
     await page.goto(url)
-    await see("No problems found")
+    await see("Clients are served. No problems found")
     await see("leader", { exact: true })
     await look("front")
 
@@ -203,6 +279,7 @@ const scenarios = {
     await lab("kill-own")
     await see("Not connected")
     await see("Status unknown")
+    assert.equal(await greens(), 0)
     await look("lost")
     await lab("start-own")
     await gone("Not connected")
@@ -231,11 +308,6 @@ const scenarios = {
   },
 
   async orders() {
-    const login = async (user, password) => {
-      await page.getByLabel("User").fill(user)
-      await page.getByLabel("Password").fill(password)
-      await page.keyboard.press("Enter")
-    }
     await page.goto(url + "/#/masters/mymaster")
     await see("Use your sentineld credentials")
     await look("login")
@@ -320,43 +392,185 @@ const scenarios = {
     }
   },
 
+  /** Changes the best replica and the master between a preview and its confirmation, in a real cluster. */
+  async confirmations() {
+    const previewed = async () => /(\S+) will replace (\S+) as/.exec(await dialog.getByText("will replace").innerText()).slice(1)
+    const showsMaster = address => texts(".tree .root > .card b", address)
+    await page.goto(url + "/#/masters/mymaster")
+    await page.getByRole("button", { name: "Log in" }).click()
+    await login("ada", "orders")
+    await see("Up and ready for failover")
+    expected = /409/
+
+    // The previewed replica is promoted although another one has become the best, and the offsets have moved.
+    await page.getByRole("button", { name: "Switch over" }).click()
+    await dialog.getByRole("heading", { name: "Switch over: mymaster" }).waitFor()
+    const [first] = await previewed()
+    await lab("outrank")
+    const request = page.waitForRequest("**/orders/switchover")
+    await confirmButton.dblclick()
+    await dialog.waitFor({ state: "detached" })
+    await showsMaster(first)
+    await lab("settle")
+
+    // The same request acts only once.
+    const again = await page.evaluate(async body => (await fetch("/dashboard/orders/switchover", { method: "POST", body })).json(), (await request).postData())
+    assert.equal(again.changed, false)
+    assert.equal(await lab("failovers"), "planned")
+
+    // The previewed replica is no longer eligible. Naming it would normally override that.
+    await page.getByRole("button", { name: "Fail over" }).click()
+    await dialog.getByLabel("Force").check()
+    const [excluded] = await previewed()
+    await lab("exclude")
+    await confirmButton.click()
+    await see(/^Rejected: .*no replica of mymaster can be promoted/)
+    await dialog.getByLabel("Force").check()
+    assert.notEqual((await previewed())[0], excluded)
+    assert.ok(await confirmButton.isDisabled(), "a new preview must be accepted first")
+    await lab("include")
+
+    // An automatic failover happens while the confirmation is on its way. The new master stays.
+    await page.route("**/orders/failover", async route => { await lab("crash"); await route.continue() }, { times: 1 })
+    await dialog.getByLabel("Continue with this new preview").check()
+    await confirmButton.click()
+    await see(new RegExp(`^Rejected: .*the master of mymaster is now \\S+, not ${first};`))
+    await see("is not objectively down")
+    assert.equal(await dialog.getByLabel("Force").isChecked(), false)
+    await look("outdated")
+    await page.keyboard.press("Escape")
+    await lab("settle")
+    assert.equal(await lab("failovers"), "automatic planned")
+
+    // The master changes while a dialog is open. The new preview can be confirmed.
+    await page.getByRole("button", { name: "Switch over" }).click()
+    await previewed()
+    const moved = await lab("switchover")
+    await see(`The master is now ${moved}`)
+    await dialog.getByLabel("New master").selectOption(await lab("replica")) // the automatic preview may have come too early
+    const [last, replaced] = await previewed()
+    assert.equal(replaced, moved)
+    assert.ok(await confirmButton.isDisabled(), "a new preview must be accepted first")
+    await dialog.getByLabel("Continue with this new preview").check()
+    await confirmButton.click()
+    await showsMaster(last)
+  },
+
+  /** Checks the verdict, long names, navigation and the results of a dialog, with a mocked node. */
+  async details() {
+    await mockNode()
+    await page.goto(url)
+    await page.clock.pauseAt(Date.now() + 60_000) // the page must not mistake a slow test for a silent node
+    const drawn = async sent => { await sent; await page.clock.runFor(50) }
+    const [one, two] = ["payments-prod-eu-shard-01", "payments-prod-eu-shard-02"]
+    const banner = kind => page.locator(".verdict." + kind).waitFor()
+
+    // Only a master that the node has judged as served is green.
+    await drawn(masters(row(one), row(two)))
+    await states("unknown", "unknown")
+    await drawn(overview([]))
+    await states("ok", "ok")
+    await banner("good")
+    await drawn(tell("masters", { cluster: "c", revision: 2, reset: false, synced: true, masters: [row("new")], removed: null }))
+    await states("unknown", "ok", "ok")
+    await masters(row(one), row(two))
+    const doubt = problem("service_unknown", two, "clients may not be served", { severity: "SEVERITY_WARNING", clients_may_fail: true })
+    await drawn(overview([doubt], "n1", 0, { service: "SERVICE_UNKNOWN", unknown_masters: [two] }))
+    await states("unknown", "ok")
+    await banner("busy")
+    await see("clients may not be served")
+    await drawn(overview([], "n1", 0, { service: "SERVICE_FAILING", failing_masters: [two] }))
+    await states("failing", "ok")
+    await banner("bad")
+    await masters()
+    await drawn(overview([], "n1", 0, { service: "SERVICE_UNSPECIFIED" }))
+    await banner("good")
+
+    // The end of a long name is visible at every width.
+    const endsAreVisible = async () => {
+      for (const width of [320, 700, 1100, 1440]) {
+        await page.setViewportSize({ width, height: 900 })
+        const ends = await page.locator(".rows .name").evaluateAll(cells => cells.map(cell => {
+          const end = cell.querySelector("a").lastChild
+          return end.scrollWidth <= end.clientWidth && end.getBoundingClientRect().right <= cell.getBoundingClientRect().right && end.textContent.slice(-3)
+        }))
+        assert.deepEqual(ends, ["-01", "-02"], `${width} pixels`)
+      }
+    }
+    await masters(row(one), row(two))
+    await drawn(overview([]))
+    await endsAreVisible()
+    await page.getByRole("link", { name: "Instances" }).click()
+    await page.getByRole("heading", { name: "Instances" }).waitFor()
+    const summary = (master, port) => ({ master, address: a(port), zone: "", role: "ROLE_MASTER", state: "ok", maintenance: false, lag_bytes: null, keys: 1, used_memory_bytes: 1, max_memory_bytes: 0, clients: 1, release: "Redis 8.0.0" })
+    await drawn(tell("instances", { reset: true, changed: [summary(one, 1), summary(two, 2)], removed: null }))
+    await endsAreVisible()
+    await page.getByRole("link", { name: "All masters" }).click()
+    await page.getByRole("heading", { name: "Nodes" }).waitFor()
+
+    // The search and the focus survive a visit to a master, even if its row has moved far down.
+    const others = Array.from({ length: 300 }, (_, i) => row(`payments-a-${i}`, { status: "odown" }))
+    await page.getByRole("searchbox").fill("payments")
+    await page.getByRole("link", { name: two }).press("Enter")
+    await focused("main")
+    await drawn(masters(row(one), row(two), ...others))
+    await page.keyboard.press("Tab")
+    await page.keyboard.press("Enter")
+    await page.clock.resume()
+    await focused(`.name a[title="${two}"]`)
+    assert.equal(await page.getByRole("searchbox").inputValue(), "payments")
+    await page.keyboard.press("Enter")
+    await see("Loading…")
+
+    // A dialog names its master, and shows the lag and an abort. A retry is a new operation.
+    const confirmed = []
+    let previews = 0
+    const planned = { from: a(1), to: a(2), candidates: [{ address: a(2), chosen: true, detail: "", behind_bytes: 12_000_000 }] }
+    await context.route("**/dashboard/orders/*", route => {
+      const request = route.request().postDataJSON()
+      if (request.validateOnly) return route.fulfill({ json: { changed: true, operation_id: `op${++previews}`, failover: planned } })
+      confirmed.push(request.requestId)
+      return confirmed.length === 2 ? route.abort() : route.fulfill({ json: { changed: true, failover: planned } })
+    })
+    const record = (operation_id, more) => ({ ...planned, operation_id, epoch: 3, kind: "FAILOVER_KIND_PLANNED", votes: [], steps: [], begun_at: since, ...more })
+    await overview([])
+    await detail(two)
+    await page.getByRole("button", { name: "Switch over" }).click()
+    await dialog.getByRole("heading", { name: two }).waitFor()
+    await see("It is 12.0\u00a0MB behind the master. Writes are paused until it has caught up")
+    await confirmButton.dblclick()
+    await see("In progress")
+    await detail(two, {}, [record("op1", { switched: false, outcome: "FAILOVER_OUTCOME_ABORTED", end_reason: "max-wait (5s) expired" })])
+    await dialog.getByText("The switchover to 10.0.0.1:2 was aborted: max-wait (5s) expired.").waitFor()
+    await dialog.getByLabel("Continue with this new preview").check()
+
+    // A request without a response is repeated as the same operation.
+    expected = /ERR_FAILED/
+    await overview([])
+    await confirmButton.click()
+    await see("The outcome is unknown")
+    await Promise.all([page.waitForResponse("**/orders/switchover"), confirmButton.click()])
+    await detail(two, {}, [record("op2", { switched: true, outcome: "FAILOVER_OUTCOME_COMPLETED" })])
+    await dialog.waitFor({ state: "detached" })
+    assert.deepEqual(confirmed, ["op1", "op2", "op2"])
+    await focused(".orders button")
+
+    // A disconnected page shows nothing in green.
+    await overview([])
+    await banner("good")
+    assert.ok(await greens() > 0)
+    await page.evaluate(() => source.onerror())
+    await see("Not connected")
+    assert.equal(await greens(), 0)
+  },
+
   /** Checks how the page renders data, with a mocked node. */
   async values() {
-    await context.route("**/*", route => {
-      const path = new URL(route.request().url()).pathname
-      return route.fulfill({ path: "../../api/web/dashboard/page/" + (path === "/" ? "index.html" : path.replace("/dashboard/", "")) })
-    })
-    await page.addInitScript(() => {
-      globalThis.EventSource = class extends EventTarget {
-        constructor(url) { super(); this.url = url; globalThis.source = this }
-        close() { this.closed = true }
-      }
-    })
-    await page.clock.install()
-    const tell = (event, data) => page.evaluate(([event, data]) => source.dispatchEvent(new MessageEvent(event, { data: JSON.stringify(data) })), [event, data])
-    const a = port => ({ host: "10.0.0.1", port })
-    const since = "2026-12-23T12:00:00Z"
-    const ada = { actor: "ada", reason: "new kernel", since, until: null }
-    const row = (name, more) => ({ name, address: "10.0.0.1:1", status: "ok", votes: 0, quorum: 2, replicas: 2, down: 0, epoch: 0, paused: null, held: null, moving: null, ...more })
-    const masters = (...masters) => tell("masters", { cluster: "c", revision: 1, reset: true, synced: true, masters, removed: null })
-    const problem = (code, master, text, more) => ({ severity: "SEVERITY_PROBLEM", code, master, text, effect: "", advice: "", commands: [], settling: false, ...more })
-    const nodes = ["n1", "n2", "n3"].map(n => ({ node_id: n, raft_id: n, voter: true, leader: n === "n1", self: n === "n1", role: "x", heard: true, http: a(80), uptime_ms: 9e6, last_contact_ms: 0, lag_entries: 0, drain: null }))
-    const overview = (findings, leader_node_id = "n1", age_ms = 0) => {
-      const problems = findings.filter(f => f.severity === "SEVERITY_PROBLEM"), n = problems.length
-      const headline = ["No problems found", "1 problem needs attention"][n] ?? `${n} problems need attention`
-      return tell("overview", {
-        who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
-        incidents: { entries: findings, more: 0 }, worst: Object.fromEntries(problems.map(p => [p.master, p])),
-        status: { cluster_name: "prod", node_id: "n1", leader_node_id, masters: 3, uptime_ms: 9e6, age_ms, verdict: { headline, findings, problems: n, warnings: findings.length - n, need_operator: n } },
-      })
-    }
-    const texts = (of, ...want) => page.waitForFunction(([of, want]) => [...document.querySelectorAll(of)].map(e => e.innerText).join("; ") === want, [of, want.join("; ")])
-    const states = (...want) => texts(".rows .badge", ...want)
-
+    await mockNode()
     await page.goto(url)
     await masters(row("a"), row("b"), row("c"))
     await overview([])
-    await see("No problems found", { exact: true })
+    await see("Clients are served. No problems found", { exact: true })
 
     // Findings appear immediately, in the node's order. A click selects a whole command.
     const command = `sentinelctl set '$(b)'\\''${"s".repeat(100)}' quorum=2`
@@ -365,7 +579,7 @@ const scenarios = {
       problem("master_silent", "c", "master c has not responded for 8 s", { settling: true }),
       problem("version_mixed", "a", "master a has two versions", { severity: "SEVERITY_WARNING" }),
     ])
-    await texts("h1", "2 problems need attention")
+    await texts("h1", "Clients are served. 2 problems need attention")
     await texts(".verdict > ul p", "master b has quorum 5 View b", "No client impact.", "Fix: lower the quorum", "master c has not responded for 8 s View c", "The cluster is resolving this automatically.")
     await states("cannot fail over", "unresponsive", "ok")
     await page.locator(".verdict pre").click()
@@ -427,17 +641,6 @@ const scenarios = {
     await look("paused-and-stuck")
 
     // A master's page shows the same states.
-    const seen = more => ({ down: false, connected: true, auth_rejected: false, last_reply_age_ms: 10, info_age_ms: 10, version: "8.0.0", loading: false, follows: null, link_up: false, lag_bytes: 0, link_down_ms: 0, tls_error: "", ...more })
-    const instance = (port, observation, state = "ok", votes = []) => ({ address: a(port), state, votes, observation: seen(observation), maintenance: null })
-    const follows = port => ({ follows: a(port), link_up: true })
-    const detail = (name, more, failovers = []) => tell("master", { options: [["quorum", "2"], ["down-after-milliseconds", "30000"]], failovers: { failovers }, now_ms: Date.parse(since), master: {
-      name, address: a(1), epoch: 2, status: "MASTER_STATUS_OK", options: { quorum: 2 }, down_votes: 0, pause: null, hold: null, failover: null,
-      instances: [instance(1), instance(2, follows(1)), instance(3, follows(1))], ...more,
-    } })
-    const explain = more => tell("explain", {
-      winner: a(2), failover_blockers: [], switchover_blockers: [], warnings: [], writes_need: [], predicted_loss_kind: "LOSS_KIND_UNKNOWN", predicted_loss_bytes: null,
-      candidates: [{ address: a(2), chosen: true, rejection: "", detail: "", priority: 100, behind_bytes: 0 }, { address: a(3), chosen: false, rejection: "priority", detail: "priority 100; 10.0.0.1:2 has 10", priority: 100, behind_bytes: 0 }], ...more,
-    })
     const open = async name => {
       await page.evaluate(name => { location.hash = "#/masters/" + name }, name)
       await see("Loading…")
@@ -466,6 +669,7 @@ const scenarios = {
 
     // The page of a master that only this node considers down.
     await open("e")
+    await masters(row("a"), row("e"))
     await overview([...lonely, { ...silent, master: "e" }], "")
     await detail("e", { status: "MASTER_STATUS_SDOWN", instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }, "sdown"), instance(2, { ...follows(1), link_up: false }, "link-down")] })
     await explain({ failover_blockers: [{ code: "no_leader", detail: "there is no leader" }] })
@@ -525,8 +729,9 @@ const scenarios = {
     await open("a")
     await detail("a")
     await context.route("**/dashboard/orders/*", route => { // only the preview gets a response
-      if (route.request().postDataJSON().validateOnly) return route.fulfill({ json: { changed: true, failover: { from: a(1), to: a(2) } } })
+      if (route.request().postDataJSON().validateOnly) return route.fulfill({ json: { changed: true, failover: { from: a(1), to: a(2), candidates: [] }, operation_id: "2" } })
     })
+    await overview([])
     await page.getByRole("button", { name: "Switch over" }).click()
     await see("10.0.0.1:2 will replace 10.0.0.1:1 as the master.")
     await page.getByRole("dialog").getByRole("button", { name: "Switch over" }).click()

@@ -28,6 +28,9 @@ type problem struct {
 
 // trimFindings modifies v to keep only its first maxFindings findings and those about the given
 // master. It returns the worst problem of every master that has one, determined before trimming.
+//
+// It also drops the served masters, so that a healthy cluster sends no names. They are the masters
+// that existed at the revision of the status, and are neither unknown nor failing.
 func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 	worst := map[string]problem{}
 	for name, f := range v.WorstProblems() {
@@ -39,6 +42,6 @@ func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 			kept = append(kept, f)
 		}
 	}
-	v.Findings, v.CommonCauses = kept, nil
+	v.Findings, v.CommonCauses, v.ServedMasters = kept, nil, nil
 	return worst
 }

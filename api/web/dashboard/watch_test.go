@@ -31,6 +31,16 @@ func TestTrimFindingsKeepsTheWorstProblemOfEachMaster(t *testing.T) {
 	}
 }
 
+func TestTrimFindingsNamesOnlyTheMastersThatAreNotServed(t *testing.T) {
+	v := &sentinelv1.Verdict{
+		ServedMasters: []string{"a"}, UnknownMasters: []string{"b"}, FailingMasters: []string{"c"},
+	}
+	trimFindings(v, "a")
+	if len(v.GetServedMasters()) != 0 || len(v.GetUnknownMasters()) != 1 || len(v.GetFailingMasters()) != 1 {
+		t.Errorf("got %v; want only the unknown and the failing master", v)
+	}
+}
+
 // divergedNode reports the status of a diverged node.
 type divergedNode struct {
 	sentinelv1.ClusterServiceClient

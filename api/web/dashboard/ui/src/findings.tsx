@@ -1,17 +1,34 @@
 // The findings of the node's health report, in the order of the report.
 import { useState } from "preact/hooks"
-import { masterLink } from "./route"
-import type { Finding } from "./types"
+import { live } from "./live"
+import { listLink, masterLink } from "./route"
+import type { Service } from "./state"
+import type { Finding, Verdict } from "./types"
 import { count } from "./format"
 
 export const isProblem = (f: Finding) => f.severity === "SEVERITY_PROBLEM"
 
-const isUrgent = (f: Finding) => isProblem(f) || f.clients_failing
+export const isUrgent = (f: Finding) => isProblem(f) || f.clients_failing || f.clients_may_fail
 
-/** Only failing clients are red. */
-export const colour = (of: Finding[]) => (of.some(f => f.clients_failing) ? "bad" : of.some(isProblem) ? "busy" : "good")
+/** Only failing clients are red. Green needs served clients, and no urgent finding. */
+export function colour(service: Service, of: Finding[]): string {
+  if (service === "failing" || of.some(f => f.clients_failing)) return "bad"
+  return service === "unknown" || of.some(isUrgent) ? "busy" : "good"
+}
 
-/** Lists the problems, then the warnings in a collapsed section. If linked is set, each finding links to its master. */
+/** Returns the colour of the whole cluster. Without a master, no client can be unserved. */
+export function clusterColour(v: Verdict): string {
+  const service = v.service === "SERVICE_FAILING" ? "failing" : v.service === "SERVICE_UNKNOWN" ? "unknown" : "served"
+  return colour(service, v.findings)
+}
+
+/** Links to the front page, and repeats its headline unless all is well. */
+export function BackLink() {
+  const v = live.overview?.status.verdict
+  return <p><a href={listLink("masters")}>← All masters</a>{v && !live.lost && clusterColour(v) !== "good" && `: ${v.headline}`}</p>
+}
+
+/** Lists the urgent findings, then the warnings in a collapsed section. If linked is set, each finding links to its master. */
 export function Findings({ of, linked = false }: { of: Finding[]; linked?: boolean }) {
   const warnings = of.filter(f => !isUrgent(f))
   return <>

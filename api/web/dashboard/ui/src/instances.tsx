@@ -1,9 +1,12 @@
 import { useMemo } from "preact/hooks"
+import { BackLink } from "./findings"
+import { useReturnToRow } from "./focus"
 import { at, bytes, count } from "./format"
 import { badgeOf, isFailing } from "./health"
 import { inventory, roleOf, type Listed } from "./inventory"
 import { live } from "./live"
-import { list, masterLink, type Route } from "./route"
+import { MasterName } from "./name"
+import { list, type Route } from "./route"
 import { useVisibleRows } from "./visible"
 
 /** The heading of a host. It counts all instances of the host, including those that a filter hides. */
@@ -46,10 +49,10 @@ export function InstancesPage({ route }: { route: Route }) {
   const all = inventory.list
   const { lines, matches } = useMemo(() => select(route), [all, inventory.version, route.search, route.show])
   const { body, view } = useVisibleRows()
-  const v = live.overview?.status.verdict
+  useReturnToRow(body, view.height, address => all && lines.findIndex(line => "address" in line && at(line.address) === address))
   const observer = live.overview?.nodes.nodes.some(n => n.self && n.role === "NODE_ROLE_OBSERVER")
   return <>
-    <p><a href="#/">← All masters</a>{!!v?.problems && !live.lost && `: ${v.headline}`}</p>
+    <BackLink />
     <h1>Instances</h1>
     <p class="dim">{observer ? "This node is an observer, and does not read the instances. Use the dashboard of a voter."
       : "Values are normally up to 10 s old. A question mark means that this node has no current reading."}</p>
@@ -69,7 +72,7 @@ export function InstancesPage({ route }: { route: Route }) {
         {lines.slice(view.from, view.to).map((line, n) => {
           const place = { role: "row", "aria-rowindex": view.from + n + 2, style: { top: (view.from + n) * view.height + "px" } } as const
           return "host" in line ? <div key={line.host} class="row host" {...place}><HostCell h={line} /></div>
-            : <div key={at(line.address)} class="row" {...place}><Cells i={line} /></div>
+            : <div key={at(line.address)} class="row" data-row={at(line.address)} {...place}><Cells i={line} /></div>
         })}
       </div>
     </div>
@@ -88,7 +91,7 @@ function Cells({ i }: { i: Listed }) {
   const [colour, state] = badgeOf(i.state, i.maintenance)
   const kind = live.lost ? "plain" : colour
   return <>
-    <span class="name" role="cell" title={i.master}><a href={masterLink(i.master)}>{i.master}</a></span>
+    <span class="name" role="cell"><MasterName name={i.master} /></span>
     <span class="address" role="cell" title={at(i.address)}>{at(i.address)}</span>
     <span class="zone" role="cell" title={i.zone}>{i.zone}</span>
     <span class="role" role="cell">{roleOf(i)}</span>

@@ -1,11 +1,16 @@
 // The live state: one connection for server-sent events, the data received over it, and the
 // callback that redraws the page.
 import { forgetInstances, takeInstances, type InstancesUpdate } from "./inventory"
-import { stateOf, type State } from "./state"
+import { stateOf, type Service, type State } from "./state"
 import type { Detail, Explanation, Masters, Overview, Problem, Refusal, Row } from "./types"
 
 /** A master in the list, with the key that searches match against. It is updated in place. */
-export interface Known extends Row { state: State; key: string }
+export interface Known extends Row {
+  state: State
+  key: string
+  /** The revision from which the page knows this master at its address. An older verdict does not cover it. */
+  since: number
+}
 
 export const live = {
   masters: new Map<string, Known>(),
@@ -143,23 +148,32 @@ function look(o: Overview) {
   live.overview = o
   live.lost = null
   live.refused = null
-  const before = worst
   worst = new Map(Object.entries(o.worst))
-  const led = !leaderless
-  leaderless = o.status.verdict.findings.find(f => f.code === "no_leader" || f.code === "no_majority")
-  for (const name of leaderless || !led ? live.masters.keys() : [...before.keys(), ...worst.keys()]) {
-    const m = live.masters.get(name)
-    if (!m) continue
-    m.state = stateIn(m)
-    live.version++
+  const v = o.status.verdict
+  leaderless = v.findings.find(f => f.code === "no_leader" || f.code === "no_majority")
+  notServed = new Map()
+  for (const name of v.unknown_masters) notServed.set(name, "unknown")
+  for (const name of v.failing_masters) notServed.set(name, "failing")
+  for (const m of live.list) {
+    const state = stateIn(m)
+    if (state.rank !== m.state.rank || state.text !== m.state.text || state.kind !== m.state.kind) live.version++
+    m.state = state
   }
 }
 
 /** The worst problem of each master, and the problem that affects all masters. */
 let worst = new Map<string, Problem>()
 let leaderless: Problem | undefined
+let notServed = new Map<string, Service>()
 
-const stateIn = (m: Row) => stateOf(m, worst.get(m.name) ?? leaderless)
+/** Returns the verdict on the clients of a master. It is unknown until the node has judged that master. */
+export function serviceOf(m: Known | undefined): Service {
+  const s = live.overview?.status
+  if (!m || !s || s.revision < m.since || s.verdict.service === "SERVICE_UNSPECIFIED") return "unknown"
+  return notServed.get(m.name) ?? "served"
+}
+
+const stateIn = (m: Known) => stateOf(m, worst.get(m.name) ?? leaderless, serviceOf(m))
 
 function take(m: Masters) {
   if (m.reset) { live.masters.clear(); live.list = []; live.synced = false }
@@ -167,7 +181,9 @@ function take(m: Masters) {
     const old = live.masters.get(row.name)
     if (old && old.epoch !== row.epoch) worst.delete(row.name) // the problem concerned the previous master
     const zone = row.zone ?? "" // an unknown zone is omitted, and must still replace the previous one
-    const known = Object.assign(old ?? {}, row, { zone, state: stateIn(row), key: `${row.name} ${row.address} ${zone}`.toLowerCase() }) as Known
+    const since = old?.address === row.address ? old.since : m.revision
+    const known = Object.assign(old ?? {}, row, { zone, since, key: `${row.name} ${row.address} ${zone}`.toLowerCase() }) as Known
+    known.state = stateIn(known)
     if (old) continue
     live.masters.set(row.name, known)
     live.list.push(known)

@@ -1,15 +1,17 @@
 import { render } from "preact"
 import { useEffect } from "preact/hooks"
+import { changePage, pageOf } from "./focus"
 import { InstancesPage } from "./instances"
 import { connect, live, onChange } from "./live"
 import { Login } from "./login"
 import { logout, LogoutPage, resumeLogout } from "./logout"
 import { OverviewPage } from "./overview"
 import { MasterPage } from "./master"
-import { route } from "./route"
+import { listLink, rememberList, route } from "./route"
 import { span } from "./format"
 
 let shown = route()
+rememberList(shown)
 
 function App() {
   const o = live.overview
@@ -19,17 +21,17 @@ function App() {
   })
   return <>
     <header>
-      <a class="brand" href="#/">sentineld</a>
-      <a href="#/instances" aria-current={shown.instances ? "page" : undefined}>Instances</a>
+      <a class="brand" href={listLink("masters")}>sentineld</a>
+      <a href={listLink("instances")} aria-current={shown.instances ? "page" : undefined}>Instances</a>
       {o && <span class="dim">{o.status.cluster_name && `cluster ${o.status.cluster_name}, `}as seen by node {o.status.node_id}</span>}
       <span class="push" />
       {o?.who.user && !live.refused ? <button onClick={logout}>Log out {o.who.user}</button> : o?.who.login && !live.refused && <button onClick={login}>Log in</button>}
     </header>
     <Old />
-    <main>
+    <main tabIndex={-1} class={live.lost ? "stale" : ""}>
       {live.logout ? <LogoutPage error={live.logout.error} /> : live.refused || asked ? <Login why={live.refused} done={() => { asked = false; live.refused = null; connect() }} leave={live.refused ? undefined : () => { asked = false; draw() }} />
         : !o && !live.synced ? <p class="dim" role="status">Loading…</p>
-          : shown.master ? <MasterPage name={shown.master} /> : shown.instances ? <InstancesPage route={shown} /> : <OverviewPage route={shown} />}
+          : shown.master ? <MasterPage key={shown.master} name={shown.master} /> : shown.instances ? <InstancesPage route={shown} /> : <OverviewPage route={shown} />}
     </main>
   </>
 }
@@ -64,8 +66,10 @@ onChange(draw)
 addEventListener("hashchange", () => {
   const before = shown
   shown = route()
-  if (before.master !== shown.master || before.instances !== shown.instances) { scrollTo(0, 0); connect(shown.master, shown.instances) }
-  draw()
+  rememberList(shown)
+  if (pageOf(before) === pageOf(shown)) return draw()
+  connect(shown.master, shown.instances)
+  changePage(before, shown, draw)
 })
 setInterval(() => { if (live.lost && !document.hidden) draw() }, 1000)
 resumeLogout()

@@ -1,18 +1,19 @@
 import { Candidates } from "./candidates"
+import { OrderDialog } from "./dialog"
 import { Failovers } from "./failovers"
-import { colour, Findings, isProblem } from "./findings"
+import { BackLink, colour, Findings, isProblem, isUrgent } from "./findings"
 import { badgeOf, isFailing } from "./health"
-import { live } from "./live"
+import { live, serviceOf } from "./live"
 import { MasterOrders, ReplicaOrders } from "./orders"
+import type { Service } from "./state"
 import { membership, predictedLoss } from "./sync"
 import type { Detail, Explanation, Finding, Instance, Master, Observation } from "./types"
 import { at, by, bytes, count, seenDown, span, word } from "./format"
 
 export function MasterPage({ name }: { name: string }) {
   const d = live.detail
-  const v = live.overview?.status.verdict
   return <>
-    <p><a href="#/">← All masters</a>{!!v?.problems && !live.lost && `: ${v.headline}`}</p>
+    <BackLink />
     {live.missing ? <><h1>{name}</h1><p class="error" role="alert">{live.missing.error}.</p></>
       : !d ? <><h1>{name}</h1><p class="dim" role="status">Loading…</p></> : <Shown d={d} />}
   </>
@@ -24,17 +25,19 @@ function Shown({ d }: { d: Detail }) {
   const replicas = m.instances.filter(i => !isMaster(i, m))
   const down = replicas.filter(i => isFailing(i.state)).length
   const v = live.overview?.status.verdict
-  const found = v?.findings.filter(f => f.master === m.name || !f.master && isProblem(f)) ?? []
+  const found = v?.findings.filter(f => concerns(f, m)) ?? []
+  const service = serviceOf(live.masters.get(m.name))
   return <>
-    <section class={"verdict " + (live.lost || !v ? "busy" : colour(found))} aria-live="polite">
+    <section class={"verdict " + (live.lost ? "busy" : colour(service, found))} aria-live="polite">
       <h1>{m.name}</h1>
-      <p><b>{live.lost && "Last known status: "}{stateLine(m, x, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The master on record is ${at(m.address)}` : `The master is ${at(m.address)}`}{m.zone && ` in zone ${m.zone}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
+      <p><b>{live.lost && "Last known status: "}{stateLine(m, x, service, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The master on record is ${at(m.address)}` : `The master is ${at(m.address)}`}{m.zone && ` in zone ${m.zone}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
       {x && x.writes_need.length > 0 && <p>The master accepts writes only while {x.writes_need.map(at).join(" and ")} {x.writes_need.length === 1 ? "is" : "are"} in sync.</p>}
       {m.pause && <p>Paused {by(m.pause)}.</p>}
       {m.hold && <p>Held {by(m.hold)}.</p>}
       <Findings of={found} />
     </section>
     {!m.hold && <MasterOrders m={m} />}
+    <OrderDialog m={m} failovers={d.failovers.failovers} />
     <div class="pair">
       <section><h2>Instances</h2><Tree m={m} /></section>
       {x && <Explained m={m} x={x} />}
@@ -59,10 +62,16 @@ function sinceSwitch({ now_ms, master: m, failovers }: Detail): Master {
 
 const isMaster = (i: Instance, m: Master) => at(i.address) === at(m.address)
 
+/** Reports whether a finding is about a master, or is about the nodes and matters to that master. */
+function concerns(f: Finding, m: Master): boolean {
+  if (f.master) return f.master === m.name
+  return isProblem(f) || isUrgent(f) && f.affected_masters.includes(m.name)
+}
+
 const isStuck = (m: Master) => live.overview?.status.verdict.findings.some(f => f.master === m.name && f.code === "failover_stuck")
 
 /** Summarizes the master's state in one line. The findings show its problems and their severity. */
-function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined): string {
+function stateLine(m: Master, x: Explanation | null, service: Service, worst: Finding | undefined): string {
   if (m.hold) return "Held: the cluster takes no action until an operator decides"
   if (m.failover && !m.failover.switched) return isStuck(m) ? "The failover is stuck" : `Switching to ${at(m.failover.to)}`
   switch (word(m.status, "MASTER_STATUS_")) {
@@ -72,7 +81,10 @@ function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined)
     case "auth-rejected": return "Authentication to the master failed"
     case "unknown": return "The master has never been reached"
   }
-  if (worst) return ["master_silent", "master_down"].includes(worst.code) ? "The master is not responding" : "Up, but there is a problem"
+  if (worst && ["master_silent", "master_down"].includes(worst.code)) return "The master is not responding"
+  if (service === "failing") return "Clients are failing"
+  if (service === "unknown") return "Unknown whether clients are served"
+  if (worst) return "Up, but there is a problem"
   if (!x) return "Up"
   if (x.failover_blockers.length === 0) return "Up and ready for failover"
   return m.instances.length > 1 ? "Up, but a failover is not possible now" : "Up, but there is no replica to fail over to"

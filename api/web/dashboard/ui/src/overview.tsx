@@ -1,7 +1,9 @@
 import { useMemo } from "preact/hooks"
 import { Outcome } from "./failovers"
-import { colour, Findings } from "./findings"
+import { clusterColour, Findings } from "./findings"
+import { useReturnToRow } from "./focus"
 import { live, type Known } from "./live"
+import { MasterName } from "./name"
 import { list, masterLink, type Route } from "./route"
 import type { ClusterNode, Failover, Overview } from "./types"
 import { useVisibleRows } from "./visible"
@@ -18,7 +20,7 @@ export function OverviewPage({ route }: { route: Route }) {
 function Verdict({ o }: { o: Overview }) {
   const v = o.status.verdict
   const { entries, more } = o.incidents
-  return <section class={"verdict " + (live.lost ? "busy" : colour(v.findings))} aria-live="polite">
+  return <section class={"verdict " + (live.lost ? "busy" : clusterColour(v))} aria-live="polite">
     <h1>{live.lost ? "Status unknown: this page is not connected" : v.headline}</h1>
     {live.lost && <p>Last known status: {v.headline}.</p>}
     {o.status.masters === 0 && <p>No masters are monitored yet. To add one, run <code>sentinelctl monitor NAME HOST PORT QUORUM</code></p>}
@@ -91,6 +93,7 @@ function Last({ list }: { list: Failover[] }) {
 function Masters({ route }: { route: Route }) {
   const rows = useMemo(() => select(route), [live.version, route.search, route.show, route.sort])
   const { body, view } = useVisibleRows()
+  useReturnToRow(body, view.height, name => rows.findIndex(m => m.name === name))
   const sort = route.sort || "state"
   return <section>
     <h2>Masters</h2>
@@ -118,9 +121,9 @@ function Masters({ route }: { route: Route }) {
 }
 
 function RowOf({ m, at, height }: { m: Known; at: number; height: number }) {
-  return <div class="row" role="row" aria-rowindex={at + 2} style={{ top: at * height + "px" }}>
+  return <div class="row" role="row" data-row={m.name} aria-rowindex={at + 2} style={{ top: at * height + "px" }}>
     <span class="state" role="cell"><span class={"badge " + m.state.kind}>{m.state.text}</span></span>
-    <span class="name" role="cell"><a href={masterLink(m.name)}>{m.name}</a></span>
+    <span class="name" role="cell"><MasterName name={m.name} /></span>
     <span class="address" role="cell">{m.moving !== null && m.moving !== m.address ? "→ " + m.moving
       : <>{m.address}{m.zone && <span class="dim"> {m.zone}</span>}</>}</span>
     <span class="replicas" role="cell">{m.replicas}<span class="unit"> replica{m.replicas !== 1 && "s"}</span>{m.down > 0 && `, ${m.down} down`}{m.maintenance > 0 && `, ${m.maintenance} maint.`}</span>

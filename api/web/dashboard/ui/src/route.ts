@@ -12,6 +12,16 @@ export function route(): Route {
 
 export const masterLink = (name: string) => "#/masters/" + encodeURIComponent(name)
 
+const lastSeen = { masters: "#/", instances: "#/instances" }
+
+/** Records the current URL if it is that of a list. */
+export function rememberList(r: Route) {
+  if (!r.master) lastSeen[r.instances ? "instances" : "masters"] = location.hash || "#/"
+}
+
+/** Returns the link to a list, with the search, filter and order that the list last had. */
+export const listLink = (of: keyof typeof lastSeen) => lastSeen[of]
+
 /** Changes the list's filter or order without adding an entry to the browser's history. */
 export function list(change: Partial<Route>) {
   const { master: _, instances, ...now } = { ...route(), ...change }

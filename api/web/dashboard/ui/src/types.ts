@@ -36,12 +36,33 @@ export interface Pause { actor: string; reason: string; since: string | null; un
 /** The worst problem of a master: problem in findings.go. */
 export interface Problem { code: string; settling: boolean; clients_failing: boolean }
 
-export interface Finding extends Problem { severity: string; master: string; text: string; effect: string; advice: string; brief_advice: string; commands: string[] }
+export interface Finding extends Problem {
+  severity: string
+  master: string
+  affected_masters: string[]
+  clients_may_fail: boolean
+  text: string
+  effect: string
+  advice: string
+  brief_advice: string
+  commands: string[]
+}
 
-export interface Verdict { headline: string; findings: Finding[]; problems: number; warnings: number; need_operator: number }
+/** The service is unspecified if there is no master. trimFindings in findings.go omits the served masters. */
+export interface Verdict {
+  headline: string
+  service: "SERVICE_UNSPECIFIED" | "SERVICE_SERVED" | "SERVICE_UNKNOWN" | "SERVICE_FAILING"
+  unknown_masters: string[]
+  failing_masters: string[]
+  findings: Finding[]
+  problems: number
+  warnings: number
+  need_operator: number
+}
 
 export interface Status {
   cluster_name: string
+  revision: number
   node_id: string
   leader_node_id: string
   age_ms: number
