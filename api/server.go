@@ -136,6 +136,7 @@ func New(o Options) (*Server, error) {
 	s.reporter = &status.Reporter{
 		Node: o.Node, Failovers: o.Failovers, Peers: peers, Fleet: o.Fleet, MastersNamed: MastersNamed,
 		Deployment: o.Deployment, Version: o.Version, StartedAt: s.reader.createdAt,
+		Logins: func() doctor.LoginFacts { return o.Access.Logins.Facts(o.Access.Users()) },
 	}
 	checker := &preflight.Checker{Inspector: o.Inspector, State: o.Node.State, Observe: s.reader.observe}
 	s.starter = &failoverStarter{

@@ -268,6 +268,16 @@ var nodeEntries = map[string]Entry{
 		Advice:   "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",
 		Commands: run("sentinelctl nodes"),
 	},
+	"logins_refused": {
+		Severity: Warning, Effect: effectSomeClients,
+		Condition: "A node has refused at least four logins from one host, the last of them within 3 minutes. A command " +
+			"without the required password counts too, on the Sentinel port. Clients count as failing only if " +
+			"[every login of a Sentinel client is refused](health-checks.md#refused-logins).",
+		Why: "an application that cannot log in cannot look up its master, and does not follow a failover",
+		Advice: "if an application or an exporter runs on a host that the finding names, give it sentineld's password, " +
+			"which may differ from the Redis password. If you have just changed that password, add the old one " +
+			"again until every client has the new one. Block any unknown host in the firewall",
+	},
 	"host_unreliable": {
 		Severity: Problem,
 		Effect:   effectSomeClients,

@@ -69,6 +69,7 @@ var guides = map[string][]string{
 	},
 	"[Security](../guides/security.md)": {
 		"node_certificate_ends", "node_certificate_expired", "tls_refused", "login_rejected", "former_login",
+		"logins_refused",
 	},
 	"[Client errors](../guides/health-checks.md#client-errors)": {
 		"writes_blocked", "max_clients", "master_loading", "readonly_errors", "master_full",

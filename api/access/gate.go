@@ -3,14 +3,15 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
@@ -31,6 +32,9 @@ const (
 // Gate authenticates clients against the users of the node's own files and the users of the
 // cluster. It is safe for concurrent use.
 type Gate struct {
+	// Logins gets the failures of [Gate.Login]. The Sentinel port adds its clients and its other refusals.
+	Logins *LoginRecord
+
 	log    *slog.Logger
 	users  atomic.Pointer[acl.Users] // fileUsers and clusterUsers, merged.
 	failed atomic.Int64
@@ -58,7 +62,7 @@ type failureCount struct {
 
 // New returns a gate that has only the default user, without a password.
 func New(log *slog.Logger) *Gate {
-	g := &Gate{log: log.With("component", "access"), sources: map[string]*failureCount{}}
+	g := &Gate{Logins: newLoginRecord(), log: log.With("component", "access"), sources: map[string]*failureCount{}}
 	g.SetFileUsers(acl.Users{})
 	return g
 }
@@ -177,6 +181,7 @@ func (g *Gate) Login(ctx context.Context, port, from, name, password string) (ac
 		return u, true
 	}
 	g.failed.Add(1)
+	g.Logins.AddRefusal(cmp.Or(port, doctor.SentinelPort), from)
 	if port != "" {
 		g.notifyRefused(port, from, name)
 	}
@@ -204,9 +209,7 @@ func (g *Gate) notifyRefused(port, from, name string) {
 // countFailure counts a failed login and returns the number of failures from that client host in
 // the current window. It logs only the first failure of a window.
 func (g *Gate) countFailure(from, name string) int {
-	if host, _, err := net.SplitHostPort(from); err == nil {
-		from = host
-	}
+	from = HostOf(from)
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -244,6 +244,7 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	}
 	user, known := s.o.Access.Users().Get(c.user)
 	if !known {
+		c.noteRefusal()
 		return errNoAuth
 	}
 	if !user.May(cmd.name) {

@@ -110,6 +110,7 @@ func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 		)
 	}
 	c.lastCommand = cmd.name
+	c.login.noteCommand(cmd.name)
 	paused := s.pause.active.Load() && cmd.name != "client|unpause"
 	if cmd.readsLocally && !paused {
 		return cmd.handler(s, ctx, c, rest)

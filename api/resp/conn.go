@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/access"
 	"github.com/raftsentinel/raftsentinel/internal/socket"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -76,6 +77,7 @@ type conn struct {
 	tracking      tracking
 	lastCommand   string // The name of the last command.
 	user          string // Empty if the client is not authenticated.
+	login         loginState
 	// pinnedState is the state from which consecutive lookups of one socket read are served. If it
 	// is nil, the next lookup uses the latest state.
 	pinnedState *raftfsm.State
@@ -112,6 +114,9 @@ type clientInfo struct {
 	channels, patterns        int
 	unread                    int // Buffered bytes of an incomplete command.
 	tracking                  bool
+	// These fields are not listed, but a status reads them.
+	credentials      access.Credentials
+	isSentinelClient bool
 }
 
 // newConn wraps nc without registering or serving it. The connection is logged in as the default
@@ -243,7 +248,10 @@ func (c *conn) processInput(n int) bool {
 	c.traffic.reads.Add(1)
 	c.traffic.in.Add(int64(n))
 	c.traffic.commands.Add(int64(commands))
-	c.updateInfo(func(t *clientInfo) { t.command, t.lastActive, t.unread = c.lastCommand, time.Now(), len(c.in) })
+	c.updateInfo(func(t *clientInfo) {
+		t.command, t.lastActive, t.unread = c.lastCommand, time.Now(), len(c.in)
+		t.isSentinelClient = c.login.isSentinelClient
+	})
 	return c.flush() && !c.quit
 }
 

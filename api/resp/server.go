@@ -151,6 +151,7 @@ func New(o Options) (*Server, error) {
 // listener and every connection, and returns after all its goroutines have exited.
 func (s *Server) Run(ctx context.Context) error {
 	s.started = time.Now()
+	s.o.Access.Logins.SetConnected(s.sentinelClients)
 	defer s.o.Access.Subscribe(s.disconnectUnauthorized, func(port, from, name string) {
 		s.denials.add(denial{reason: "auth", object: port, user: name, client: "addr=" + from})
 	})()
@@ -182,6 +183,7 @@ func (s *Server) Run(ctx context.Context) error {
 			wg.Go(func() {
 				defer s.unregister(c)
 				c.serve()
+				c.recordLogin()
 			})
 		}
 	}
@@ -196,6 +198,7 @@ func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 		reason = protectedModeError
 	case s.o.Limiter.ShouldReject(s.Connections()):
 		reason = "ERR max number of clients reached"
+		s.o.Access.Logins.AddRejectionAtLimit()
 	}
 	s.mu.Lock()
 	if reason == "" && ctx.Err() == nil { // After ctx is done, killAll could miss the connection.

@@ -2,11 +2,13 @@ package resp
 
 import (
 	"context"
+	"crypto/sha256"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/access"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
@@ -45,15 +47,16 @@ func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
 
 const errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
 
-// setUser marks the connection as authenticated as user, without checking that the user exists.
+// setUser marks the connection as authenticated, without checking that the user exists.
 // Later changes through the API name that user as their actor. hasCredentials is false for a user
 // without a password, and stays false if the user gets one later.
-func (c *conn) setUser(user string, hasCredentials bool) {
+func (c *conn) setUser(credentials access.Credentials, hasCredentials bool) {
+	user := credentials.User
 	c.setAuthenticated(true)
-	c.provisionalLogin = false
+	c.provisionalLogin, c.login.refusalPending = false, false
 	ctx := api.WithCaller(c.baseCtx, user, hasCredentials)
 	c.user, c.ctx = user, api.WithActor(ctx, api.Actor(user, c.nc.RemoteAddr()))
-	c.updateInfo(func(t *clientInfo) { t.user = user })
+	c.updateInfo(func(t *clientInfo) { t.user, t.credentials = user, credentials })
 }
 
 // loginByCertificate authenticates the client as the first enabled user that its certificate names.
@@ -69,7 +72,7 @@ func (c *conn) loginByCertificate() {
 	}
 	for _, name := range names {
 		if u, known := c.s.o.Access.Users().Get(name); known && u.On {
-			c.setUser(name, !u.NoPass)
+			c.setUser(access.Credentials{User: name, ByCertificate: true}, !u.NoPass)
 			return
 		}
 	}
@@ -79,7 +82,7 @@ func (c *conn) loginByCertificate() {
 // leaves the connection unauthenticated. If the cluster's users have not loaded yet, the result is
 // provisional; see checkAccess.
 func (c *conn) logout() {
-	c.setUser(acl.DefaultUser, false)
+	c.setUser(access.Credentials{User: acl.DefaultUser}, false)
 	if !c.s.o.Access.Users().Default().Open() {
 		c.user = ""
 		c.setAuthenticated(false)
@@ -113,6 +116,7 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 	switch len(args) {
 	case 1:
 		if u := s.o.Access.Users().Default(); u.NoPass {
+			c.noteRefusal()
 			return errorReply("ERR AUTH <password> called without any password configured for the default user. " +
 				"Are you sure your configuration is correct?")
 		}
@@ -132,7 +136,7 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 // cluster's users load, and delays its result after repeated failures.
 func (s *Server) login(ctx context.Context, c *conn, command, user, password string) reply {
 	if u, in := s.o.Access.Login(ctx, "", c.addr, user, password); in {
-		c.setUser(user, !u.NoPass)
+		c.setUser(access.Credentials{User: user, PasswordHash: sha256.Sum256([]byte(password))}, !u.NoPass)
 		return nil
 	}
 	if !s.o.Access.UsersLoaded() {
@@ -178,6 +182,7 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 		}
 	}
 	if c.user == "" {
+		c.noteRefusal()
 		return errorReply(
 			"NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
 				"option can be used to authenticate the client and select the RESP protocol version at the same time",

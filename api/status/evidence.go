@@ -12,8 +12,11 @@ import (
 )
 
 // ownEvidence returns this node's evidence, without that on the masters.
-func (r *Reporter) ownEvidence(status doctor.NodeStatus) doctor.NodeEvidence {
-	e := doctor.NodeEvidence{Node: status.NodeID, Masters: map[string]doctor.MasterEvidence{}}
+func (r *Reporter) ownEvidence(status doctor.NodeStatus, logins doctor.LoginFacts) doctor.NodeEvidence {
+	e := doctor.NodeEvidence{
+		Node: status.NodeID, Refusal: logins.Refusal(), Logins: logins.Summary(),
+		Masters: map[string]doctor.MasterEvidence{},
+	}
 	if _, _, err := r.Node.Local(); err != nil {
 		e.Refusal = err.Error()
 	}

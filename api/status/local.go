@@ -60,7 +60,9 @@ func (r *Reporter) localReport(status doctor.NodeStatus, checkReadiness bool, na
 	if checkReadiness && trusted {
 		found = append(found, doctor.CheckZones(st, r.Deployment.Platform)...)
 	}
-	own, evidence := r.ownEvidence(status), doctor.Evidence{Local: true}
+	logins := r.Logins()
+	found = append(found, doctor.CheckLogins(status.NodeID, logins)...)
+	own, evidence := r.ownEvidence(status, logins), doctor.Evidence{Local: true}
 	for _, m := range masters {
 		w := doctor.MasterView{
 			Now: now, State: st, Master: m, Node: status.NodeID, IsLeader: status.Role == roleLeader, Seen: r.observe,

@@ -62,6 +62,8 @@ type Reporter struct {
 	// Fleet is nil on a node that does not probe. Examiner may be nil too.
 	Fleet    Fleet
 	Examiner Examiner
+	// Logins returns the record of the logins of this node's clients.
+	Logins func() doctor.LoginFacts
 	// MastersNamed returns the masters that a request names. If a name is unknown, it returns the
 	// known masters and an error.
 	MastersNamed func(st *raftfsm.State, names []string) ([]*raftfsm.Master, error)

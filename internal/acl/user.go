@@ -253,10 +253,13 @@ func Hash(password string) string {
 // AcceptsPassword reports whether the user may authenticate with the password. A disabled user
 // accepts no password, and an enabled nopass user accepts any. Hashes are compared in constant
 // time.
-func (u User) AcceptsPassword(password string) bool {
-	got, right := Hash(password), 0
+func (u User) AcceptsPassword(password string) bool { return u.AcceptsHash(Hash(password)) }
+
+// AcceptsHash is like [User.AcceptsPassword], but takes the password's [Hash].
+func (u User) AcceptsHash(hash string) bool {
+	right := 0
 	for _, h := range u.hashes {
-		right |= subtle.ConstantTimeCompare([]byte(h), []byte(got))
+		right |= subtle.ConstantTimeCompare([]byte(h), []byte(hash))
 	}
 	return u.On && (u.NoPass || right == 1)
 }
