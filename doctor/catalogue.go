@@ -39,13 +39,16 @@ const (
 	effectUnknown       = "clients may be failing"
 	effectKeepsClients  = "clients that are still connected to this former master get errors"
 	effectNone          = "no client impact"
+
+	effectWrongMaster      = "clients that query that node's address are sent to the wrong instance"
+	effectMaybeWrongMaster = "clients that query Redis Sentinel may be sent to the wrong instance"
 )
 
 // effects lists the constants above.
 var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
 	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies, effectSlowReplies,
-	effectNoLookup, effectUnknown, effectKeepsClients,
+	effectNoLookup, effectUnknown, effectKeepsClients, effectWrongMaster, effectMaybeWrongMaster,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
@@ -69,21 +72,27 @@ const (
 	listConnectionsCommand = "ss -tn sport = :{value}"
 )
 
+// maskSentinelCommand stops Redis Sentinel. A unit that is only disabled can be enabled again by configuration
+// management, and then takes a node's port at the next boot.
+const maskSentinelCommand = "systemctl mask --now redis-sentinel"
+
 // run returns its arguments as the Commands of an entry.
 func run(commands ...string) []string { return commands }
 
 // supersededBy maps a code to the codes that describe the same cause better. A finding is dropped
-// if one of those is reported for the same subject or for the cluster, so that each cause is
-// reported once.
+// if one of those is reported for the same subject, for its peer or for the cluster, so that each
+// cause is reported once.
 var supersededBy = map[string][]string{
-	"node_silent": {"node_certificate_expired", "cluster_secret_differs"},
+	"node_silent": {"node_certificate_expired", "cluster_secret_differs", "node_port_taken"},
 	"node_unheard": {
 		"node_silent", "node_certificate_expired", "disk_full", "node_damaged", "node_not_repaired", "node_removed",
+		"node_port_taken",
 	},
 	"node_lagging":          {"node_silent", "disk_full", "node_damaged", "node_not_repaired"},
 	"node_joining":          {"node_damaged", "node_not_repaired"},
 	"proxy_closed":          {"node_diverged", "node_damaged", "node_not_repaired"},
 	"node_no_leader":        {"no_leader", "no_majority"},
+	"port_unreachable":      {"node_port_taken"},
 	"name_unresolved":       {"dns_unavailable"},
 	"quorum_all":            {"quorum_unheard"},
 	"no_promotable":         {"copies_repeat"},

@@ -139,12 +139,16 @@ var masterEntries = map[string]Entry{
 		Commands: run("{redis-cli} ROLE"),
 	},
 	"sentinels_active": {
-		Severity:  Problem,
-		Effect:    effectNoFailover,
-		Condition: "Redis Sentinel is monitoring a master or replica that sentineld also manages. This finding does not appear while the group is paused or held.",
-		Why:       "two systems manage the same master. They undo each other's failovers, and writes are lost",
-		Advice:    "stop Redis Sentinel on the hosts that the finding names. Check first whether these Sentinels monitor other masters, because those masters will lose Sentinel monitoring too",
-		Commands:  run("systemctl disable --now redis-sentinel"),
+		Severity: Problem,
+		Effect:   effectNoFailover,
+		Condition: "Redis Sentinel is monitoring a master or replica that sentineld also manages. This finding " +
+			"does not appear while the group is paused or held. Clients count as served only if every Sentinel is " +
+			"known to return the same master as the nodes. They count as failing if a Sentinel returns another " +
+			"address on the port of a node.",
+		Why: "two systems manage the same master. They undo each other's failovers, and writes are lost",
+		Advice: "stop Redis Sentinel on the hosts that the finding names, and mask its unit. Check first whether " +
+			"these Sentinels monitor other masters, because those masters will lose Sentinel monitoring too",
+		Commands: run(maskSentinelCommand),
 	},
 	"replica_foreign": {
 		Severity: Problem, Effect: effectNone,

@@ -268,15 +268,23 @@ var nodeEntries = map[string]Entry{
 		Advice:   "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",
 		Commands: run("sentinelctl nodes"),
 	},
+	"node_port_taken": {
+		Severity: Problem, Effect: effectSomeClients,
+		Condition: "A Redis Sentinel that monitors one of the cluster's masters announces the address of a node's " +
+			"Sentinel port.",
+		Why:      "the node cannot start while its port is in use, and its clients query Redis Sentinel instead",
+		Advice:   "on the host of node {node}, stop Redis Sentinel and mask its unit, so that it cannot start again",
+		Commands: run(maskSentinelCommand),
+	},
 	"logins_refused": {
 		Severity: Warning, Effect: effectSomeClients,
-		Condition: "A node has refused at least four logins from one host, the last of them within 3 minutes. A command " +
-			"without the required password counts too, on the Sentinel port. Clients count as failing only if " +
+		Condition: "A node has refused at least four logins from one host, the last of them within 3 minutes. On " +
+			"the Sentinel port, a missing password counts too. Clients count as failing only if " +
 			"[every login of a Sentinel client is refused](health-checks.md#refused-logins).",
 		Why: "an application that cannot log in cannot look up its master, and does not follow a failover",
-		Advice: "if an application or an exporter runs on a host that the finding names, give it sentineld's password, " +
-			"which may differ from the Redis password. If you have just changed that password, add the old one " +
-			"again until every client has the new one. Block any unknown host in the firewall",
+		Advice: "if an application or an exporter runs on a host that the finding names, give it sentineld's " +
+			"password, which may differ from the Redis password. If you have just changed sentineld's password, add " +
+			"the old one again until every client has the new one. Block any unknown host in the firewall",
 	},
 	"host_unreliable": {
 		Severity: Problem,

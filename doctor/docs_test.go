@@ -100,7 +100,9 @@ var guides = map[string][]string{
 	"[Safe restarts](../guides/safe-restarts.md)": {
 		"safe_restarts_missing", "save_rules_damaged",
 	},
-	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {"sentinels_active", "no_sentinel_port"},
+	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {
+		"sentinels_active", "no_sentinel_port", "node_port_taken",
+	},
 	"[Configuration drift](../guides/config-drift.md)": {
 		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing", "users_missing",
 	},

@@ -482,6 +482,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 	}
 	for _, x := range slices.Concat(
 		userReplicationFindings(), reinstatedUserFindings(0), missingUserFindings(func(*Group) {}),
+		CheckGroups(withSentinel(Sentinel{Addr: sentinelPortOfB})),
 		CheckLogins("a", LoginFacts{Refused: []RefusedHost{{Count: minRefusals}}}),
 		serviceFindings(), CheckNodes(losing(2, "ac")), defaultUserFindings(t, "user default on >p &* +@all"),
 	) {

@@ -22,6 +22,8 @@ type Facts struct {
 	// Level is the cluster's feature level, and Voters is the number of voters.
 	Level  uint32
 	Voters int
+	// State is the replicated state. It may be nil.
+	State *raftfsm.State
 	// Nodes lists the members, including the queried node.
 	Nodes  []Node
 	Groups []Group
@@ -189,13 +191,6 @@ type Group struct {
 	Resyncs ResyncCounter
 	// MissingUsers is the result of [Group.CompareUsers], which may come from an earlier inspection.
 	MissingUsers MissingUsers
-}
-
-// Sentinel is a Redis Sentinel that monitors an instance. Addr is its address, and Master is its
-// name for the master. Both are zero if the Sentinel has not published them.
-type Sentinel struct {
-	Description, Master string
-	Addr                raftfsm.Addr
 }
 
 // Call is a client's command without its values. Key and Took are zero if they are unknown.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -100,66 +99,13 @@ func checkGroup(r *report, f Facts, g Group) {
 // foreign replicas and repeated failovers.
 func checkMonitoring(rep *reporter, f Facts, g Group) {
 	rep.skipIfKnown("held", "paused", "master_down", "master_unseen", "address_conflict")
-	checkSentinels(rep, g)
+	checkSentinels(rep, f, g)
 	var slow []Call
 	for _, in := range g.Instances {
 		checkForeignReplica(rep, g.Master, in)
 		slow = append(slow, in.Slow...)
 	}
 	checkRepeatedFailovers(rep, g.Master, slow, f.Now)
-}
-
-// Sentinels returns the distinct Redis Sentinels that monitor any member of the group, and a
-// description of them for messages. It returns none if the group is paused, held or unverified,
-// because this cluster then does not act on it.
-func (g Group) Sentinels() (all []Sentinel, who string) {
-	var words []string
-	for _, in := range g.Instances {
-		for _, one := range in.Sentinels {
-			if !g.Master.PausedOrHeld() && !g.Master.Unverified && g.Master.IsMember(in.Addr) &&
-				!slices.Contains(all, one) {
-				all, words = append(all, one), append(words, one.Description)
-			}
-		}
-	}
-	return all, text.JoinFirstFew(words, ", ")
-}
-
-// checkSentinels reports Redis Sentinels that also monitor the group, with the commands that stop
-// them from doing so.
-func checkSentinels(rep *reporter, g Group) {
-	all, who := g.Sentinels()
-	if len(all) == 0 {
-		return
-	}
-	// A Sentinel that uses TLS for Redis announces its own TLS port.
-	tls := slices.ContainsFunc(g.Instances, func(in Instance) bool { return !in.CertificateExpiry.IsZero() })
-	var commands []string
-	for _, one := range all {
-		if one.Master != "" {
-			commands = append(commands, sentinelRemoveCommand(one, tls))
-		}
-	}
-	f := rep.add("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
-	if len(commands) > 0 {
-		f.setAdvice("remove this master from each Redis Sentinel. "+
-			"The Sentinels keep monitoring their other masters. "+
-			"Run the commands one at a time, because a command prompts for a password if its Sentinel requires one",
-			commands...)
-	}
-}
-
-// sentinelRemoveCommand returns the shell command that makes a Sentinel stop monitoring the master.
-// The nodes never connect to a Sentinel, so the command itself checks whether a password is
-// required. It cannot always pass --askpass: redis-cli 6.2 exits if a server without a password
-// rejects AUTH.
-func sentinelRemoveCommand(s Sentinel, tls bool) string {
-	cli := shellJoin(redisCLI(nil, s.Addr)...)
-	if tls {
-		cli += " --tls"
-	}
-	return fmt.Sprintf("%s $(%s PING 2>&1 | grep -q NOAUTH && echo --askpass) SENTINEL REMOVE %s",
-		cli, cli, shellJoin(s.Master))
 }
 
 // master returns the inspection results of the committed master.

@@ -54,7 +54,7 @@ func Relate(cause, f Finding) Relation {
 	switch {
 	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):
 		return Related // an unreachable node affects the quorum of every master
-	case f.Code == "quorum_unheard" && IsDamage(cause.Code):
+	case f.Code == "quorum_unheard" && (IsDamage(cause.Code) || cause.Code == "node_port_taken"):
 		return Related
 	case f.Subject != cause.Subject:
 		return Unrelated

@@ -46,7 +46,8 @@ func (l *List) Add(found []Finding) {
 			continue
 		}
 		// Other findings may repeat within one call, once for each vote or blocker.
-		there[k] = f.Unhealthy
+		// node_port_taken is found once for each master of the Redis Sentinel.
+		there[k] = f.Unhealthy || f.Code == "node_port_taken"
 		l.Findings = append(l.Findings, f)
 	}
 }
@@ -67,7 +68,8 @@ func (l *List) PruneAndSort() {
 	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
 		return slices.ContainsFunc(supersededBy[f.Code], func(code string) bool {
-			return found[findingKey{code, f.Subject}] || found[findingKey{code: code}]
+			return found[findingKey{code, f.Subject}] || found[findingKey{code: code}] ||
+				found[findingKey{code, Subject{Node: f.Peer}}]
 		})
 	})
 	l.sort()
@@ -98,7 +100,7 @@ func (f *Finding) rank() int {
 		return 9
 	case f.Code == "paused": // An operator asked for the pause.
 		return 8
-	case f.Code == "no_majority", f.Code == "no_leader":
+	case f.Code == "no_majority", f.Code == "no_leader", f.Code == "node_port_taken":
 		return 3
 	case f.Code == "master_down":
 		return 4

@@ -31,21 +31,21 @@ func TestSummaryOfLogins(t *testing.T) {
 		accepted clients
 		want     Logins
 	}{
-		"no clients":          {nil, nil, NoLogins},
-		"only refusals":       {refusals{retrying("a"), retrying("b")}, nil, LoginsRefused},
-		"one mistake":         {refusals{refused("app", s, 0, s/10)}, clients{seen("app", day)}, NoLogins},
-		"another port":        {refusals{onGRPC}, clients{seen("app", day)}, NoLogins},
-		"password changed":    {refusals{refused("app", 3*s, 0, s)}, clients{revoked("app"), revoked("b")}, LoginsRevoked},
-		"slow retries":        {refusals{refused("app", 220*s, 40*s, 60*s)}, clients{revoked("app")}, LoginsRevoked},
-		"wrong deployment":    {refusals{retrying("app")}, clients{seen("app", 30*s)}, LoginsRevoked},
-		"at new addresses":    {refusals{retrying("a"), retrying("b")}, clients{seen("app", 30*s)}, LoginsRevoked},
-		"connected client":    {refusals{retrying("app"), retrying("b")}, clients{seen("app", 0)}, LoginsAccepted},
-		"between two lookups": {refusals{retrying("app")}, clients{seen("app", 15*s)}, LoginsAccepted},
-		"scanner":             {refusals{retrying("scanner")}, clients{seen("app", time.Minute)}, LoginsAccepted},
-		"scanner, idle app":   {refusals{retrying("scanner")}, clients{seen("app", day)}, LoginsRefused},
-		"forgotten client":    {refusals{retrying("old")}, clients{revoked("old"), seen("app", day)}, LoginsRefused},
-		"refusals have ended": {refusals{refused("app", time.Minute, 6*s, s)}, clients{revoked("app")}, NoLogins},
-		"login after the fix": {refusals{refused("app", 220*s, 40*s, 60*s)}, clients{seen("app", 30*s)}, LoginsAccepted},
+		"no clients":        {nil, nil, NoLogins},
+		"only refusals":     {refusals{retrying("a"), retrying("b")}, nil, LoginsRefused},
+		"one mistake":       {refusals{refused("app", s, 0, s/10)}, clients{seen("app", day)}, NoLogins},
+		"another port":      {refusals{onGRPC}, clients{seen("app", day)}, NoLogins},
+		"password changed":  {refusals{refused("app", 3*s, 0, s)}, clients{revoked("app")}, LoginsRevoked},
+		"slow retries":      {refusals{refused("app", 220*s, 40*s, 60*s)}, clients{revoked("app")}, LoginsRevoked},
+		"wrong deployment":  {refusals{retrying("app")}, clients{seen("app", 30*s)}, LoginsRevoked},
+		"at new addresses":  {refusals{retrying("a"), retrying("b")}, clients{seen("app", 30*s)}, LoginsRevoked},
+		"connected client":  {refusals{retrying("app"), retrying("b")}, clients{seen("app", 0)}, LoginsAccepted},
+		"between lookups":   {refusals{retrying("app")}, clients{seen("app", 15*s)}, LoginsAccepted},
+		"scanner":           {refusals{retrying("scanner")}, clients{seen("app", time.Minute)}, LoginsAccepted},
+		"scanner, idle app": {refusals{retrying("scanner")}, clients{seen("app", day)}, LoginsRefused},
+		"forgotten client":  {refusals{retrying("old")}, clients{revoked("old"), seen("app", day)}, LoginsRefused},
+		"refusals ended":    {refusals{refused("app", time.Minute, 6*s, s)}, clients{revoked("app")}, NoLogins},
+		"after the fix":     {refusals{refused("app", 220*s, 40*s, 60*s)}, clients{seen("app", 30*s)}, LoginsAccepted},
 	} {
 		if got := (LoginFacts{Now: now, Refused: c.refused, Accepted: c.accepted}).Summary(); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)

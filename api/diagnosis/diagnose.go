@@ -109,6 +109,7 @@ func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 	self := s.node.Status()
 	out := doctor.Facts{
 		Now: time.Now(), QueriedNode: self.NodeID, Level: st.FeatureLevel(), Voters: st.Voters(), Proxies: st.Proxies(),
+		State: st,
 	}
 	if self.LeaderID != "" {
 		out.Leader = st.NodeName(self.LeaderID)

@@ -68,6 +68,8 @@ type ActiveSentinel struct {
 	ID string
 	// Master is the name under which the Sentinel monitors the master.
 	Master string
+	// MasterAddr is the address that the Sentinel gives to clients.
+	MasterAddr raftfsm.Addr
 }
 
 // maxParallelInspections limits the number of instances that are inspected concurrently.

@@ -168,7 +168,7 @@ func (l *lab) migrate(t *testing.T) {
 	l.logf(t, "the takeover took %.1f s", time.Since(begun).Seconds())
 	paste(t, first, takeOver) // The guide says that the command can be repeated.
 	for _, h := range l.hosts {
-		checkUnit(t, h, "redis-sentinel.service", "ActiveState=inactive", "UnitFileState=disabled")
+		checkUnit(t, h, "redis-sentinel.service", "ActiveState=inactive", "UnitFileState=masked")
 	}
 
 	finish := g.blocks(t, "5. Turn on crash detection and safe restarts", 3)

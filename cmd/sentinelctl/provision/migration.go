@@ -51,7 +51,8 @@ const ctlNodeTLSSection = `
 tls-from /etc/sentineld/sentineld.conf
 `
 
-const disabledPorts = `# Redis Sentinel still uses the ports. After you have stopped it, copy ports.conf.next over this file.
+const disabledPorts = `# Redis Sentinel still uses the ports. After you have stopped it and masked its unit,
+# copy ports.conf.next over this file.
 port 0
 `
 

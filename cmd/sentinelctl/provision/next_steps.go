@@ -116,7 +116,8 @@ func (g *generated) printCommands(out *console.Console) {
 			nodeConf, strings.Join(g.peers, " "), ctlConf, strings.Join(g.peers, ","))
 	case g.migration:
 		out.Linef("3. Import the masters, and take over from the Sentinels. The nodes leave the Sentinel ports\n" +
-			"   free until then. The steps are in docs/guides/migrate-from-sentinel.md.")
+			"   free until then. The takeover stops each Sentinel and masks its unit, so that it cannot\n" +
+			"   start again and take those ports. The steps are in docs/guides/migrate-from-sentinel.md.")
 	default:
 		out.Linef("3. Add your master with \"sentinelctl monitor\". Then make restarts safe on each Redis host:\n\n"+
 			"%s\n\nSentinel clients need the password in %s. See docs/guides/quickstart.md.",

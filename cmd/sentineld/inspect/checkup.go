@@ -70,7 +70,7 @@ func (i Inspector) CheckUp(
 	for _, s := range c.sentinels {
 		c.out.Sentinels = append(c.out.Sentinels, doctor.Sentinel{
 			Description: preflight.DescribeSentinels([]preflight.ActiveSentinel{s}), Master: s.Master,
-			Addr: raftfsm.Addr{Host: s.Host, Port: s.Port},
+			Addr: raftfsm.Addr{Host: s.Host, Port: s.Port}, MasterAddr: s.MasterAddr,
 		})
 	}
 	return c.out

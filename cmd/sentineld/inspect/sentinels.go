@@ -79,18 +79,25 @@ func (i Inspector) ListenForSentinels(
 	return heard
 }
 
-// parseHello parses a Sentinel's hello message, "ip,port,id,...". It returns false for anything
-// else, because any client can publish on the channel.
+// parseHello parses a Sentinel's hello message, "ip,port,id,epoch,master name,master ip,master port,master epoch". It
+// returns false for anything else, because any client can publish on the channel.
 func parseHello(message string) (preflight.ActiveSentinel, bool) {
 	fields := strings.Split(message, ",")
 	if len(fields) != 8 {
 		return preflight.ActiveSentinel{}, false
 	}
-	port, err := strconv.ParseUint(fields[1], 10, 16)
-	if err != nil {
-		return preflight.ActiveSentinel{}, false
+	a := parseHelloAddr(fields[0], fields[1])
+	return preflight.ActiveSentinel{
+		Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4], MasterAddr: parseHelloAddr(fields[5], fields[6]),
+	}, !a.IsZero()
+}
+
+// parseHelloAddr returns an address of a hello message, or the zero value if it is invalid.
+func parseHelloAddr(host, port string) raftfsm.Addr {
+	number, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || raftfsm.CheckHost(host) != nil {
+		return raftfsm.Addr{}
 	}
-	a, err := raftfsm.NewAddr(fields[0], int(port))
-	return preflight.ActiveSentinel{Host: a.Host, Port: a.Port, ID: fields[2], Master: fields[4]}, err == nil &&
-		raftfsm.CheckHost(a.Host) == nil
+	a, _ := raftfsm.NewAddr(host, int(number))
+	return a
 }
