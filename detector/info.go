@@ -208,6 +208,8 @@ func (i *Info) setField(name, value []byte) {
 		i.Expired = parseNumber(value, 0)
 	case "evicted_keys", "expired_subkeys":
 		i.Removed += parseNumber(value, 0)
+	case "total_commands_processed":
+		i.Commands = parseNumber(value, 0)
 	case "number_of_libraries":
 		i.Libraries = parseNumber(value, 0)
 	case "loading":

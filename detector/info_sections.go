@@ -38,7 +38,7 @@ func sectionLength(text []byte) int {
 var statsFields = [][]byte{
 	[]byte("\nrejected_connections:"), []byte("\nexpired_keys:"), []byte("\nunexpected_error_replies:"),
 	[]byte("\npubsub_channels:"), []byte("\nexpired_fields:"), []byte("\nexpired_subkeys:"),
-	[]byte("\nevicted_keys:"),
+	[]byte("\nevicted_keys:"), []byte("\ntotal_commands_processed:"),
 }
 
 // parsedLines yields the lines of an INFO reply, apart from those of Commandstats, which are only counted, and

@@ -66,6 +66,9 @@ type Observation struct {
 	InfoFailed bool
 	// Symptoms show whether the instance's clients get errors or have to wait.
 	Symptoms *Symptoms
+	// Stalls and KeyLosses are those that the instance had while it was the recorded master. They may be old.
+	Stalls    Stalls
+	KeyLosses KeyLosses
 	// PortlessClients records since when the hosts in Info.PortlessHosts have been listed.
 	PortlessClients PortlessClients
 	// FirstReading holds values from the first reading of the current process.
@@ -297,6 +300,8 @@ type Info struct {
 	Expired int64
 	// Removed counts all keys and hash fields that the process has expired or evicted, also while it loaded a file.
 	Removed int64
+	// Commands counts the commands that the process has run. Like Removed, it is reset by CONFIG RESETSTAT.
+	Commands int64
 	// Size is the approximate memory use of the data in bytes, or 0 if it was not read. StatisticsSize
 	// has been subtracted from it, and is 0 if the section commandstats was not read.
 	Size, StatisticsSize int64

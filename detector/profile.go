@@ -10,8 +10,8 @@ import (
 )
 
 // Profile is one reading of the settings and the load that determine how well an instance can serve
-// clients as a master. It is read only on request, before a planned change of master. A number that
-// could not be read is 0.
+// clients as a master. It is read before a planned change of master, and by a full health check. A
+// number that could not be read is 0.
 type Profile struct {
 	// At is when the reading finished. If it failed, Err is the reason and no other field is set.
 	At  time.Time

@@ -27,6 +27,8 @@ const (
 	effectNoWrites      = "clients cannot write"
 	effectNoReplies     = "clients of the proxies get no replies"
 	effectSlowReplies   = "clients of the proxies get slow replies"
+	effectStalls        = "clients get no replies during each stall, and may time out"
+	effectKeysGone      = "clients no longer find the lost keys"
 	effectNoConnections = "clients cannot open new connections"
 	effectLostWrites    = "clients lose acknowledged writes"
 	effectSomeClients   = "affected clients get errors or stale responses"
@@ -49,6 +51,7 @@ var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
 	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies, effectSlowReplies,
 	effectNoLookup, effectUnknown, effectKeepsClients, effectWrongMaster, effectMaybeWrongMaster,
+	effectStalls, effectKeysGone,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration

@@ -1,5 +1,8 @@
 package doctor
 
+// stallsExpireAdvice ends the advice about stalls, because a fix does not clear the finding immediately.
+const stallsExpireAdvice = "The finding disappears within ten minutes of the last stall"
+
 // clientEntries describes the findings about errors that Redis returns to clients.
 var clientEntries = map[string]Entry{
 	"master_full": {
@@ -25,6 +28,17 @@ var clientEntries = map[string]Entry{
 
 		ClientsFailing: true,
 		Brief:          "end the pause, unless a backup, migration or drill relies on it and would lose the next writes",
+	},
+	"master_stalls": {
+		Severity: Problem,
+		Effect:   effectStalls,
+		Condition: "The master has delayed its reply to a probe by a second or more, at least three times in the " +
+			"last ten minutes. The finding names the slowest command in `SLOWLOG`, if sentineld may read it.",
+		Why: "Redis serves no other client while it runs a slow command. A stall that reaches " +
+			"down-after-milliseconds causes a failover",
+		Advice: "look for a slow command in SLOWLOG. If there is none, check the master's host for slow forks, " +
+			"swapping and CPU starvation, and the network for packet loss. " + stallsExpireAdvice,
+		Commands: run("{redis-cli} SLOWLOG GET 10"),
 	},
 	"max_clients": {
 		Severity:  Problem,

@@ -141,7 +141,7 @@ var instanceEntries = map[string]Entry{
 	},
 	"saving_fails": {
 		Severity: Problem, Effect: effectNoWrites,
-		Condition: "An instance cannot save its data to disk, and replies with `MISCONF`.",
+		Condition: "An instance cannot save its data to disk, and replies with `MISCONF`, or would after a promotion.",
 		Why:       "the instance rejects all writes, and loses its unsaved data if it restarts",
 		Advice:    "check the instance's log, its disk, and the permissions of its data directory",
 		Commands:  run("{redis-cli} INFO persistence"),

@@ -1,5 +1,13 @@
 package doctor
 
+// restoreHelpCommand explains a restore. The restore itself cannot be printed, because the backup file is unknown.
+const restoreHelpCommand = "sentinelctl data restore --help"
+
+// rejectedCommandsAdvice is the fix for a replica that has rejected replicated commands.
+const rejectedCommandsAdvice = "find the rejected commands in the replica's log (search for CRITICAL), and fix the " +
+	"cause, such as a renamed command or a direct write to the replica. Then force a full resync, which replaces " +
+	"the replica's data with the master's. Do that only while the master is up"
+
 // masterEntries describes the findings about a master's availability and replication.
 var masterEntries = map[string]Entry{
 	"quorum_unreachable": {
@@ -272,6 +280,29 @@ var masterEntries = map[string]Entry{
 		Why:      "the fault may happen again, and the failover may have lost acknowledged writes",
 		Advice:   "check the Redis log of the former master. The warning disappears an hour after the failover",
 		Commands: run("sentinelctl history {master}"),
+	},
+	"keys_vanished": {
+		Severity: Warning,
+		Effect:   effectKeysGone,
+		Condition: "Within the last hour, the master suddenly lost more than half of its keys, and at least 100. " +
+			"Expired and evicted keys do not count. The usual causes are `FLUSHALL`, a mass deletion, and a " +
+			"restart without the data that no replica made up for. The finding shows when the keys were lost.",
+		Why: "replicas apply deletions too, so the keys may exist only in a backup",
+		Advice: "if the loss was not intended, stop its cause, and restore a backup from before the loss. A restore " +
+			"replaces all data of the master and its replicas, including the writes since the backup. The warning " +
+			"disappears after a restore, or an hour after the loss",
+		Commands: run(restoreHelpCommand),
+	},
+	"replica_rejected_commands": {
+		Severity: Problem,
+		Effect:   effectAfterFailover,
+		Condition: "A replica has rejected replicated commands (`unexpected_error_replies`) since the last full " +
+			"resync that the leader has seen. The finding shows the commands that reset this counter and force a " +
+			"full resync. In synchronous mode, the finding is [`sync_resync_needed`](#sync_resync_needed).",
+		Why: "the replica seems to be in sync, but has skipped writes. Its readers get wrong data, and promoting " +
+			"it would lose those writes",
+		Advice:   rejectedCommandsAdvice,
+		Commands: run("{redis-cli} INFO stats"),
 	},
 	"promotion_reverted": {
 		Severity: Warning,

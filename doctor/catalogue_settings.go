@@ -20,6 +20,17 @@ var settingsEntries = map[string]Entry{
 			"resync. Only a full resync restores the module writes that the replica has discarded",
 		Commands: run("sentinelctl diff {master}"),
 	},
+	"promotion_harmful": {
+		Severity: Problem,
+		Effect:   effectAfterFailover,
+		Condition: "A replica that could be promoted fails one of the [checks before a planned promotion]" +
+			"(failover-rules.md#checks-before-a-planned-promotion), and no other finding reports the cause. For " +
+			"example, its `maxclients` is too low for the master's clients, or it has too few `databases`.",
+		Why: "a failover may promote this replica anyway, and clients would then get errors or miss data",
+		Advice: "give the replica the master's settings, or enough room for the master's load. The command shows " +
+			"the differences and how to fix them",
+		Commands: run("sentinelctl diff {master}"),
+	},
 	"masterauth_wrong": {
 		Severity:  Problem,
 		Effect:    effectNoFailover,

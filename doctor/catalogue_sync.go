@@ -61,10 +61,8 @@ var syncEntries = map[string]Entry{
 		Condition: "A replica of a master in synchronous mode has rejected replicated commands " +
 			"(`unexpected_error_replies`) since its last full resync. The finding shows the command that forces a " +
 			"full resync. A restart of the replica has the same result.",
-		Why: unsuitableWhy,
-		Advice: "find the rejected commands in the replica's log (search for CRITICAL), and fix the cause, such as " +
-			"a renamed command or a direct write to the replica. Then force a full resync, which replaces the " +
-			"replica's data with the master's. Do that only while the master is up",
+		Why:      unsuitableWhy,
+		Advice:   rejectedCommandsAdvice,
 		Commands: run("{redis-cli} INFO stats"),
 	},
 	"sync_slow_member": {

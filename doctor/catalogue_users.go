@@ -10,6 +10,7 @@ var userEntries = map[string]Entry{
 		Condition: "Without `replicate-users`, an ACL user of the master is missing or disabled on a replica that could " +
 			"be promoted, or has none of the master's passwords there. The check needs the permission `+acl|list`. " +
 			"Before Redis 7.0, it also needs `+acl|users`, and skips instances with more than 100 users. " +
+			"If the users cannot be listed, only `requirepass` is compared. " +
 			"If the option `replicate-users` is available for the group, the finding recommends it.",
 		Why:      "Redis does not replicate ACL users, so clients of these users cannot authenticate after a failover",
 		Advice:   "give the replica the same users as the master. The command shows the differences and how to fix them",

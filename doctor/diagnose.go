@@ -58,7 +58,7 @@ func (g Group) keepsRemembered(f Finding) bool {
 		return true
 	}
 	switch f.Code {
-	case "copies_repeat", "readonly_errors":
+	case "copies_repeat", "readonly_errors", "master_stalls":
 		return true
 	case "master_smaller":
 		return slices.ContainsFunc(g.Instances, func(in Instance) bool { return !in.inspected() })

@@ -85,7 +85,10 @@ var guides = map[string][]string{
 		"replica_through_proxy", "replica_behind_proxy",
 	},
 	"[Lost writes](../guides/lost-writes.md)": {"lost_writes", "lost_writes_denied", "replica_written"},
-	"[Quarantine](../guides/quarantine.md)":   {"quarantined"},
+	"[Restore a backup](../guides/data-backup.md#undo-a-flushall-restore-a-backup)": {
+		"keys_vanished",
+	},
+	"[Quarantine](../guides/quarantine.md)": {"quarantined"},
 	"[Resolve a held master](../concepts/operator-waits.md#resolve-a-held-master)": {
 		"held",
 	},
@@ -105,6 +108,7 @@ var guides = map[string][]string{
 	},
 	"[Configuration drift](../guides/config-drift.md)": {
 		"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing", "users_missing",
+		"promotion_harmful",
 	},
 	"[Zones](../guides/zones.md)":                              slices.Collect(maps.Keys(zoneEntries)),
 	"[Diverged or damaged nodes](../guides/diverged-nodes.md)": slices.Collect(maps.Keys(integrityEntries)),

@@ -423,7 +423,8 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"failovers_repeat", "master m", `3 automatic failovers within 40s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: EVAL "k" from client c took 9s, KEYS from client d took 3s`, func(f *Facts) {
 			f.Groups[0].Master.History = threeRecentFailovers()
 			f.Groups[0].Instances[1].Slow = []Call{
-				{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second},
+				{"KEYS", "", "d", 3 * time.Second, now}, {"EVAL", `"k"`, "c", 9 * time.Second, now},
+				{"SORT", "", "e", time.Minute, now.Add(-2 * RepeatWindow)},
 			}
 		}},
 		{"copies_repeat", "master m", "4 full resyncs since 2026-11-28 11:56:00 UTC, but replication is still down on r2:6379; each attempt takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
@@ -482,6 +483,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 	}
 	for _, x := range slices.Concat(
 		userReplicationFindings(), reinstatedUserFindings(0), missingUserFindings(func(*Group) {}),
+		stallFindings(func(*Group) {}), harmFindings(harmCases["HarmDatabases"].change, func(*raftfsm.Master) {}),
 		CheckGroups(withSentinel(Sentinel{Addr: sentinelPortOfB})),
 		CheckLogins("a", LoginFacts{Refused: []RefusedHost{{Count: minRefusals}}}),
 		serviceFindings(), CheckNodes(losing(2, "ac")), defaultUserFindings(t, "user default on >p &* +@all"),

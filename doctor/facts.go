@@ -193,10 +193,12 @@ type Group struct {
 	MissingUsers MissingUsers
 }
 
-// Call is a client's command without its values. Key and Took are zero if they are unknown.
+// Call is a client's command without its values. Key, Took and At are zero if they are unknown.
 type Call struct {
 	Command, Key, Client string
 	Took                 time.Duration
+	// At is when the command ran, by the instance's clock.
+	At time.Time
 }
 
 // ClientHost is a host with its number of connections to an instance.
@@ -220,8 +222,9 @@ type Instance struct {
 	// AtMaxClients is set if the instance rejected the connection at maxclients. Only Clients and
 	// ClientHosts are known then.
 	AtMaxClients bool
-	// Symptoms come from the probes of the inspecting node.
+	// Symptoms and Stalls come from the probes of the inspecting node.
 	Symptoms *detector.Symptoms
+	Stalls   detector.Stalls
 	// TLSFailed is set if AuthError describes a failed TLS handshake.
 	TLSFailed bool
 	// Sentinel is set if the instance is a Redis Sentinel, which holds no data.
@@ -263,6 +266,8 @@ type Instance struct {
 	Masteruser              string
 	// CertificateExpiry is the expiry time of the instance's certificate. It is zero without TLS.
 	CertificateExpiry time.Time
+	// Profile is nil unless the inspection was a full one. It has no users.
+	Profile *detector.Profile
 	// Setup is read only for [Compare].
 	Setup detector.Setup
 	// Users has the ACL users with their password hashes, until [Group.CompareUsers] drops them. It is
@@ -285,7 +290,7 @@ type Instance struct {
 	// Routes is set for a master in synchronous mode, if its clients could be listed.
 	Routes *Routes
 	// Writers lists the clients of a replica whose last command was a write. Slow holds the SLOWLOG
-	// entries, which are read only if [RepeatedFailovers] returns failovers.
+	// entries, which are read only if [NeedsSlowlog] is true.
 	Writers, Slow []Call
 }
 

@@ -43,8 +43,9 @@ func checkGroup(r *report, f Facts, g Group) {
 	g.Instances = slices.DeleteFunc(slices.Clone(g.Instances), func(in Instance) bool { return isReused(m, in.Addr) })
 	check("clients", "no instance is blocking writes or rejecting connections", func(rep *reporter) {
 		rep.skipped = !g.master().inspected()
-		rep.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading")
+		rep.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading", "master_stalls")
 		checkClients(rep, g)
+		checkStalls(rep, f, g)
 	})
 	inspected, readable := 0, 0
 	for _, in := range g.Instances {
@@ -79,6 +80,7 @@ func checkGroup(r *report, f Facts, g Group) {
 		rep.skipped = readable == 0
 		checkSettings(rep, g)
 		checkMissingUsers(rep, g)
+		checkHarms(rep, g)
 	})
 	check("restarts", describeSafeStarts(g), func(rep *reporter) { checkSafeStarts(rep, g) })
 	if m.Sync != nil {
@@ -300,6 +302,8 @@ func checkCertificate(rep *reporter, f Facts, in Instance) {
 }
 
 func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+
+func formatTime(t time.Time) string { return t.UTC().Format("15:04:05 UTC") }
 
 // checkMasterauth reports disconnected replicas whose masterauth differs from the master's
 // requirepass. It skips connected replicas, which may use another password of the same user, and

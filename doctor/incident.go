@@ -1,5 +1,7 @@
 package doctor
 
+import "slices"
+
 // Relation describes how a finding belongs to the incident of another finding, its cause.
 type Relation uint8
 
@@ -47,6 +49,12 @@ var incidents = map[string]map[string]Relation{
 	"node_silent":           {"leader_unanswered": Related},
 }
 
+// A replica with one of skippedWritesCauses rejects replicated commands, which skippedWritesCodes report.
+var (
+	skippedWritesCauses = []string{"module_missing", "version_older", "replica_written"}
+	skippedWritesCodes  = []string{"replica_rejected_commands", "sync_resync_needed", "sync_replica_unsuitable"}
+)
+
 // Relate returns how f belongs to the incident of a possible cause, so that text output can show
 // them together, or Unrelated if it does not. It reads only their codes, subjects and instances,
 // and whether clients are failing.
@@ -62,6 +70,11 @@ func Relate(cause, f Finding) Relation {
 		return Related
 	case cause.Code == "saving_fails" && !cause.ClientsFailing && f.Code == "no_promotable":
 		return Deferred // The replica is eligible again once it can save.
+	case cause.Code == "failovers_repeat" && f.Code == "master_stalls":
+		return Related
+	case slices.Contains(skippedWritesCauses, cause.Code) && slices.Contains(skippedWritesCodes, f.Code) &&
+		(cause.Instance.IsZero() || cause.Instance == f.Instance):
+		return Related
 	case !f.Instance.IsZero() && f.Instance != cause.Instance:
 		return Unrelated
 	}

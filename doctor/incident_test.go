@@ -32,6 +32,16 @@ func TestFindingsAreRelatedByCodeAndSubject(t *testing.T) {
 			Finding{Code: "no_promotable", Subject: orders},
 			Deferred,
 		},
+		"a missing module": {
+			Finding{Code: "module_missing", Subject: orders},
+			Finding{Code: "replica_rejected_commands", Subject: orders, Instance: other},
+			Related,
+		},
+		"another replica is older": {
+			Finding{Code: "version_older", Subject: orders, Instance: down.Instance},
+			Finding{Code: "sync_replica_unsuitable", Subject: orders, Instance: other},
+			Unrelated,
+		},
 		"quorum": {silent, Finding{Code: "quorum_unheard", Subject: orders}, Related},
 	} {
 		if got := Relate(c.cause, c.f); got != c.want {

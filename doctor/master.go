@@ -48,6 +48,7 @@ func CheckMaster(w MasterView) []Finding {
 	checkLoading(rep, w)
 	checkAwaitedLeader(rep, w)
 	checkRecentFailovers(rep, w)
+	checkVanishedKeys(rep, w)
 	checkSyncReset(rep, w)
 	if m.Hold != nil {
 		reportHold(rep, w)
@@ -71,6 +72,7 @@ func CheckMaster(w MasterView) []Finding {
 	if onlyMinority := !m.IsODown() && w.Ready != nil && !w.Ready.MasterInDoubt; !down || onlyMinority {
 		blockers = checkSyncSet(rep, w, blockers)
 		checkUnsuitableReplicas(rep, w)
+		checkRejectedCommands(rep, w)
 	}
 	for _, b := range blockers {
 		reportBlocker(rep, w, b, down)

@@ -122,7 +122,7 @@ func masterCases() []findingCase {
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
 	const dead = "master_down!"
 	others := slices.Concat(quarantineCases(), proxiedReplicaCases(), portlessClientCases(), busyScriptCases(),
-		announcedAddressCases(), revertedPromotionCases())
+		announcedAddressCases(), revertedPromotionCases(), vanishedKeysCases(), rejectedCommandsCases())
 	return append(others, []findingCase{
 		{"healthy", masterFindings(), "", ""},
 		{"loading", masterFindings(func(s *scene) {

@@ -21,17 +21,14 @@ func NeedsUserComparison(m *raftfsm.Master) bool {
 // CompareUsers sets g.MissingUsers, and drops the users of the instances, so that no password hash is
 // kept. It omits the nodes' own user, which login_rejected and former_login cover.
 func (g *Group) CompareUsers() {
-	masters, own := g.master().Users, cmp.Or(g.Master.Options.AuthUser, redisacl.DefaultUser)
+	master, own := g.master(), cmp.Or(g.Master.Options.AuthUser, redisacl.DefaultUser)
 	g.MissingUsers = nil
 	for i := range g.Instances {
 		in := &g.Instances[i]
-		users := in.Users
+		lockedOut := lockedOutUsers(master, *in)
 		in.Users = nil
-		if users == nil {
-			continue
-		}
 		var names []string
-		for _, name := range masters.LockedOutOf(users) {
+		for _, name := range lockedOut {
 			if name != own {
 				names = append(names, strings.Clone(name)) // The name shares its memory with the hashes.
 			}
@@ -44,6 +41,19 @@ func (g *Group) CompareUsers() {
 		}
 		g.MissingUsers[in.Addr] = names
 	}
+}
+
+// lockedOutUsers returns the master's users that another instance would reject. requirepass counts only if the users
+// are unknown, because ACL SETUSER changes the password without updating that setting.
+func lockedOutUsers(master, in Instance) []string {
+	if master.Users != nil && in.Users != nil {
+		return master.Users.LockedOutOf(in.Users)
+	}
+	_, known := master.Settings["requirepass"]
+	if known && !in.Requirepass.IsZero() && in.Requirepass != master.Requirepass {
+		return []string{redisacl.DefaultUser}
+	}
+	return nil
 }
 
 // checkMissingUsers reports each replica that could be promoted, and would then reject users of the master.

@@ -42,6 +42,13 @@ func TestUsersMissingOnPromotableReplicasAreReported(t *testing.T) {
 		{"replicate-users", func(g *Group) { g.Master.Options.ReplicateUsers = true }, nil},
 		{"the master denies ACL LIST", func(g *Group) { g.Instances[0].Users = nil }, nil},
 		{"the replica denies ACL LIST", func(g *Group) { g.Instances[1].Users = nil }, nil},
+		{"another requirepass without ACL LIST", func(g *Group) {
+			g.Master.Options.AuthUser = "sentineld"
+			g.Instances[1].Users, g.Instances[1].Requirepass = nil, raftfsm.NewSecret("other")
+		}, []string{"r2 default " + option}},
+		{"an outdated requirepass", func(g *Group) {
+			g.Master.Options.AuthUser, g.Instances[2].Requirepass = "sentineld", raftfsm.NewSecret("other")
+		}, []string{"r2 app " + option}},
 		{"priority 0", func(g *Group) { g.Instances[1].Priority = 0 }, nil},
 		{"a wildcard address", func(g *Group) {
 			g.Master.Instances[1].Addr, g.Instances[1].Addr = at("0.0.0.0"), at("0.0.0.0")

@@ -18,7 +18,7 @@ func checkRecentFailovers(rep *reporter, w MasterView) {
 	}
 	var each []string
 	for _, f := range all {
-		at := time.UnixMilli(f.SwitchedAtMs).UTC().Format("15:04:05 UTC")
+		at := formatTime(time.UnixMilli(f.SwitchedAtMs))
 		each = append(each, fmt.Sprintf("at %s from %s (%s; writes lost: %s)", at, f.From, describeFailoverCause(f),
 			cmp.Or(DescribeLoss(f), "unknown")))
 	}

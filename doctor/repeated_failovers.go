@@ -61,7 +61,7 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 	}
 	what := fmt.Sprintf("%d automatic failovers within %v", len(all),
 		(time.Duration(all[0].SwitchedAtMs-all[len(all)-1].SwitchedAtMs) * time.Millisecond).Round(time.Second))
-	slow = slices.DeleteFunc(slow, func(c Call) bool { return c.Took < m.Options.DownAfter/2 })
+	slow = slowestCalls(slow, m.Options.DownAfter/2, now.Add(-RepeatWindow))
 	if len(slow) == 0 {
 		if votes := all[0].Votes; len(votes) > 0 {
 			what += "; cause of the last one: " + raftfsm.CauseName(votes[0].Cause)
@@ -69,11 +69,9 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 		reportRepeatedFailovers(rep, all, what)
 		return
 	}
-	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
 	var calls []string
 	for _, c := range slow {
-		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client,
-			c.Took.Round(time.Millisecond)))
+		calls = append(calls, describeSlowCall(c))
 	}
 	downAfter := (2*slow[0].Took + time.Second).Truncate(time.Second)
 	what += ". Redis accepted connections but did not respond. Slowest commands in SLOWLOG: " +
@@ -82,6 +80,18 @@ func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now t
 		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
 		rep.withValue(strconv.FormatInt(downAfter.Milliseconds(), 10)).expand(m.Address,
 			"sentinelctl set {master} down-after-milliseconds={value}"))
+}
+
+// slowestCalls returns the calls since the given time that took at least least, the slowest first. It modifies calls.
+func slowestCalls(calls []Call, least time.Duration, since time.Time) []Call {
+	calls = slices.DeleteFunc(calls, func(c Call) bool { return c.Took < least || c.At.Before(since) })
+	slices.SortStableFunc(calls, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
+	return calls
+}
+
+func describeSlowCall(c Call) string {
+	return fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client,
+		c.Took.Round(time.Millisecond))
 }
 
 // reportRepeatedFailovers adds the finding about the given failovers. If synchronous mode protected

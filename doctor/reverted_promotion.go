@@ -22,7 +22,7 @@ func checkRevertedPromotion(rep *reporter, w MasterView) {
 	// The message has the command, because status prints no advice for a warning.
 	rep.addForInstance(p.Instance, "promotion_reverted",
 		"was promoted with REPLICAOF NO ONE, and the leader reverted that at %s; %s. To move the master, run: %s",
-		time.UnixMilli(p.AtMs).UTC().Format("15:04:05 UTC"), loss, rep.expand(p.Instance, switchoverCommand))
+		formatTime(time.UnixMilli(p.AtMs)), loss, rep.expand(p.Instance, switchoverCommand))
 }
 
 const switchoverCommand = "sentinelctl switchover --to {instance} {master}"

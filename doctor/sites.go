@@ -128,7 +128,7 @@ var (
 	}
 	instanceSymptoms = []string{
 		"instance_silent", "instance_silent_maintained", "instance_unvisited", "master_down", "master_silent",
-		"misses_instance", "sync_slow_member",
+		"misses_instance", "sync_slow_member", "master_stalls",
 	}
 )
 

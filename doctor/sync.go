@@ -241,5 +241,5 @@ func checkSyncReset(rep *reporter, w MasterView) {
 	rep.addVerbatim(raftfsm.Addr{}, "sync_reset",
 		"master %s continued at %s after a restart that no member of the in-sync set survived, "+
 			"so acknowledged writes may have been lost",
-		w.Master.Name, time.UnixMilli(set.ResetAtMs).UTC().Format("15:04:05 UTC"))
+		w.Master.Name, formatTime(time.UnixMilli(set.ResetAtMs)))
 }

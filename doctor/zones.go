@@ -208,7 +208,7 @@ func checkHomeZone(rep *reporter, w MasterView) {
 			Advice = "fix the replica in the home zone. If the master should stay, set failback-after-milliseconds to 0"
 	case retry.After(w.Now):
 		f := rep.add("failback_pending", "%s; the last failback failed, and is not retried before %s", away,
-			retry.UTC().Format("15:04:05 UTC"))
+			formatTime(retry))
 		f.setAdvice(
 			"fix the cause of the rollback, or of the failover that followed it",
 			rep.expand(m.Address, "sentinelctl history {master}"),

@@ -50,6 +50,8 @@ type examination struct {
 	memoryLimits      map[raftfsm.Addr]*detector.MemoryLimit
 	// holders are the clients of a master at maxclients.
 	holders []doctor.ClientHost
+	// slow has the SLOWLOG entries of the instances with recent stalls.
+	slow map[raftfsm.Addr][]doctor.Call
 	// incomplete is set if an instance was skipped.
 	incomplete bool
 	// missingUsers is the result of the last comparison of the ACL users, at usersComparedAt.

@@ -49,12 +49,14 @@ func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []
 	}
 	forEachParallel(maxConcurrentChecks, all, func(g *doctor.Group) {
 		m := g.Master
-		slowlog := doctor.RepeatedFailovers(m, time.Now()) != nil
 		*g = checkInstances(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+			o := s.observation(a)
 			return s.inspector.CheckUp(ctx, m, a, CheckOptions{
-				Slowlog: slowlog, Users: doctor.NeedsUserComparison(m), Observation: s.observation(a),
+				Slowlog: doctor.NeedsSlowlog(m, o.Stalls, time.Now()), Users: doctor.NeedsUserComparison(m),
+				Observation: o,
 			})
 		})
+		s.addStalls(g)
 		g.CompareUsers()
 	})
 	return out

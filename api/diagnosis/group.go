@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -49,7 +50,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 				return doctor.Instance{Addr: a, ConnectError: raftfsm.CauseName(raftfsm.CauseTimeout)}
 			}
 			v := CheckOptions{
-				Scope: scope, Slowlog: doctor.RepeatedFailovers(m, facts.Now) != nil, Refused: refused[a],
+				Scope: scope, Slowlog: doctor.NeedsSlowlog(m, o.Stalls, facts.Now), Refused: refused[a],
 				Users: !reuseUsers && doctor.NeedsUserComparison(m), Observation: o,
 			}
 			if last.holders == nil && mayBorrow(st, m, a) {
@@ -67,7 +68,8 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	}
 	g := check(Everything)
 	limits := s.fillUnresponsive(&g, last)
-	holders := carryOverClientHosts(&g, last)
+	s.addStalls(&g)
+	holders, slow := carryOverClientHosts(&g, last), carryOverSlowCalls(&g, last, facts.Now)
 	if last.appliesTo(m) {
 		g.Resyncs = last.copies
 	}
@@ -83,7 +85,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	return examination{
 		at: facts.Now, master: m, findings: doctor.FindingsToRemember(doctor.CheckGroups(facts)), copies: g.Resyncs,
 		refused: refused, memoryLimits: limits, missingUsers: g.MissingUsers, usersComparedAt: usersComparedAt,
-		holders:           holders,
+		holders: holders, slow: slow,
 		incomplete:        slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
 		sentinelsRecorded: sentinels != "" && (last.sentinelsRecorded || s.recordSentinels(ctx, m, sentinels)),
 	}
@@ -110,6 +112,32 @@ func carryOverClientHosts(g *doctor.Group, last examination) []doctor.ClientHost
 		}
 	}
 	return nil
+}
+
+// addStalls adds the stalls that the probes have seen, also to the instances that did not respond to the check.
+func (s *Service) addStalls(g *doctor.Group) {
+	for i := range g.Instances {
+		g.Instances[i].Stalls = s.observation(g.Instances[i].Addr).Stalls
+	}
+}
+
+// carryOverSlowCalls returns the SLOWLOG entries of the instances with recent stalls. A check that coincides with a
+// stall cannot read the entries, so they are then copied into g from the last examination.
+func carryOverSlowCalls(g *doctor.Group, last examination, now time.Time) (slow map[raftfsm.Addr][]doctor.Call) {
+	for i := range g.Instances {
+		in := &g.Instances[i]
+		if len(in.Stalls.Recent(now)) == 0 {
+			continue
+		}
+		if in.Slow == nil {
+			in.Slow = last.slow[in.Addr]
+		}
+		if slow == nil {
+			slow = map[raftfsm.Addr][]doctor.Call{}
+		}
+		slow[in.Addr] = in.Slow
+	}
+	return slow
 }
 
 // fillUnresponsive adjusts the results of instances that did not respond, and returns the memory

@@ -138,6 +138,7 @@ func (g *groupState) reasonToCheck(
 	onlySymptoms bool,
 ) checkReason {
 	var newSymptoms, troubled, subscribers bool
+	var stalls int
 	for i := range m.Instances {
 		in := &m.Instances[i]
 		o := observe(in.Addr)
@@ -145,6 +146,7 @@ func (g *groupState) reasonToCheck(
 		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && !in.Isolated()
 		troubled = troubled || unlinked || o.Symptoms.Unsettled()
 		subscribers = subscribers || !rulesOutSubscribers(&o, now)
+		stalls += len(o.Stalls.Recent(now))
 	}
 	last := &g.last
 	changed := g.outdated || !last.appliesTo(m) || last.master.Revision != m.Revision
@@ -159,7 +161,7 @@ func (g *groupState) reasonToCheck(
 		return reasonSymptoms
 	case changed:
 		return reasonChanged
-	case troubled, last.incomplete, now.Sub(last.at) >= fullCheckInterval,
+	case troubled, stalls >= doctor.MinRepeatedStalls, last.incomplete, now.Sub(last.at) >= fullCheckInterval,
 		doctor.NeedsEarlyRecheck(last.findings), !last.copies.Since.IsZero():
 		return reasonRecheck
 	case subscribers:

@@ -98,6 +98,7 @@ func (pr *prober) recordInfo(now time.Time, asked *plan, sent time.Time, r probe
 	pr.recordReplication(sent, i)
 	pr.info, pr.infoAt, pr.infoPlan = i, sent, asked
 	pr.portless = pr.portless.Next(pr.info, pr.infoAt)
+	pr.recordKeyLoss()
 	pr.infoDue = now.Add(pr.nextInfoAfter(now))
 }
 

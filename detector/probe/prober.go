@@ -55,6 +55,9 @@ type prober struct {
 	infoPlan       *plan     // The plan at that time.
 	writes         detector.Writes
 	symptoms       *detector.Symptoms
+	stalls         detector.Stalls
+	keyWatch       *detector.KeyWatch
+	keyLosses      detector.KeyLosses
 	portless       detector.PortlessClients
 	roleSince      time.Time // When the current role was first reported.
 	roleChangedAt  time.Time // When the role was last seen to change.
@@ -360,6 +363,7 @@ func (pr *prober) recordResult(
 		pr.roundTrips.Record(pr.pingTime)
 		pr.recordInfo(now, asked, sent, r)
 		pr.recordReply(now, r.kind, r.class)
+		pr.recordStall(now, r.class)
 	case pr.spare != nil, ctx.Err() != nil:
 		pr.track.RecordClosed()
 	case redisconn.IsLocalError(r.err):
@@ -498,6 +502,7 @@ func (pr *prober) replan(p *plan) {
 	if was.isMaster && !p.isMaster {
 		pr.replacedAt = time.Now()
 	}
+	pr.replanKeyLoss(was)
 	_, silent := pr.track.SilenceSince()
 	if !p.sameConnSettings(was) || silent && p.limits != was.limits {
 		pr.abort()

@@ -11,21 +11,31 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// InfoCounters returns the named numeric fields from the INFO sections clients, memory and stats. A
-// field is omitted if the instance does not report it. A rejected INFO is not an error.
-func (c *Conn) InfoCounters(ctx context.Context, names ...string) (map[string]int64, error) {
-	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "clients"}, []string{"INFO", "memory"},
-		[]string{"INFO", "stats"})
+// DefaultInfo returns the text of the default sections of INFO. It is "" if the instance rejects the command, which is
+// not an error.
+func (c *Conn) DefaultInfo(ctx context.Context) (string, error) {
+	replies, err := c.exchange(ctx, maxLargeReply, []string{"INFO"})
+	info, _ := element[string](replies, 0)
+	return info, err
+}
+
+// ConnectedClients returns the number of clients. known is false if the instance does not report it.
+func (c *Conn) ConnectedClients(ctx context.Context) (n int64, known bool) {
+	reply, _ := c.Do(ctx, "INFO", "clients")
+	info, _ := reply.(string)
+	n, known = InfoCounters(info, "connected_clients")["connected_clients"]
+	return n, known
+}
+
+// InfoCounters returns the named numeric fields of an INFO text. A field is omitted if the text does not have it.
+func InfoCounters(info string, names ...string) map[string]int64 {
 	figures := map[string]int64{}
-	for _, reply := range replies {
-		section, _ := reply.(string)
-		for name, value := range detector.InfoFields(section) {
-			if i := slices.Index(names, name); i >= 0 {
-				figures[names[i]], _ = strconv.ParseInt(value, 10, 64)
-			}
+	for name, value := range detector.InfoFields(info) {
+		if i := slices.Index(names, name); i >= 0 {
+			figures[names[i]], _ = strconv.ParseInt(value, 10, 64)
 		}
 	}
-	return figures, err
+	return figures
 }
 
 // Subscribers returns the number of subscribers to a channel. If PUBSUB fails, for example for lack

@@ -45,29 +45,19 @@ func (c *Conn) Credentials(ctx context.Context) (requirepass, masterauth raftfsm
 }
 
 // reportedSettings lists the settings that [Conn.Settings] reads.
-var reportedSettings = []string{
-	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only",
-	"min-replicas-to-write",
-	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
+var reportedSettings = append([]string{
+	"maxmemory", "maxmemory-policy", "appendonly", "replica-priority", "replica-read-only",
+	"masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
 	"client-output-buffer-limit", "repl-timeout", "notify-keyspace-events",
-}
+}, detector.ProfileSettings...)
 
 // Settings returns the instance's memory, persistence, replication, notification and password settings,
 // keyed by their redis.conf names. A password is reported as "set", or as "" if there is none. Settings that
 // the instance does not report are omitted. If CONFIG GET is rejected, unknown is the reason, and
-// the result has only the settings that INFO shows.
-func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
-	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"},
-		[]string{"INFO", "replication"})
-	if err != nil {
-		return nil, nil, err
-	}
+// the result has only the settings in info, which is the result of [Conn.DefaultInfo].
+func (c *Conn) Settings(ctx context.Context, info string) (settings map[string]string, unknown error, err error) {
 	settings = map[string]string{}
-	for _, r := range replies {
-		if text, ok := r.(string); ok {
-			copyInfoSettings(text, settings)
-		}
-	}
+	copyInfoSettings(info, settings)
 	values, unknown, err := c.configGet(ctx, reportedSettings...)
 	maps.Copy(settings, values)
 	for _, name := range []string{"requirepass", "masterauth"} {

@@ -86,7 +86,11 @@ func TestPermissionsAndSettingsAreReadWithoutSideEffects(t *testing.T) {
 	if i := infoOf(t, conn); i.Role != raftfsm.RoleReplica {
 		t.Errorf("it was promoted: %v; want %v", i.Role, raftfsm.RoleReplica)
 	}
-	got, unknown, err := conn.Settings(bounded(t))
+	info, err := conn.DefaultInfo(bounded(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, unknown, err := conn.Settings(bounded(t), info)
 	if err != nil || unknown != nil {
 		t.Fatalf("got %v, %v; want no error", unknown, err)
 	}
@@ -104,7 +108,7 @@ func TestPermissionsAndSettingsAreReadWithoutSideEffects(t *testing.T) {
 
 	// Without CONFIG, some settings still come from INFO.
 	tg.User, tg.Pass = "noconfig", raftfsm.NewSecret("pw")
-	got, unknown, err = mustDial(t, &Dialer{}, tg, "sentineld-inspect").Settings(bounded(t))
+	got, unknown, err = mustDial(t, &Dialer{}, tg, "sentineld-inspect").Settings(bounded(t), info)
 	var names []string
 	for name := range got {
 		names = append(names, name)

@@ -48,17 +48,29 @@ func Harms(v observed.View, a raftfsm.Addr) (harms []Harm) {
 	case master == nil:
 		return []Harm{{HarmUnread, "the master's settings " + unreadReason(masterErr)}}
 	}
-	return slices.DeleteFunc([]Harm{
+	return append(CompareProfiles(v.Master.Options, master, target), actualHarms([]Harm{
+		{HarmCredentials, cmp.Or(usersHarm(master, target), passwordHarm(v, a, master, target))},
+		{HarmUnsuitable, unsuitableReason(v, a, nil)},
+	})...)
+}
+
+// CompareProfiles returns the [Harms] that follow from the settings and the load of the two instances. The health
+// checks report each of them, so add a new harm here if possible.
+func CompareProfiles(o raftfsm.Options, master, target *detector.Profile) []Harm {
+	return actualHarms([]Harm{
 		{HarmMemory, memoryHarm(master, target)},
 		{HarmEviction, evictionHarm(master, target)},
 		{HarmModules, modulesHarm(master, target)},
 		{HarmPersistence, persistenceHarm(master, target)},
-		{HarmMinReplicas, minReplicasHarm(v.Master.Options, master, target)},
+		{HarmMinReplicas, minReplicasHarm(o, master, target)},
 		{HarmMaxClients, maxClientsHarm(master, target)},
 		{HarmDatabases, databasesHarm(master, target)},
-		{HarmCredentials, cmp.Or(usersHarm(master, target), passwordHarm(v, a, master, target))},
-		{HarmUnsuitable, unsuitableReason(v, a, nil)},
-	}, func(h Harm) bool { return h.Detail == "" })
+	})
+}
+
+// actualHarms removes the harms whose check has found nothing.
+func actualHarms(checked []Harm) []Harm {
+	return slices.DeleteFunc(checked, func(h Harm) bool { return h.Detail == "" })
 }
 
 // DescribeHarms joins the details of harms into one text.

@@ -231,7 +231,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 		votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr),
 		upToDate: isUpToDate(v, in.Addr), syncMember: lineage.HasAcknowledgedWrites(v, in.Addr, o.Info),
 		zone: zoneRankOf(v, in.Zone), keepsUp: predictedToLoseNothing(v, in.Addr), aboveLossLimit: aboveLossLimit,
-		rejectedCommands: hasRejectedCommands(v, o), olderRelease: olderReleaseReason(v, o),
+		rejectedCommands: HasRejectedCommands(v, o), olderRelease: olderReleaseReason(v, o),
 		leftoverFile: HasOnlyLeftoverFile(v, in.Addr), undatedAOF: lineage.HasAOFOfUnknownAge(in, o.Info),
 	}
 	if out.Relation == lineage.Older {

@@ -6,10 +6,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// hasRejectedCommands reports whether a replica has rejected a replicated command since the last full resync that
+// HasRejectedCommands reports whether a replica has rejected a replicated command since the last full resync that
 // this node has seen. Its offset then overstates its data. The result is false in synchronous mode, in which
 // committed records make such a replica ineligible.
-func hasRejectedCommands(v observed.View, o detector.Observation) bool {
+func HasRejectedCommands(v observed.View, o detector.Observation) bool {
 	return v.Master.Sync == nil && (o.FullResync.ErrorsSince || !o.FullResync.Done && o.Info.ErrorReplies > 0)
 }
 

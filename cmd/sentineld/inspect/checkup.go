@@ -141,7 +141,11 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if info.Role == raftfsm.RoleReplica {
 		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
 	}
-	settings, unknown, err := conn.Settings(ctx)
+	infoText, err := conn.DefaultInfo(ctx)
+	if err != nil {
+		return err
+	}
+	settings, unknown, err := conn.Settings(ctx, infoText)
 	out.Settings, out.SettingsUnknown = settings, errorText(unknown)
 	if err != nil || c.visit.Scope == diagnosis.SettingsOnly {
 		return err
@@ -153,13 +157,13 @@ func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if out.Requirepass, out.Masterauth, out.Masteruser, err = conn.Credentials(ctx); err != nil {
 		return err
 	}
-	if out.InfoValues, err = conn.InfoCounters(ctx, doctor.InfoFields...); err != nil {
-		return err
-	}
+	out.InfoValues = redisconn.InfoCounters(infoText, doctor.InfoFields...)
 	if c.visit.Scope == diagnosis.Comparison {
 		out.Setup, err = conn.Setup(ctx, doctor.ComparedSettingNames()...)
 		return err
 	}
+	out.Profile = detector.ParseProfile(infoText, settings, nil)
+	out.Profile.Modules, out.Profile.Password = redisconn.ModuleNames(infoText), out.Requirepass
 	c.listClients(ctx, conn)
 	c.listRoutes(ctx, conn)
 	_ = c.detectSentinels(ctx, conn) // the other findings do not depend on it
@@ -216,9 +220,8 @@ func (c *checkUp) readSlowlog(ctx context.Context, conn *redisconn.Conn) {
 		if s.Key != "" {
 			s.Key = strconv.Quote(s.Key)
 		}
-		if time.Since(s.At) < doctor.RepeatWindow {
-			c.out.Slow = append(c.out.Slow, doctor.Call{Command: s.Command, Key: s.Key, Client: s.Client, Took: s.Took})
-		}
+		c.out.Slow = append(c.out.Slow,
+			doctor.Call{Command: s.Command, Key: s.Key, Client: s.Client, Took: s.Took, At: s.At})
 	}
 }
 
@@ -240,8 +243,7 @@ func (c *checkUp) listUsers(ctx context.Context, conn *redisconn.Conn) {
 // listClientsIfFew returns the clients that keep selects. It returns nil if the instance has more
 // than maxListedClients clients or denies the commands.
 func listClientsIfFew(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
-	figures, _ := conn.InfoCounters(ctx, "connected_clients")
-	if n, known := figures["connected_clients"]; !known || n > maxListedClients {
+	if n, known := conn.ConnectedClients(ctx); !known || n > maxListedClients {
 		return nil
 	}
 	list, _ := conn.Clients(ctx, keep)
