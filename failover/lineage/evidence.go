@@ -86,6 +86,15 @@ func EvidenceForResync(v observed.View, in raftfsm.Instance, i *detector.Info) d
 	return e
 }
 
+// WaiverOf returns the waiver of an instance for a resync from the master with the given INFO. A waiver does not
+// extend to a later process of the master, which may have lost its data, even before that start is committed.
+func WaiverOf(v observed.View, in raftfsm.Instance, master *detector.Info) raftfsm.Waiver {
+	if master.Restarted(v.MasterRecord().RunID) {
+		return raftfsm.WaiverNone
+	}
+	return in.Waiver
+}
+
 // loadedOnlyExpiredKeys reports whether nine tenths of the keys in the master's AOF have expired just after its start.
 // Their number then does not show that the file was current.
 func loadedOnlyExpiredKeys(master detector.Observation) bool {

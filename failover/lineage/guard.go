@@ -141,9 +141,8 @@ func WasRestarted(v observed.View) bool {
 func hasDataLostByMaster(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
 	bothEmpty := !i.HasData() && master.Start.Keys.Total == 0
-	// An operator's choice of the master does not extend to a later process, whose start is not committed yet.
-	lacksChosenData := master.Start.Keys.Total == 0 || v.MasterRecord().RunID != master.Info.RunID
-	unwanted := discard.IsWaived(in.Waiver, lacksChosenData) || MayHaveReplacedData(v, in, i)
+	unwanted := discard.IsWaived(WaiverOf(v, in, master.Info), master.Start.Keys.Total == 0) ||
+		MayHaveReplacedData(v, in, i)
 	if i.Loading || bothEmpty || unwanted || HasResynced(v, i) {
 		return false
 	}

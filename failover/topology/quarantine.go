@@ -157,7 +157,7 @@ func dataToKeep(v observed.View, in raftfsm.Instance, i, master *detector.Info) 
 		return nil
 	}
 	e := lineage.EvidenceForResync(lineage.WithMasterInfo(v, master), in, i)
-	e.Waiver, e.MasterEmpty = in.Waiver, e.MasterEmpty && !operatorChoseEmptyMaster(v, master)
+	e.Waiver, e.MasterEmpty = lineage.WaiverOf(v, in, master), e.MasterEmpty && !operatorChoseEmptyMaster(v, master)
 	if lineage.TargetsMaster(v.Master, i) && isResyncApproved(v, in.Addr) {
 		e.MasterEmpty = false // Clients have emptied the master since that decision, as they do with a queue.
 	}
