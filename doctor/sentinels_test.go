@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -49,7 +50,7 @@ func TestVerdictDependsOnTheAnswerOfASentinel(t *testing.T) {
 func TestSentinelOnThePortOfANodeReplacesTheFindingsAboutThatNode(t *testing.T) {
 	f := withSentinel(Sentinel{Addr: sentinelPortOfB, Master: "m", MasterAddr: at("r1")})
 	f.Groups = append(f.Groups, f.Groups[0]) // Each group finds the Sentinel.
-	f.Nodes[1] = Node{ID: "b", RequestError: "refused"}
+	f.Nodes[1] = Node{ID: "b", Fault: connfault.Fault{Text: "refused"}}
 	f.Nodes[0].Ports = []Port{{Node: "b", Kind: "sentinel"}, {Node: "b", Kind: "raft", DialError: "refused"}}
 	l := &List{}
 	l.Add(slices.DeleteFunc(slices.Concat(CheckNodes(f), CheckGroups(f)), func(x Finding) bool {

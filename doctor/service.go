@@ -58,7 +58,7 @@ func judgeLookups(e Evidence) judgement {
 		return judgement{Failing, "the nodes refuse every login of a Sentinel client"}
 	case len(refusing) > 0:
 		return unknown("node %s answers no lookups: %s", refusing[0].Node, refusing[0].Refusal)
-	case len(revoked) > 0:
+	case len(revoked) > 0 && !accepted:
 		return unknown("node %s refuses every login of a Sentinel client", revoked[0])
 	case len(byLogins[LoginsRefused]) > 0 && !accepted:
 		return unknown("node %s refuses logins, and no Sentinel client has logged in", byLogins[LoginsRefused][0])
@@ -118,6 +118,9 @@ func compareReadings(a, b MasterEvidence) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Age, b.Age))
 }
 
+// unreadyCodes are the findings that explain why a node answers no lookups.
+var unreadyCodes = []string{"node_loading", "node_diverged", "node_damaged", "node_not_repaired"}
+
 // Judge prunes and sorts the list, and sets its Services. Only the evidence can make a master count as served, but
 // a finding can contradict it, because an examination sees more than the probes do. If no finding explains a verdict
 // other than Served, Judge adds one with the reason.
@@ -139,7 +142,8 @@ func (l *List) Judge(e Evidence) {
 		}
 		l.Services.add(name, max(j.service, lookups.service, explained[name]))
 	}
-	if lookups.service != Served && len(unexplained) > 0 {
+	explainedByNode := lookups.service == Unknown && l.hasAny(unreadyCodes...)
+	if lookups.service != Served && len(unexplained) > 0 && !explainedByNode {
 		r.addService(Subject{}, lookups).Masters = unexplained
 	}
 	if len(e.Nodes) > 0 && e.Nodes[0].Refusal != "" { // This node may not know all masters.

@@ -82,6 +82,14 @@ func (f fakeFleet) Probed() int { return len(f) }
 
 func (fakeFleet) WithholdReason() string { return "" }
 
+// responding returns a fresh observation of an instance with the given role.
+func responding(role raftfsm.Role) api.Observation {
+	now := time.Now()
+	return api.Observation{
+		Connected: true, LastAnyReply: now, LastReply: now, InfoAt: now, Info: &detector.Info{Role: role},
+	}
+}
+
 // fakeInspector reaches the instances that it knows.
 type fakeInspector map[string]doctor.Instance
 
@@ -147,14 +155,12 @@ func newHarness(t *testing.T, inspector Inspector) harness {
 	if inspector == nil {
 		inspector = fakeInspector{"10.0.0.1:6379": {}, "10.0.0.2:6379": {Denied: []string{"config rewrite"}}}
 	}
-	answers := api.Observation{
-		LastAnyReply: time.Now(), LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster},
-	}
+	answers := responding(raftfsm.RoleMaster)
 	nodeB := serve(t, b, fakeFleet{
 		"10.0.0.1:6379": answers, "10.0.0.2:6379": {Down: true, Cause: raftfsm.CauseTimeout},
 	}, inspector)
 	a.Set(func(b *fakenode.Behavior) { b.Peers = map[string]*grpc.ClientConn{"b-1": nodeB.conn} })
-	return serve(t, a, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": answers}, inspector)
+	return serve(t, a, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": responding(raftfsm.RoleReplica)}, inspector)
 }
 
 // serve serves a node until the test ends.

@@ -1,14 +1,13 @@
 package diagnosis
 
 import (
+	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api"
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -19,12 +18,10 @@ import (
 // others share its dispute. If b needs a repair, it probes nothing and knows a master that the others do not.
 func clusterWith(t *testing.T, in doctor.Integrity) map[string]harness {
 	t.Helper()
-	up := api.Observation{
-		LastAnyReply: time.Now(), LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster},
-	}
+	up := responding(raftfsm.RoleMaster)
 	nodes, peers := map[string]harness{}, map[string]*grpc.ClientConn{}
 	for id, role := range map[string]string{"a": api.RoleLeader, "b": "follower", "c": "follower"} {
-		n, fleet := newTestNode(t, id, role), fakeFleet{"10.0.0.1:6379": up, "10.0.0.2:6379": up}
+		n, fleet := newTestNode(t, id, role), fakeFleet{"10.0.0.1:6379": up, "10.0.0.2:6379": responding(raftfsm.RoleReplica)}
 		if id == "b" && in.NeedsRepair() {
 			n.MustCommit(t, monitor("wrong", "10.0.0.9"))
 			fleet = fakeFleet{}
@@ -41,6 +38,9 @@ func clusterWith(t *testing.T, in doctor.Integrity) map[string]harness {
 				b.Status.Heard = []string{"a-1", "c-1"}
 			case id == "b":
 				b.Status.Integrity, b.Status.Loading = in, in.NeedsRepair()
+				if in.NeedsRepair() {
+					b.LocalErr = errors.New("it needs a repair")
+				}
 				if in.IsDamaged() {
 					b.Status.Role, b.Status.LeaderID, b.Status.LastContact = "none", "", -1
 					b.Peers, b.Leader = nil, nil
