@@ -115,6 +115,7 @@ func TestDocsMentionOnlyExistingCommandsAndFlags(t *testing.T) {
 				t.Errorf("%s: sentinelctl %s: no such command", page, found[1])
 				continue
 			}
+			cmd.InitDefaultHelpFlag()
 			for _, word := range words {
 				name, long := strings.CutPrefix(word, "--")
 				name, _, _ = strings.Cut(name, "=")
