@@ -279,11 +279,12 @@ var nodeEntries = map[string]Entry{
 	"logins_refused": {
 		Severity: Warning, Effect: effectSomeClients,
 		Condition: "A node has refused at least four logins from one host, the last of them within 3 minutes. On " +
-			"the Sentinel port, a missing password counts too. Clients count as failing only if " +
+			"the Sentinel port, a missing password and a denied lookup count too. Clients count as failing only if " +
 			"[every login of a Sentinel client is refused](health-checks.md#refused-logins).",
 		Why: "an application that cannot log in cannot look up its master, and does not follow a failover",
 		Advice: "if an application or an exporter runs on a host that the finding names, give it sentineld's " +
-			"password, which may differ from the Redis password. If you have just changed sentineld's password, add " +
+			"password, which may differ from the Redis password, and the permission for lookups. " +
+			"If you have just changed sentineld's password, add " +
 			"the old one again until every client has the new one. Block any unknown host in the firewall",
 	},
 	"host_unreliable": {

@@ -95,9 +95,10 @@ func (f LoginFacts) Summary() Logins {
 		}
 	}
 	switch {
-	// The hosts need not be those that used to log in, because a deployment can give applications new addresses.
-	case len(lockedOut) > 1 && len(f.Accepted) > 0, len(lockedOut) == 1 && f.isOnlyClientHost(lockedOut[0]):
+	case f.locksOutApplications(lockedOut):
 		return LoginsRevoked
+	case len(lockedOut) > 1: // These may be scanners, or applications that a deployment has given new addresses.
+		return LoginsRefused
 	case f.Now.Sub(lastAccepted) < LoginWindow:
 		return LoginsAccepted
 	case len(lockedOut) > 0:
@@ -106,11 +107,19 @@ func (f LoginFacts) Summary() Logins {
 	return NoLogins
 }
 
-// isOnlyClientHost reports whether Sentinel clients have logged in from the host, and no other host is known to have
-// valid credentials. Many libraries disconnect after a lookup, so a host that has been silent for days still counts.
-func (f LoginFacts) isOnlyClientHost(host string) bool {
-	return slices.ContainsFunc(f.Accepted, func(c AcceptedClient) bool { return c.Host == host }) &&
-		!slices.ContainsFunc(f.Accepted, func(c AcceptedClient) bool { return c.Host != host && !c.Revoked })
+// locksOutApplications reports whether a locked-out host has had Sentinel clients, or several hosts are locked out
+// after the earlier clients' credentials were revoked. No other host may be known to have valid credentials. Many
+// libraries disconnect after a lookup, so a host that has been silent for days still counts.
+func (f LoginFacts) locksOutApplications(lockedOut []string) bool {
+	known := false
+	for _, c := range f.Accepted {
+		isLockedOut := slices.Contains(lockedOut, c.Host)
+		if !isLockedOut && !c.Revoked {
+			return false
+		}
+		known = known || isLockedOut
+	}
+	return known || len(lockedOut) > 1 && len(f.Accepted) > 0
 }
 
 // Refusal returns the reason why new Sentinel clients cannot connect to the node, or "" if they can.
@@ -133,7 +142,7 @@ func CheckLogins(node string, f LoginFacts) []Finding {
 		return nil
 	}
 	var r report
-	r.addForNode(node, "logins_refused", "node %s refuses logins with a wrong or missing password from %s", node,
+	r.addForNode(node, "logins_refused", "node %s refuses the logins or lookups of %s", node,
 		text.JoinFirstFew(hosts, ", "))
 	return r.findings
 }

@@ -38,7 +38,8 @@ func TestSummaryOfLogins(t *testing.T) {
 		"password changed":  {refusals{refused("app", 3*s, 0, s)}, clients{revoked("app")}, LoginsRevoked},
 		"slow retries":      {refusals{refused("app", 220*s, 40*s, 60*s)}, clients{revoked("app")}, LoginsRevoked},
 		"wrong deployment":  {refusals{retrying("app")}, clients{seen("app", 30*s)}, LoginsRevoked},
-		"at new addresses":  {refusals{retrying("a"), retrying("b")}, clients{seen("app", 30*s)}, LoginsRevoked},
+		"at new addresses":  {refusals{retrying("a"), retrying("b")}, clients{seen("app", 30*s)}, LoginsRefused},
+		"moved and revoked": {refusals{retrying("a"), retrying("b")}, clients{revoked("app")}, LoginsRevoked},
 		"connected client":  {refusals{retrying("app"), retrying("b")}, clients{seen("app", 0)}, LoginsAccepted},
 		"between lookups":   {refusals{retrying("app")}, clients{seen("app", 15*s)}, LoginsAccepted},
 		"scanner":           {refusals{retrying("scanner")}, clients{seen("app", time.Minute)}, LoginsAccepted},
@@ -60,7 +61,7 @@ func TestWarningNamesHostsWithRepeatedRefusals(t *testing.T) {
 	}
 	f.Refused = append(f.Refused, refused("10.0.0.8", time.Minute, 0, time.Second))
 	found := CheckLogins("a", f)
-	if len(found) != 1 || !strings.HasSuffix(found[0].Text, " from 10.0.0.8 (Sentinel port)") ||
+	if len(found) != 1 || !strings.HasSuffix(found[0].Text, " of 10.0.0.8 (Sentinel port)") ||
 		found[0].Severity != Warning || found[0].service() != NotJudged {
 		t.Errorf("got %+v, want a warning about 10.0.0.8 that changes no verdict", found)
 	}

@@ -61,7 +61,7 @@ func judgeLookups(e Evidence) judgement {
 	case len(revoked) > 0 && !accepted:
 		return unknown("node %s refuses every login of a Sentinel client", revoked[0])
 	case len(byLogins[LoginsRefused]) > 0 && !accepted:
-		return unknown("node %s refuses logins, and no Sentinel client has logged in", byLogins[LoginsRefused][0])
+		return unknown("node %s refuses logins, and no Sentinel client is logged in", byLogins[LoginsRefused][0])
 	case missing >= 0:
 		return unknown("node %s %s", e.Nodes[missing].Node, e.Nodes[missing].Missing)
 	}

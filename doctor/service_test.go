@@ -169,7 +169,7 @@ func TestServedNeedsTheEvidenceOfEveryNodeThatIsUp(t *testing.T) {
 		"one is loading":           {good, loading, unknownLine, "node b answers no lookups"},
 		"both are loading":         {loading, loading, failingLine, "no node that is up answers"},
 		"a scanner":                {logins(LoginsAccepted), logins(LoginsRefused), servedLine, ""},
-		"only refusals":            {good, logins(LoginsRefused), unknownLine, "no Sentinel client has logged in"},
+		"only refusals":            {good, logins(LoginsRefused), unknownLine, "no Sentinel client is logged in"},
 		"accepted elsewhere":       {logins(LoginsAccepted), logins(LoginsRevoked), servedLine, ""},
 		"revoked, and no evidence": {NodeEvidence{Missing: "x"}, logins(LoginsRevoked), unknownLine, "node b refuses"},
 		"revoked everywhere":       {good, logins(LoginsRevoked), failingLine, "refuse every login"},

@@ -44,7 +44,7 @@ type LoginRecord struct {
 	mu           sync.Mutex
 	refused      map[hostAndPort]doctor.RefusedHost
 	disconnected map[SentinelClient]time.Time
-	connected    iter.Seq[SentinelClient]
+	connected    *iter.Seq[SentinelClient]
 	atLimit      time.Time
 }
 
@@ -63,11 +63,18 @@ func HostOf(addr string) string {
 	return addr
 }
 
-// SetConnected sets the source of the Sentinel clients that are connected.
-func (r *LoginRecord) SetConnected(clients iter.Seq[SentinelClient]) {
+// SetConnected sets the source of the Sentinel clients that are connected, until leave is called.
+func (r *LoginRecord) SetConnected(clients iter.Seq[SentinelClient]) (leave func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.connected = clients
+	r.connected = &clients
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.connected == &clients { // After a reload, the next server may have started already.
+			r.connected = nil
+		}
+	}
 }
 
 // AddRefusal records a refused login on the named port. from is the client's address.
@@ -125,7 +132,7 @@ func (r *LoginRecord) Facts(users acl.Users) doctor.LoginFacts {
 	}
 	// The open connections come first, so that a client that disconnects meanwhile is not missed.
 	if connected != nil {
-		for c := range connected {
+		for c := range *connected {
 			if add(c, f.Now) {
 				break
 			}

@@ -85,9 +85,8 @@ func (fakeFleet) WithholdReason() string { return "" }
 // responding returns a fresh observation of an instance with the given role.
 func responding(role raftfsm.Role) api.Observation {
 	now := time.Now()
-	return api.Observation{
-		Connected: true, LastAnyReply: now, LastReply: now, InfoAt: now, Info: &detector.Info{Role: role},
-	}
+	info := &detector.Info{Role: role, MasterLinkUp: role == raftfsm.RoleReplica}
+	return api.Observation{Connected: true, LastAnyReply: now, LastReply: now, InfoAt: now, Info: info}
 }
 
 // fakeInspector reaches the instances that it knows.

@@ -248,6 +248,7 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 		return errNoAuth
 	}
 	if !user.May(cmd.name) {
+		c.noteDenial(cmd.name)
 		s.denials.add(denial{reason: "command", object: cmd.name, user: user.Name, client: s.describeClient(c)})
 		return errorReply("NOPERM this user has no permissions to run the '" + cmd.name + "' command")
 	}

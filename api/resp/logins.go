@@ -20,15 +20,28 @@ func (l *loginState) noteCommand(name string) {
 	if l.isSentinelClient {
 		return
 	}
+	l.hasRunInfo = l.hasRunInfo || name == "info"
+	l.isSentinelClient = l.isLookup(name) || name == "subscribe" || name == "psubscribe"
+}
+
+// isLookup reports whether the connection uses the named command to find a master.
+func (l *loginState) isLookup(name string) bool {
 	switch name {
-	case "sentinel|get-master-addr-by-name", "sentinel|get-primary-addr-by-name", "subscribe", "psubscribe":
-		l.isSentinelClient = true
-	case "info":
-		l.hasRunInfo = true
+	case "sentinel|get-master-addr-by-name", "sentinel|get-primary-addr-by-name":
+		return true
 	case "sentinel|masters", "sentinel|primaries", "sentinel|master", "sentinel|primary", "sentinel|replicas",
 		"sentinel|slaves":
 		// Some libraries look up masters with these commands. Exporters use them too, but begin with INFO.
-		l.isSentinelClient = !l.hasRunInfo
+		return !l.hasRunInfo
+	}
+	return false
+}
+
+// noteDenial records a lookup that the user's ACL permissions deny, because it locks the client out as a wrong password
+// does.
+func (c *conn) noteDenial(name string) {
+	if c.login.isLookup(name) {
+		c.s.o.Access.Logins.AddRefusal(doctor.SentinelPort, c.addr)
 	}
 }
 

@@ -56,6 +56,21 @@ func TestConnectionsAreRecordedAsRefusedOrAccepted(t *testing.T) {
 	}
 }
 
+func TestDeniedLookupIsARefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, nil)
+		users, err := acl.Parse("user default on nopass &* +ping")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.server.o.Access.SetFileUsers(users)
+		r.client(t).converse(step{"INFO", "-NOPERM…"}, step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "-NOPERM…"})
+		if f := r.logins(); len(f.Refused) != 1 || f.Refused[0].Count != 1 || len(f.Accepted) != 0 {
+			t.Errorf("got %+v, want only the lookup to count as refused", f)
+		}
+	})
+}
+
 func TestOpenConnectionCountsOnlyWhileItsPasswordIsValid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)

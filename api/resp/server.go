@@ -151,7 +151,7 @@ func New(o Options) (*Server, error) {
 // listener and every connection, and returns after all its goroutines have exited.
 func (s *Server) Run(ctx context.Context) error {
 	s.started = time.Now()
-	s.o.Access.Logins.SetConnected(s.sentinelClients)
+	defer s.o.Access.Logins.SetConnected(s.sentinelClients)()
 	defer s.o.Access.Subscribe(s.disconnectUnauthorized, func(port, from, name string) {
 		s.denials.add(denial{reason: "auth", object: port, user: name, client: "addr=" + from})
 	})()
