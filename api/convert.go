@@ -245,6 +245,9 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 		Durability: sentinelv1.Durability(f.Durability), Failback: f.Failback,
 		LastInSyncAt: message.Timestamp(f.LastInSyncAtMs), LossDescription: doctor.DescribeLoss(f),
 	}
+	if m, known := v.st.Master(master); known && f.Kept != "" {
+		out.KeptWritesOnMaster = lineage.RegainedWritesOf(m, f)
+	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{
 			NodeId: v.st.NodeName(vote.Node), Cause: sentinelv1.Cause(vote.Cause),

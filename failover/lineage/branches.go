@@ -133,6 +133,14 @@ func (l branches) lastServed(in raftfsm.Instance) (int, bool) {
 	return l.index(last.ReplID, len(l)), true
 }
 
+// RegainedWritesOf reports whether the master's data includes writes that the failover f had lost. That happens if the
+// old master, or a replica of it, is promoted before it has resynced.
+func RegainedWritesOf(m *raftfsm.Master, f *raftfsm.Failover) bool {
+	l := branches(m.Lineage)
+	n := l.departure(f.OldReplID)
+	return f.Switched && n >= 0 && l[n].Master != f.To && l[n].Parent.Offset > f.PromotedOffset
+}
+
 // MasterBranch returns the branch that the lineage is missing according to a new reading of the
 // committed master. It returns false if there is none.
 func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {

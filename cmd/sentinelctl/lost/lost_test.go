@@ -70,3 +70,33 @@ func TestCopyIsRefusedBeforeConnecting(t *testing.T) {
 		}
 	}
 }
+
+// fakeHistory lists one failover.
+type fakeHistory struct{ failover *sentinelv1.Failover }
+
+func (h fakeHistory) Failovers(
+	context.Context, *sentinelv1.ListFailoversRequest, int,
+) (*sentinelv1.ListFailoversResponse, error) {
+	return &sentinelv1.ListFailoversResponse{Failovers: []*sentinelv1.Failover{h.failover}}, nil
+}
+
+func TestReplayRefusesWritesThatTheMasterHas(t *testing.T) {
+	const path = "/lost-writes/m-1-a-6379-1.resp"
+	for name, c := range map[string]struct {
+		onMaster bool
+		options  ReplayOptions
+		want     int
+	}{
+		"the writes are lost":  {false, ReplayOptions{Path: path}, exit.OK},
+		"the master has them":  {true, ReplayOptions{Path: path}, exit.Refused},
+		"the master is named":  {true, ReplayOptions{Path: path, Master: "m"}, exit.Refused},
+		"only the missing":     {true, ReplayOptions{Path: path, OnlyMissing: true}, exit.OK},
+		"on a different group": {true, ReplayOptions{Path: path, Master: "other"}, exit.OK},
+	} {
+		f := &sentinelv1.Failover{Master: "m", KeptFiles: []string{path}, KeptWritesOnMaster: c.onMaster}
+		p := &Replayer{ReplayOptions: c.options, History: fakeHistory{f}}
+		if err := p.checkHistory(t.Context()); exit.Code(err, false, false) != c.want {
+			t.Errorf("%s: got %v; want exit code %d", name, err, c.want)
+		}
+	}
+}

@@ -95,6 +95,9 @@ func (p *Replayer) Run(ctx context.Context, keys []string) error {
 	played := slices.DeleteFunc(slices.Clone(writes), func(w lostwrites.Write) bool { return !p.journal.Played(w) })
 	writes = slices.DeleteFunc(writes, p.journal.Played)
 	p.out.Left = len(writes)
+	if err := p.checkHistory(ctx); err != nil {
+		return err
+	}
 	if p.Master == "" {
 		if p.Master, err = p.findMasterName(ctx); err != nil {
 			return err
@@ -156,25 +159,42 @@ func recordsFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bo
 	return named, f.GetKeptDatabaseUnknown()
 }
 
-// findMasterName returns the name of the master that the file belongs to, or a usage error if none
-// matches. It searches the failover history first, and then matches the file name against the names
-// and instances of all masters. It warns if the history reports the database as unknown.
-func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
-	file := filepath.Base(lostwrites.OriginalPath(p.Path))
+// fileName returns the name under which the leader has saved the file.
+func (p *Replayer) fileName() string { return filepath.Base(lostwrites.OriginalPath(p.Path)) }
+
+// checkHistory finds the failover that saved the file, and sets p.Master from it if that is empty. It refuses a replay
+// that would apply writes twice, and warns if the database is unknown. It does nothing if no failover names the file.
+func (p *Replayer) checkHistory(ctx context.Context) error {
 	history, err := p.History.Failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
 	if err != nil {
-		return "", err
+		return err
 	}
 	for _, f := range history.GetFailovers() {
-		if named, databaseUnknown := recordsFile(f, file); named {
-			if databaseUnknown && p.Database < 0 {
-				p.Console.Noticef(
-					"warning: the database of the first writes is unknown; if the preview shows them in the wrong database, specify --database N",
-				)
-			}
-			return f.GetMaster(), nil
+		named, databaseUnknown := recordsFile(f, p.fileName())
+		if !named {
+			continue
 		}
+		p.Master = cmp.Or(p.Master, f.GetMaster())
+		if f.GetKeptWritesOnMaster() && p.Master == f.GetMaster() && !p.OnlyMissing {
+			return exit.With(exit.Refused, fmt.Errorf(
+				"master %s already has some or all of these writes, because an instance that had them was promoted "+
+					"later. A replay would apply them twice; nothing was changed. To replay only the keys that the "+
+					"master does not have, add --only-missing. To resolve the file without a replay, run: "+
+					"sentinelctl lost-writes done %s", p.Master, text.Args(p.Path)))
+		}
+		if databaseUnknown && p.Database < 0 {
+			p.Console.Noticef("warning: the database of the first writes is unknown; " +
+				"if the preview shows them in the wrong database, specify --database N")
+		}
+		break
 	}
+	return nil
+}
+
+// findMasterName matches the file name against the names and instances of all masters. It returns a usage error if
+// none matches.
+func (p *Replayer) findMasterName(ctx context.Context) (string, error) {
+	file := p.fileName()
 	masters, err := p.Cluster.CommittedMasters(ctx)
 	if err != nil {
 		return "", err

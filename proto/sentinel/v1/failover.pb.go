@@ -309,8 +309,10 @@ type Failover struct {
 	// What is known about the lost writes, for people to read. Empty if the record has no loss, or if the node is older
 	// than v0.17.0.
 	LossDescription string `protobuf:"bytes,34,opt,name=loss_description,json=lossDescription,proto3" json:"loss_description,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The master has some or all of the writes in kept_files, because an instance that had them was promoted later.
+	KeptWritesOnMaster bool `protobuf:"varint,35,opt,name=kept_writes_on_master,json=keptWritesOnMaster,proto3" json:"kept_writes_on_master,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Failover) Reset() {
@@ -579,6 +581,13 @@ func (x *Failover) GetLossDescription() string {
 		return x.LossDescription
 	}
 	return ""
+}
+
+func (x *Failover) GetKeptWritesOnMaster() bool {
+	if x != nil {
+		return x.KeptWritesOnMaster
+	}
+	return false
 }
 
 // FailoverVote is a down vote that a failover decision was based on.
@@ -936,7 +945,7 @@ var File_proto_sentinel_v1_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\x80\v\n" +
+	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xb3\v\n" +
 	"\bFailover\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
@@ -981,7 +990,8 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"durability\x12\x1a\n" +
 	"\bfailback\x18  \x01(\bR\bfailback\x12A\n" +
 	"\x0flast_in_sync_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\flastInSyncAt\x12)\n" +
-	"\x10loss_description\x18\" \x01(\tR\x0flossDescriptionB\r\n" +
+	"\x10loss_description\x18\" \x01(\tR\x0flossDescription\x121\n" +
+	"\x15kept_writes_on_master\x18# \x01(\bR\x12keptWritesOnMasterB\r\n" +
 	"\v_loss_bytes\"\xc0\x01\n" +
 	"\fFailoverVote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +
