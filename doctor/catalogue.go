@@ -31,6 +31,7 @@ const (
 	effectKeysGone      = "clients no longer find the lost keys"
 	effectNoConnections = "clients cannot open new connections"
 	effectLostWrites    = "clients lose acknowledged writes"
+	effectMissingData   = "clients may be missing data that only this instance has"
 	effectSomeClients   = "affected clients get errors or stale responses"
 	effectRejected      = "clients that use the same credentials are rejected too"
 	effectNoLookups     = "clients that depend on the same DNS server cannot open new connections"
@@ -51,7 +52,7 @@ var effects = []string{
 	effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor,
 	effectAfterFailover, effectNone, effectNoLookups, effectRejected, effectNoReplies, effectSlowReplies,
 	effectNoLookup, effectUnknown, effectKeepsClients, effectWrongMaster, effectMaybeWrongMaster,
-	effectStalls, effectKeysGone,
+	effectStalls, effectKeysGone, effectMissingData,
 }
 
 // configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration

@@ -49,7 +49,7 @@ var masterEntries = map[string]Entry{
 	},
 	"quarantined": {
 		Severity: Problem,
-		Effect:   effectLostWrites,
+		Effect:   effectMissingData,
 		Condition: "An instance may have significant data that the master never had. A resync would delete that data, so " +
 			"the cluster has isolated the instance instead. The quarantine ends automatically if all of the " +
 			"instance's keys expire. If the leader cannot count the live keys, the finding gives the reason and " +

@@ -104,7 +104,7 @@ func (f *Finding) rank() int {
 		return 3
 	case f.Code == "master_down":
 		return 4
-	case effect == effectLostWrites:
+	case effect == effectLostWrites, effect == effectMissingData:
 		return 5
 	case effect != effectNone:
 		return 6
