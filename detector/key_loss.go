@@ -37,6 +37,8 @@ const (
 	keySampleInterval = 30 * time.Second
 	// fluctuationPeriod is how long the number of keys counts as fluctuating after it has fallen by a tenth.
 	fluctuationPeriod = 10 * time.Minute
+	// shortestDeletion is the size of the shortest command that deletes a key, in the replication stream.
+	shortestDeletion = int64(len("*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n"))
 )
 
 // KeyWatch finds a [KeyLoss] in the consecutive readings of a master.
@@ -54,6 +56,8 @@ type KeyWatch struct {
 type keySample struct {
 	at                                time.Time
 	keys, expiring, removed, commands int64
+	// offset is the replication offset, or 0 without a backlog, when it does not advance.
+	offset int64
 	// removedTotal is like removed, but counts from the start of the watch, and CONFIG RESETSTAT does not reset it.
 	removedTotal int64
 	fluctuating  bool
@@ -66,6 +70,9 @@ func (w *KeyWatch) Next(i *Info, at time.Time) (*KeyWatch, *KeyLoss) {
 		return w, nil
 	}
 	now := keySample{at: at, keys: i.Keys, expiring: i.Expiring, removed: i.Removed, commands: i.Commands}
+	if i.BacklogSize > 0 {
+		now.offset = i.Offset
+	}
 	var loss *KeyLoss
 	switch {
 	case w == nil:
@@ -76,6 +83,9 @@ func (w *KeyWatch) Next(i *Info, at time.Time) (*KeyWatch, *KeyLoss) {
 	default:
 		removed, commands := now.countersSince(w.last)
 		now.removedTotal = w.last.removedTotal + removed
+		if w.last.offset > 0 && now.offset >= w.last.offset { // Reads delete no keys.
+			commands = min(commands, (now.offset-w.last.offset)/shortestDeletion)
+		}
 		loss = w.findDeletion(now, commands)
 	}
 	switch {
@@ -98,7 +108,8 @@ func (w *KeyWatch) record(now keySample) {
 	}
 }
 
-// findDeletion returns the loss that a reading shows, or nil. commands counts the commands since the last reading.
+// findDeletion returns the loss that a reading shows, or nil. At most the given number of commands have deleted
+// keys since the last reading.
 //
 // A job queue also loses most of its keys when it drains. However, it needs at least one command for each key, and
 // its keys are new or their number fluctuates. A loss therefore needs either fewer commands or a steady dataset.

@@ -18,6 +18,9 @@ func TestKeyWatchTellsLossFromNormalUse(t *testing.T) {
 		}
 		return steps
 	}
+	streams := func(n, bytes int64) step {
+		return func(i *Info) { i.Keys, i.Commands, i.Offset, i.BacklogSize = n, i.Commands+50_000, i.Offset+bytes, 1 }
+	}
 	steady := slices.Repeat(oneByOne(1000), 9)
 	after := func(steps ...step) []step { return slices.Concat(steady, steps) }
 	withTTL := func(i *Info) { i.Expiring = i.Keys }
@@ -32,6 +35,8 @@ func TestKeyWatchTellsLossFromNormalUse(t *testing.T) {
 	}{
 		{"FLUSHALL of new keys", []step{keys(1000, 1000), keys(0, 5)}, "1000 of 1000 in 10s;"},
 		{"FLUSHALL on a busy master", after(keys(150, 50_000), keys(300, 50_000)), "850 of 1000 in 10s;"},
+		{"FLUSHALL among many reads", []step{streams(1000, 40_000), streams(0, 32)}, "1000 of 1000 in 10s;"},
+		{"a queue among many reads", []step{streams(1000, 40_000), streams(0, 30_000)}, ""},
 		{"a mass deletion", after(oneByOne(700, 400, 100, 0)...), "600 of 1000 in 40s;"},
 		{"less than half", after(keys(500, 5)), ""},
 		{"a small dataset", []step{keys(99, 99), keys(0, 5)}, ""},

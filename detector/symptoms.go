@@ -3,7 +3,6 @@ package detector
 import (
 	"bytes"
 	"cmp"
-	"slices"
 	"time"
 )
 
@@ -48,6 +47,8 @@ func (c *Clients) setField(name, value []byte) bool {
 		c.Errors[NoReplicas] = parseErrorCount(value)
 	case "errorstat_READONLY":
 		c.Errors[ReadOnly] = parseErrorCount(value)
+	case "errorstat_WRONGPASS", "errorstat_NOPERM":
+		c.Errors[Denied] += parseErrorCount(value)
 	default:
 		return false
 	}
@@ -74,6 +75,9 @@ const (
 	OutOfMemory
 	NoReplicas
 	ReadOnly
+	// Denied means that passwords or commands are rejected while no write succeeds. A single stray client can cause
+	// that for days, so it triggers neither additional readings nor a health check.
+	Denied
 	// WritesPaused means that the instance itself reports a pause.
 	WritesPaused
 	// ClientsWaiting means that more clients wait than before. The episode continues for as long
@@ -134,7 +138,12 @@ func (s *Symptoms) ChangedSince(t time.Time) bool { return s != nil && s.changed
 
 // Unconfirmed reports whether an episode is waiting for its second reading.
 func (s *Symptoms) Unconfirmed() bool {
-	return s != nil && slices.ContainsFunc(s.episodes[:], func(e Episode) bool { return e.Open() && !e.Confirmed() })
+	for kind := range symptomKinds {
+		if e := s.Of(kind); kind != Denied && e.Open() && !e.Confirmed() {
+			return true
+		}
+	}
+	return false
 }
 
 // Unsettled reports whether the instance should be read again soon, to confirm or end an episode.
@@ -142,7 +151,7 @@ func (s *Symptoms) Unconfirmed() bool {
 // until it is confirmed.
 func (s *Symptoms) Unsettled() bool {
 	for kind := range ClientsWaiting {
-		if s.Of(kind).Open() {
+		if kind != Denied && s.Of(kind).Open() {
 			return true
 		}
 	}
@@ -202,6 +211,9 @@ func nextEpisode(kind Symptom, e Episode, previous counters, info *Info, now tim
 			return e.extend(now, e.Count)
 		}
 	default:
+		if kind == Denied && info.Written > previous.written {
+			return Episode{}
+		}
 		// CONFIG RESETSTAT lowers a counter. The next reading then compares with the new value.
 		if errors := info.Clients.Errors[kind] - previous.errors[kind]; errors > 0 {
 			return e.extend(now, e.Count+errors)
@@ -216,6 +228,9 @@ func nextEpisode(kind Symptom, e Episode, previous counters, info *Info, now tim
 // needsHealthCheck reports whether the change of an episode from was to is could alter the result
 // of a health check.
 func needsHealthCheck(kind Symptom, was, is Episode) bool {
+	if kind == Denied {
+		return false
+	}
 	if kind == ClientsWaiting { // On a busy queue, unconfirmed episodes come and go all the time.
 		return is.Confirmed() != was.Confirmed() || is.Confirmed() && is.Count > was.Count
 	}

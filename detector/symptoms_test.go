@@ -1,6 +1,7 @@
 package detector
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -118,5 +119,20 @@ func TestParseInfoReadsLoadingProgress(t *testing.T) {
 	r.read(0, "loading:1\nloading_loaded_perc:41.97\nloading_eta_seconds:12")
 	if r.info.LoadedPercent != 41 || r.info.LoadingLeft != 12*time.Second {
 		t.Errorf("got %d%% and %v; want 41%% and 12s", r.info.LoadedPercent, r.info.LoadingLeft)
+	}
+}
+
+func TestDenialsCountOnlyWhileNoWriteSucceeds(t *testing.T) {
+	r := newReadings(t)
+	for i, step := range []struct {
+		wrongPass, noPerm, changes int
+		confirmed                  bool
+	}{{0, 0, 1, false}, {3, 0, 1, false}, {3, 2, 1, true}, {9, 2, 2, false}, {12, 2, 2, false}, {12, 2, 2, false}} {
+		check := r.read(10*time.Second, fmt.Sprintf(
+			"errorstat_WRONGPASS:count=%d\nerrorstat_NOPERM:count=%d\nrdb_changes_since_last_save:%d",
+			step.wrongPass, step.noPerm, step.changes))
+		if got := r.symptoms.Of(Denied).Confirmed(); got != step.confirmed || check || r.symptoms.Unsettled() {
+			t.Errorf("reading %d: got confirmed %t, want %t without further readings", i, got, step.confirmed)
+		}
 	}
 }

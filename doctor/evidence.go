@@ -136,6 +136,9 @@ func judgeInfo(m *raftfsm.Master, o detector.Observation) (reading Reading, reas
 			return RejectsWrites, "rejects writes (" + e.code + ")"
 		}
 	}
+	if o.Symptoms.Of(detector.Denied).Confirmed() {
+		return Inconclusive, "keeps rejecting passwords or commands (WRONGPASS or NOPERM), and no write succeeds"
+	}
 	return AcceptsWrites, ""
 }
 

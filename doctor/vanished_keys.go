@@ -25,7 +25,7 @@ func checkVanishedKeys(rep *reporter, w MasterView) {
 	}
 	cause, urgent := "not by expiry or eviction", ""
 	if largest.RestartedAs != "" {
-		cause = "when it restarted"
+		cause = "a period in which it restarted"
 	} else if i := w.Seen(m.Address).Info; i != nil && i.AOF {
 		urgent = "Without a backup, copy the AOF files now, before Redis rewrites them. "
 	}
@@ -38,12 +38,12 @@ func checkVanishedKeys(rep *reporter, w MasterView) {
 }
 
 // continuedWithoutKeys reports whether the group has continued with the process that restarted without its keys.
-// Otherwise a replica still has the keys, and a restore would only lose data.
+// Otherwise another instance may still have the keys, and a restore would only lose data.
 func continuedWithoutKeys(m *raftfsm.Master, loss detector.KeyLoss) bool {
 	becameMaster := slices.ContainsFunc(m.Lineage, func(b raftfsm.Branch) bool {
 		return b.RunID == loss.RestartedAs && 2*b.Keys.Total < loss.Had
 	})
 	isReplaced := func(f *raftfsm.Failover) bool { return f.LostRunID == loss.RestartedAs }
 	replaced := m.Failover != nil && isReplaced(m.Failover) || slices.ContainsFunc(switchedFailovers(m), isReplaced)
-	return becameMaster && !replaced && m.Hold == nil
+	return becameMaster && !replaced && m.Hold == nil && countQuarantined(m) == 0
 }

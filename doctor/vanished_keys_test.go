@@ -35,7 +35,7 @@ func vanishedKeysCases() []findingCase {
 				s.replica.KeyLosses = detector.KeyLosses{loss(time.Hour, 1000, "")}
 			}), code, "1000 of its 1000 keys between 10:59:50 UTC",
 		},
-		{"restarted empty", masterFindings(restarted, continued), code, "when it restarted"},
+		{"restarted empty", masterFindings(restarted, continued), code, "a period in which it restarted"},
 		{"restarted empty, and replaced", masterFindings(restarted, continued, replaced), "recent_failover", ""},
 		{"restarted empty after a failover that this node had missed", masterFindings(restarted), "", ""},
 	}

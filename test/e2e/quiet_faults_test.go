@@ -94,7 +94,7 @@ func TestEmptyRestartIsALossOnlyWithoutAReplica(t *testing.T) {
 	l.crashAndStart(guarded.Servers[0].Process)
 	l.crashAndStart(alone.Servers[0].Process)
 
-	alone.waitReported(reportLimit, warning, "keys_vanished", "when it restarted")
+	alone.waitReported(reportLimit, warning, "keys_vanished", "a period in which it restarted")
 	guarded.waitNewMaster(guarded.Servers[0])
 	guarded.waitFindingGone("keys_vanished")
 }
