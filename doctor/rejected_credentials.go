@@ -10,7 +10,7 @@ import (
 
 // credentialSymptoms are the findings that a group gets if none of its instances accepts the nodes.
 var credentialSymptoms = []string{
-	"login_rejected", "no_promotable", "failover_blocked", "replication_down", "sync_no_member",
+	"login_rejected", "no_promotable", "failover_blocked", "replication_down", "sync_no_member", "service_unknown",
 }
 
 // maxNamesInCommand limits the master names in one command, in bytes, so that it fits the screen.

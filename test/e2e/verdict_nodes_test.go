@@ -18,8 +18,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-const oneProblem = "Clients are served. 1 problem needs attention"
-
 // TestFindingsForDownNodeAndFullDisk checks the findings when a node is down while the quorum is 3, and
 // then when another node's disk fills up.
 func TestFindingsForDownNodeAndFullDisk(t *testing.T) {
@@ -107,7 +105,8 @@ func TestExpiredNodeCertificateIsReportedAndRenewed(t *testing.T) {
 	f.restartWithCertificate(installed, expiry)
 
 	// The default user of these nodes is an administrator, which only doctor warns about.
-	for surface, headline := range map[string]string{"status": oneProblem, "doctor": oneProblem + "; 1 warning"} {
+	const problem = "No master is monitored. 1 problem needs attention"
+	for surface, headline := range map[string]string{"status": problem, "doctor": problem + "; 1 warning"} {
 		f.eventually(surface+" names the certificate", waitLimit, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
 			if !strings.HasPrefix(out, headline+"\n") || !strings.Contains(out, renewCommand+"\n") ||
@@ -119,7 +118,7 @@ func TestExpiredNodeCertificateIsReportedAndRenewed(t *testing.T) {
 		})
 	}
 	f.eventually("masters counts the problem", waitLimit, func(context.Context) error {
-		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, oneProblem+"; ") {
+		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, problem+"; ") {
 			return fmt.Errorf("masters prints:\n%s", out)
 		}
 		return nil
