@@ -232,7 +232,7 @@ explore: redis nft ## random stories on groups of real servers; needs root and m
 .PHONY: chaos
 CHAOS ?= 0s
 LASTING ?= 0s
-chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer (15m or more adds faults that last for LASTING=2m), SEED, ONLY, SYNC=1 for synchronous mode, SITES=1 or SITES=short for two sites and a witness, RS=1 for redis-sentinel
+chaos: nft ## real nodes, Redis, Valkey and writers under faults, for three minutes; needs root. CHAOS=2h for longer (15m or more adds faults that last for LASTING=2m), SEED, ONLY, SYNC=1 for synchronous mode, SITES=1 or SITES=short for two sites and a witness, RS=1 for redis-sentinel
 	@$(GO) build -o bin/ ./test/chaos && bin/chaos -check
 	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -lasting $(LASTING) -seed $(SEED) -only '$(ONLY)' $(if $(SYNC),-sync) $(if $(SITES),-sites $(SITES:1=full)) $(if $(RS),-redis-sentinel) $$servers
 

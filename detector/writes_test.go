@@ -256,7 +256,14 @@ func TestRateOfChangesOutlastsSaves(t *testing.T) {
 func TestLastInSyncNeedsAReadingWithoutMissingWrites(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	master := func(offset, written int64) *Info {
-		return &Info{Role: raftfsm.RoleMaster, RunID: "1", ReplID: "a", Offset: offset, Written: written, BacklogFrom: 1}
+		return &Info{
+			Role:        raftfsm.RoleMaster,
+			RunID:       "1",
+			ReplID:      "a",
+			Offset:      offset,
+			Written:     written,
+			BacklogFrom: 1,
+		}
 	}
 	w := Writes{}.Add(at(10), master(100, 1), &shortTimeout).Add(at(20), master(200, 2), &shortTimeout).
 		Add(at(30), master(200, 2), &shortTimeout)

@@ -423,7 +423,8 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"failovers_repeat", "master m", `3 automatic failovers within 40s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: EVAL "k" from client c took 9s, KEYS from client d took 3s`, func(f *Facts) {
 			f.Groups[0].Master.History = threeRecentFailovers()
 			f.Groups[0].Instances[1].Slow = []Call{
-				{"KEYS", "", "d", 3 * time.Second, now}, {"EVAL", `"k"`, "c", 9 * time.Second, now},
+				{"KEYS", "", "d", 3 * time.Second, now},
+				{"EVAL", `"k"`, "c", 9 * time.Second, now},
 				{"SORT", "", "e", time.Minute, now.Add(-2 * RepeatWindow)},
 			}
 		}},

@@ -31,7 +31,11 @@ func withClients(readings ...detector.Clients) func(*scene) {
 		var previous *detector.Info
 		for i, c := range readings {
 			info := &detector.Info{Role: raftfsm.RoleMaster, Clients: c}
-			s.master.Symptoms = s.master.Symptoms.Next(previous, info, now.Add(time.Duration(i+1-len(readings))*time.Second))
+			s.master.Symptoms = s.master.Symptoms.Next(
+				previous,
+				info,
+				now.Add(time.Duration(i+1-len(readings))*time.Second),
+			)
 			s.master.Info, previous = info, info
 		}
 	}
@@ -143,7 +147,9 @@ func TestServedNeedsAMasterThatAcceptsWrites(t *testing.T) {
 func TestServedNeedsTheEvidenceOfEveryNodeThatIsUp(t *testing.T) {
 	works := MasterEvidence{Address: at("r1"), Reading: AcceptsWrites, Age: 5 * time.Second}
 	reading := func(r Reading, age time.Duration) NodeEvidence {
-		return NodeEvidence{Masters: map[string]MasterEvidence{"m": {Address: at("r1"), Reading: r, Age: age, Reason: "x"}}}
+		return NodeEvidence{
+			Masters: map[string]MasterEvidence{"m": {Address: at("r1"), Reading: r, Age: age, Reason: "x"}},
+		}
 	}
 	with := func(e MasterEvidence) NodeEvidence { return NodeEvidence{Masters: map[string]MasterEvidence{"m": e}} }
 	logins := func(l Logins) NodeEvidence {

@@ -21,7 +21,14 @@ func clusterWith(t *testing.T, in doctor.Integrity) map[string]harness {
 	up := responding(raftfsm.RoleMaster)
 	nodes, peers := map[string]harness{}, map[string]*grpc.ClientConn{}
 	for id, role := range map[string]string{"a": api.RoleLeader, "b": "follower", "c": "follower"} {
-		n, fleet := newTestNode(t, id, role), fakeFleet{"10.0.0.1:6379": up, "10.0.0.2:6379": responding(raftfsm.RoleReplica)}
+		n, fleet := newTestNode(
+			t,
+			id,
+			role,
+		), fakeFleet{
+			"10.0.0.1:6379": up,
+			"10.0.0.2:6379": responding(raftfsm.RoleReplica),
+		}
 		if id == "b" && in.NeedsRepair() {
 			n.MustCommit(t, monitor("wrong", "10.0.0.9"))
 			fleet = fakeFleet{}

@@ -50,7 +50,10 @@ func causeOutages(ctx context.Context, s *step) error {
 	first := s.rand.IntN(len(outages))
 	return s.forEachGroup(func(g *group) error {
 		begin := outages[(first+slices.Index(s.groups, g))%len(outages)]
-		if strings.HasPrefix(g.program.version, "Redis 6") { // Redis 6.0 counts no errors, and cannot pause only writes.
+		if strings.HasPrefix(
+			g.program.version,
+			"Redis 6",
+		) { // Redis 6.0 counts no errors, and cannot pause only writes.
 			begin = hang
 		}
 		before := g.outagesJudged.Load()

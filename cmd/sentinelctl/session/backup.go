@@ -15,10 +15,13 @@ import (
 // Backup downloads a backup into memory, without verifying it. The request timeout applies to each
 // chunk, not to the whole download.
 func (r *Reader) Backup(ctx context.Context) ([]byte, error) {
-	resp, err := readWithFallback(ctx,
-		r, func(first context.Context, c grpc.ClientConnInterface, how sentinelv1.Consistency) (*backupDownload, error) {
+	resp, err := readWithFallback(
+		ctx,
+		r,
+		func(first context.Context, c grpc.ClientConnInterface, how sentinelv1.Consistency) (*backupDownload, error) {
 			return r.downloadBackup(ctx, first, c, how)
-		})
+		},
+	)
 	if err != nil {
 		return nil, err
 	}
