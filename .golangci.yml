@@ -131,6 +131,7 @@ linters:
           internal/text|\
           raftfsm|\
           raftfsm/node/agreement|\
+          raftfsm/timing|\
           failover/procedure\
           )/[^/]+$"
       - linters: [forbidigo]

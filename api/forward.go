@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/apierror"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 const (
@@ -28,10 +29,7 @@ const (
 	// maxForwardedBytes limits the size of the leader's response. A response about 10,000 masters
 	// exceeds gRPC's default limit of 4 MiB.
 	maxForwardedBytes = 64 << 20
-	// leaderSearchTimeout is how long a request that needs the leader waits for one. [Node.Read] and
-	// [Node.Propose] wait equally long, which is about the duration of an election.
-	leaderSearchTimeout = 1200 * time.Millisecond
-	// leaderSearchInterval is the delay between the attempts of such a request.
+	// leaderSearchInterval is the delay between the attempts of a request that waits for a leader.
 	leaderSearchInterval = 25 * time.Millisecond
 )
 
@@ -74,12 +72,13 @@ func route(req any, method string) (change, anyNode bool) {
 
 // onLeader serves a request that needs the leader. It calls handle if this node is the leader, and
 // forward otherwise. If the attempt finds no leader, it has changed nothing, so onLeader repeats it
-// for up to leaderSearchTimeout. A request therefore succeeds while leadership moves to another node.
+// for up to [timing.LeaderSearch], like [Node.Read] and [Node.Propose]. A request therefore succeeds while leadership
+// moves to another node.
 func onLeader[Request, Response any](
 	ctx context.Context, f *forwarder, req Request, change bool,
 	handle, forward func(context.Context, Request) (Response, error),
 ) (Response, error) {
-	until := time.Now().Add(leaderSearchTimeout)
+	until := time.Now().Add(f.node.Status().Delays.ForChange(timing.LeaderSearch))
 	for {
 		attempt := forward
 		if f.node.Status().Role == RoleLeader {
@@ -166,7 +165,7 @@ func (f *forwarder) forwardError(err error, change bool) error {
 		if status.Code(err) == codes.Unavailable {
 			return apierror.New(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
 				"the connection to the leader failed (%s); nothing was changed. Try again%s",
-				DescribeCallError(err, leaderSearchTimeout), retryAdvice(change))
+				DescribeCallError(err, timing.LeaderSearch), retryAdvice(change))
 		}
 	}
 	return f.errs.noChangeError(err, retryAdvice(change))
@@ -202,7 +201,12 @@ func newReply(method string) (proto.Message, error) {
 	return t.New().Interface(), nil
 }
 
-// queryLeader runs query against the leader, with leaderQueryTimeout. It returns the zero value if
+// queryTimeout returns how long another node may take to report its status or its view of the cluster.
+func (f *forwarder) queryTimeout() time.Duration {
+	return f.node.Status().Delays.ForQuery(timing.Query)
+}
+
+// queryLeader runs query against the leader, with queryTimeout. It returns the zero value if
 // no leader is reachable or the current request was itself forwarded.
 func queryLeader[T any](
 	ctx context.Context,
@@ -212,7 +216,7 @@ func queryLeader[T any](
 	if f.checkForwardable(ctx, false) != nil {
 		return none
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.queryTimeout())
 	defer cancel()
 	conn, err := f.node.LeaderConn(ctx)
 	if err != nil {
@@ -222,24 +226,25 @@ func queryLeader[T any](
 	return query(ctx, sentinelv1.NewClusterServiceClient(conn))
 }
 
-// callOtherMembers runs call against all other registered members concurrently, with the timeout
-// within, and waits for the calls. It returns each call's error, or nil, by node ID. For a
-// forwarded request it calls no member, because the forwarding node calls them.
+// callOtherMembers runs call against all other registered members concurrently, and waits for the calls.
+// Their timeout is base, extended by the measured delays. It returns each call's error, or nil, by node ID.
+// For a forwarded request it calls no member, because the forwarding node calls them.
 func (f *forwarder) callOtherMembers(
-	ctx context.Context, st *raftfsm.State, within time.Duration,
+	ctx context.Context, st *raftfsm.State, base time.Duration,
 	call func(context.Context, *raftfsm.Node, *grpc.ClientConn) error,
 ) map[string]error {
 	out := map[string]error{}
 	if isForwarded(ctx) {
 		return out
 	}
+	self := f.node.Status()
+	within := self.Delays.ForQuery(base)
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, metadata.Pairs(forwardedKey, "1")), within)
 	defer cancel()
-	self := f.node.Status().RaftID
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for n := range st.Nodes() {
-		if n.RaftID == self {
+		if n.RaftID == self.RaftID {
 			continue
 		}
 		wg.Go(func() {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
@@ -124,7 +125,7 @@ func (h handoverTest) wantFailure(t *testing.T, code codes.Code, reason sentinel
 
 func TestLeaderOnlyChangeFailsIfNoLeaderIsElected(t *testing.T) {
 	forEachLeaderOnlyChange(t, func(t *testing.T, h handoverTest) {
-		h.wantFailure(t, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, leaderSearchTimeout)
+		h.wantFailure(t, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, timing.LeaderSearch)
 	})
 }
 
@@ -166,7 +167,7 @@ func TestLeaderOnlyChangeReportsNoLeaderBeforeTheCallersDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := switchoverHarness(t)
 		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
-		ctx, cancel := context.WithTimeout(t.Context(), leaderSearchTimeout/2)
+		ctx, cancel := context.WithTimeout(t.Context(), timing.LeaderSearch/2)
 		defer cancel()
 		_, err := r.admin.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: "m", Force: true})
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
@@ -191,7 +192,7 @@ func TestLeaderOnlyReadIsRepeatedIfTheConnectionFails(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v; want an error with %q", err, want)
 		}
-		time.AfterFunc(leaderSearchTimeout/2, func() {
+		time.AfterFunc(timing.LeaderSearch/2, func() {
 			follower.node.Set(func(b *fakenode.Behavior) { b.Leader = successor.conn })
 		})
 		x, err := follower.admin.ExplainMaster(t.Context(), &sentinelv1.ExplainMasterRequest{Name: "m"})

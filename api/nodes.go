@@ -3,13 +3,9 @@ package api
 import (
 	"context"
 	"sync"
-	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
-
-// memberStatusTimeout is how long a member may take to report its status.
-const memberStatusTimeout = 500 * time.Millisecond
 
 // ListNodes lists the members in Raft ID order, and queries each for its current status. A member
 // that does not respond is listed without a status. With LOCAL consistency ListNodes works without

@@ -22,7 +22,7 @@ const (
 
 // VotersReaching asks the voters among the given nodes, and returns those that reach an instance now.
 // Nodes are given by their Raft server IDs. A voter reaches the instance if its probe connection is open
-// and no PING has been unanswered for more than 500 ms. It returns after 300 ms at the latest.
+// and no PING has been unanswered for more than 500 ms. It returns after 300 ms and two round trips at the latest.
 //
 // If this node reaches the instance, VotersReaching returns as soon as a majority has confirmed. Otherwise it
 // waits for all answers, and counts only replies from after this node began to wait, because another voter
@@ -35,7 +35,9 @@ func (s *Server) VotersReaching(ctx context.Context, instance raftfsm.Addr, amon
 	}
 	var queries sync.WaitGroup
 	defer queries.Wait()
-	ctx, cancel := context.WithTimeout(ctx, reachabilityTimeout)
+	// The limit is also the age that an answer can have, so it leaves no time to connect. The connection is then
+	// ready for the next call.
+	ctx, cancel := context.WithTimeout(ctx, s.node.Status().Delays.ForExchange(reachabilityTimeout))
 	defer cancel()
 
 	type answer struct {

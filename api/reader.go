@@ -68,7 +68,7 @@ func (r *stateReader) readForChange(ctx context.Context) (*raftfsm.State, error)
 // awaitMinLevel returns the latest state once it is at [raftfsm.MinLevel], a member is known not to
 // support that level, or minLevelTimeout has passed.
 func (r *stateReader) awaitMinLevel(ctx context.Context) *raftfsm.State {
-	ctx, cancel := context.WithTimeout(ctx, minLevelTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.node.Status().Delays.ForChange(minLevelTimeout))
 	defer cancel()
 	for {
 		changed := r.node.Changed()
@@ -101,7 +101,7 @@ func (r *stateReader) FreshestState(
 	c sentinelv1.Consistency,
 ) (st *raftfsm.State, ageMs int64, local bool) {
 	if c != sentinelv1.Consistency_CONSISTENCY_LOCAL {
-		ctx, cancel := context.WithTimeout(ctx, leaderLostAfter)
+		ctx, cancel := context.WithTimeout(ctx, r.node.Status().Delays.ForQuery(leaderLostAfter))
 		defer cancel()
 		if st, age, err := r.read(ctx, c); err == nil {
 			return st, age, false
@@ -111,8 +111,8 @@ func (r *stateReader) FreshestState(
 }
 
 // timeWithoutLeader returns the time since this node's last contact with a leader. lost is true
-// after leaderLostAfter, when reads stop waiting for a leader. An election takes less time with
-// every timing setting, so by then the caller is better served by a LOCAL read.
+// after leaderLostAfter, when reads stop waiting for a leader. An election usually takes less time,
+// so by then the caller is better served by a LOCAL read.
 func (r *stateReader) timeWithoutLeader() (d time.Duration, lost bool) {
 	d = r.node.LastContact()
 	if d < 0 {

@@ -30,9 +30,6 @@ const (
 	// leaderLostAfter is the time without leader contact after which the leader is considered lost.
 	// Reads that need a leader then fail immediately.
 	leaderLostAfter = 2 * time.Second
-	// leaderQueryTimeout is how long a node waits for the leader's view of the cluster before it
-	// uses its own.
-	leaderQueryTimeout = 500 * time.Millisecond
 	// progressInterval is how often a watch is sent a progress message.
 	progressInterval = 10 * time.Second
 	// healthInterval is how often the gRPC health statuses and the leader contact are updated.

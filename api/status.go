@@ -9,6 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // maxStatusBytes limits the size of another node's status with all its findings.
@@ -47,7 +48,7 @@ func (f *forwarder) MemberStatuses(
 	statuses, unreachable = map[string]*sentinelv1.GetStatusResponse{}, map[string]connfault.Fault{}
 	var mu sync.Mutex
 	errs := f.callOtherMembers(ctx, st,
-		memberStatusTimeout, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
+		timing.Query, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
 			member, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, query,
 				grpc.MaxCallRecvMsgSize(maxStatusBytes))
 			if err != nil {
@@ -63,7 +64,7 @@ func (f *forwarder) MemberStatuses(
 		})
 	for n := range st.Nodes() {
 		if err := errs[n.NodeID]; err != nil && statuses[n.RaftID] == nil && n.RaftID != f.node.Status().RaftID {
-			unreachable[n.RaftID] = CallFault(err, memberStatusTimeout)
+			unreachable[n.RaftID] = CallFault(err, f.queryTimeout())
 		}
 	}
 	return statuses, unreachable

@@ -380,10 +380,19 @@ var nodeEntries = map[string]Entry{
 	"fsync_too_slow": {
 		Severity:  Problem,
 		Effect:    effectNone,
-		Condition: "The median fsync time in a node's data directory is 250 ms or more.",
-		Why:       "slow fsync can trigger unnecessary Raft leader elections. It also makes each election and each failover take seconds",
+		Condition: "The median write of a node's Raft log takes 1 second or more. Each write needs two fsyncs, so " +
+			"the disk has reached the longest supported fsync time.",
+		Why:       "a slower disk can cause Raft leader elections, and can keep them from finishing. Each failover " +
+			"already takes many seconds",
 		Advice:    "move the data directory (dir) of node {node} to a dedicated or faster disk",
 		Commands:  run("df -h {value}"),
+	},
+	"node_too_far": {
+		Severity:  Warning,
+		Effect:    effectNone,
+		Condition: "The round trip between the leader and a node is longer than `raft-timing` supports.",
+		Why:       "if the majority depends on this node, the cluster may keep losing its leader, and cannot fail over",
+		Advice:    "set raft-timing wan on every node. If it is already set, move the nodes closer together",
 	},
 	"node_certificate_expired": {
 		Severity: Problem, Effect: effectSomeClients,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // These are the thresholds at which a measurement becomes a warning or a problem.
@@ -20,8 +21,8 @@ const (
 	diskWarn, diskProblem = 512 << 20, 64 << 20
 	inodeWarn             = 1000
 	inodeProblem          = 50
-	// An election takes half a second at raft-timing default, and writes twice.
-	fsyncWarn, fsyncProblem = 20 * time.Millisecond, 250 * time.Millisecond
+	// These apply to the duration of a log write, which is reported as the fsync time.
+	fsyncWarn, fsyncProblem = 20 * time.Millisecond, timing.Write
 	// certificateWarn is how long before its expiry a certificate is reported.
 	certificateWarn = 30 * 24 * time.Hour
 )

@@ -327,6 +327,15 @@ func memberCases() []findingCase {
 			"",
 		},
 		{
+			"a distant member",
+			member(NodeStatus{
+				Role: "leader", LeaderID: "a", Heard: []string{"a", "b", "c"},
+				Distant:            map[string]time.Duration{"b": 300 * time.Millisecond},
+				SupportedRoundTrip: 200 * time.Millisecond,
+			}),
+			"node_too_far", "is 300ms, but raft-timing supports at most 200ms",
+		},
+		{
 			"probes", CheckProbes("a", 3, 9, "12 of 12"),
 			"node_not_probing! verdicts_withheld!", "3 of 9",
 		},

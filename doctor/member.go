@@ -9,6 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/connfault"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // StaleContact is how long a node must be without contact to the leader before it reports a
@@ -56,6 +57,12 @@ type NodeStatus struct {
 	// SkewedClocks holds, on the leader, the members whose wall clocks differ from the leader's by
 	// more than five minutes. It maps each Raft ID to how far that clock is ahead.
 	SkewedClocks map[string]time.Duration
+	// Distant holds, on the leader, the members whose round trip is longer than SupportedRoundTrip, which raft-timing
+	// determines. It maps each Raft ID to that round trip.
+	Distant            map[string]time.Duration
+	SupportedRoundTrip time.Duration
+	// Delays extend the time limits of requests that involve other nodes.
+	Delays timing.Delays
 	// Waiting is the reason why the node has no cluster yet. It is empty once the node has one.
 	Waiting   string
 	Integrity Integrity
@@ -130,6 +137,11 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 		if ahead, skewed := status.SkewedClocks[v.ID]; skewed {
 			r.addForNode(name, "clock_wrong", "the clocks of node %s and the leader %s differ by %v",
 				name, status.NodeID, ahead.Abs().Round(time.Second))
+		}
+		if roundTrip, distant := status.Distant[v.ID]; distant {
+			r.addForNode(name, "node_too_far",
+				"the round trip between node %s and the leader %s is %v, but raft-timing supports at most %v",
+				name, status.NodeID, roundTrip, status.SupportedRoundTrip)
 		}
 	}
 }

@@ -17,15 +17,10 @@ import (
 )
 
 const (
-	// bundleTimeout is how long another node may take to send its files.
+	// bundleTimeout is how long another node may take to send the next part of its files.
 	bundleTimeout = 30 * time.Second
 	// bundleChunkSize is the maximum number of file bytes in one message.
 	bundleChunkSize = 256 << 10
-)
-
-var (
-	errBundleNoResponse = fmt.Errorf("no response within %v", examineTimeout)
-	errBundleTimeout    = fmt.Errorf("the transfer did not finish within %v", bundleTimeout)
 )
 
 // bundleStream carries the files of a bug report to the caller.
@@ -59,12 +54,11 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	if err != nil {
 		return missing(api.DescribeCallError(err, examineTimeout))
 	}
-	ctx, cancel := context.WithTimeoutCause(to.Context(), bundleTimeout, errBundleTimeout)
-	defer cancel()
-	ctx, giveUp := context.WithCancelCause(ctx)
-	defer giveUp(nil)
-	first := time.AfterFunc(examineTimeout, func() { giveUp(errBundleNoResponse) })
-	defer first.Stop()
+	ctx, giveUp := context.WithCancel(to.Context())
+	defer giveUp()
+	limit := s.node.Status().Delays.ForExchange(examineTimeout)
+	silence := time.AfterFunc(limit, giveUp)
+	defer silence.Stop()
 	from, err := sentinelv1.NewDiagnoseServiceClient(conn).CollectBundle(ctx,
 		&sentinelv1.CollectBundleRequest{OwnOnly: true})
 	if err != nil {
@@ -72,20 +66,22 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	}
 	for {
 		part, err := from.Recv()
-		first.Stop()
+		silence.Stop()
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
 		case to.Context().Err() != nil:
 			return to.Context().Err()
 		case ctx.Err() != nil:
-			return missing(context.Cause(ctx).Error())
+			return missing(fmt.Sprintf("no response within %v", limit))
 		case err != nil:
 			return missing(api.DescribeCallError(err, examineTimeout))
 		}
 		if err := to.Send(part); err != nil {
 			return err
 		}
+		limit = bundleTimeout
+		silence.Reset(limit)
 	}
 }
 

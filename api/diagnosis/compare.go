@@ -17,9 +17,7 @@ func (s *Service) CompareInstances(
 	ctx context.Context,
 	req *sentinelv1.CompareInstancesRequest,
 ) (*sentinelv1.CompareInstancesResponse, error) {
-	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
-	st, age, local := s.api.FreshestState(confirm, req.GetConsistency())
-	confirmed()
+	st, age, local := s.freshestState(ctx, req.GetConsistency())
 	masters, err := api.MastersNamed(st, []string{req.GetName()})
 	if err != nil {
 		return nil, err

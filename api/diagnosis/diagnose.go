@@ -15,13 +15,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 const (
-	// diagnoseTimeout limits a diagnosis whose request has no deadline. stateTimeout is how long a
-	// request waits for a leader to confirm the state.
-	diagnoseTimeout = 5 * time.Second
-	stateTimeout    = time.Second
+	// stateTimeout is how long a request waits for a leader to confirm the state.
+	stateTimeout = time.Second
 	// examineTimeout is how long another node may take to examine itself. That usually takes little
 	// more than reachTimeout.
 	examineTimeout = 3 * time.Second
@@ -35,16 +34,14 @@ func (s *Service) Diagnose(
 	req *sentinelv1.DiagnoseRequest,
 	stream grpc.ServerStreamingServer[sentinelv1.DiagnoseResponse],
 ) error {
-	limit := diagnoseTimeout
+	limit := s.node.Status().Delays.ForQuery(timing.Request)
 	if deadline, ok := stream.Context().Deadline(); ok {
 		limit = time.Until(deadline)
 	}
 	// Leave a tenth of the time for sending the findings.
 	ctx, cancel := context.WithTimeout(stream.Context(), limit*9/10)
 	defer cancel()
-	confirm, confirmed := context.WithTimeout(ctx, stateTimeout)
-	st, age, local := s.api.FreshestState(confirm, req.GetConsistency())
-	confirmed()
+	st, age, local := s.freshestState(ctx, req.GetConsistency())
 	masters, err := api.MastersNamed(st, req.GetNames())
 	if err != nil {
 		return err
@@ -70,6 +67,15 @@ func (s *Service) Diagnose(
 		}
 	}
 	return stream.Send(head(nil, summary))
+}
+
+// freshestState returns the state that a leader confirms within stateTimeout, or else this node's own state.
+func (s *Service) freshestState(
+	ctx context.Context, c sentinelv1.Consistency,
+) (st *raftfsm.State, ageMs int64, local bool) {
+	ctx, cancel := context.WithTimeout(ctx, s.node.Status().Delays.ForExchange(stateTimeout))
+	defer cancel()
+	return s.api.FreshestState(ctx, c)
 }
 
 // diagnose examines all nodes and checks the instances of masters, in parallel. It returns these
@@ -150,11 +156,12 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 		return out
 	}
 	out.Version, out.MaxLevel = known.Version, known.MaxLevel
-	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
+	limit := self.Delays.ForQuery(examineTimeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	conn, err := s.node.NodeConn(ctx, id)
 	if err != nil {
-		out.Fault = api.CallFault(err, examineTimeout)
+		out.Fault = api.CallFault(err, limit)
 		return out
 	}
 	sent := time.Now()
@@ -162,7 +169,7 @@ func (s *Service) examineMember(ctx context.Context, st *raftfsm.State, id strin
 		&sentinelv1.ExamineNodeRequest{Names: names})
 	switch {
 	case err != nil:
-		out.Fault = api.CallFault(err, examineTimeout)
+		out.Fault = api.CallFault(err, limit)
 	case seen.GetRaftId() != id:
 		out.Fault = api.IdentityFault(out.ID, seen.GetNodeId(), seen.GetRole())
 	default:

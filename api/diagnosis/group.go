@@ -175,8 +175,6 @@ func (s *Service) fillUnresponsive(g *doctor.Group, last examination) map[raftfs
 func (s *Service) recordSentinels(ctx context.Context, m *raftfsm.Master, sentinels string) bool {
 	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name,
 		"sentinels", sentinels)
-	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
-	defer cancel()
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
 		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels,
 		Detail: strings.ToValidUTF8(api.ShortenReason(sentinels), "?"),

@@ -28,11 +28,11 @@ const (
 func (s *Service) checkPorts(
 	ctx context.Context, st *raftfsm.State, self string, proxyPorts []uint16,
 ) []*sentinelv1.PortExamination {
-	ports := portsOfOtherNodes(st, self, proxyPorts)
+	ports, delays := portsOfOtherNodes(st, self, proxyPorts), s.node.Status().Delays
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	try := func(p *sentinelv1.PortExamination) {
-		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+		ctx, cancel := context.WithTimeout(ctx, delays.ForExchange(reachTimeout))
 		defer cancel()
 		err := s.process.Reach(ctx, message.Addr(p.GetAddress()))
 		mu.Lock()
@@ -54,7 +54,7 @@ func (s *Service) checkPorts(
 		forEachParallel(max(1, len(ports)), ports, try)
 	})
 	// A single attempt often misses packet loss, so the extra attempts continue for as long as it lasts.
-	if s.sawPacketLoss.Load() || !closesWithin(firstAttempts, extraAttemptsAfter) {
+	if s.sawPacketLoss.Load() || !closesWithin(firstAttempts, extraAttemptsAfter+delays.RoundTrip) {
 		for _, p := range slices.Repeat(ports, extraAttempts) {
 			wg.Go(func() { try(p) })
 		}

@@ -111,7 +111,7 @@ func (n *Nodes) commitNodeDrain(
 
 // awaitHandover waits up to handoverTimeout until a node other than the drained ones is the leader.
 func awaitHandover(ctx context.Context, node Node, drained ...string) {
-	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.Status().Delays.ForChange(handoverTimeout))
 	defer cancel()
 	for {
 		changed := node.Changed() // A new leader always starts by committing an entry.

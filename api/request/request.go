@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 	// MaxReason is the maximum length of a reason, in bytes.
 	MaxReason = preflight.MaxReason
 	// DefaultTimeout is the timeout of a unary call that has no deadline.
-	DefaultTimeout = 5 * time.Second
+	DefaultTimeout = timing.Request
 )
 
 // Limits and default for the time that a switchover may take until its candidate is promoted.

@@ -60,7 +60,7 @@ func (s *Server) aclCat(_ context.Context, _ *conn, args []string) reply {
 
 // aclSetUser creates or changes a cluster-wide user.
 func (s *Server) aclSetUser(ctx context.Context, _ *conn, args []string) reply {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	if _, err := s.admin.SetUser(ctx, &sentinelv1.SetUserRequest{Name: args[0], Rules: args[1:]}); err != nil {
 		return apiErrorReply(err)
@@ -72,7 +72,7 @@ func (s *Server) aclSetUser(ctx context.Context, _ *conn, args []string) reply {
 // it removes none. Each removal is a separate log entry, so if the cluster fails in between, the
 // error lists the users that were removed.
 func (s *Server) aclDelUser(ctx context.Context, _ *conn, args []string) reply {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	if slices.Contains(args, acl.DefaultUser) {
 		return errorReply("ERR The 'default' user cannot be removed")

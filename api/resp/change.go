@@ -94,7 +94,7 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 	if n < 1 || n > 65535 {
 		return errorReply("ERR Invalid port number.")
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	if _, known := s.o.Node.State().Owner(raftfsm.Addr{Host: host, Port: uint16(n)}); !known &&
 		s.isUnknownHost(ctx, host) {
@@ -155,7 +155,7 @@ func (s *Server) isUnknownHost(ctx context.Context, host string) bool {
 // remove handles SENTINEL REMOVE, which stops monitoring a master on all nodes. An unknown name is
 // an error.
 func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	resp, err := s.admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: args[0]})
 	switch {
@@ -203,7 +203,7 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 		}
 		rest = rest[words:]
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	_, err := change.RetryStale(func() (*sentinelv1.UpdateMasterResponse, error) {
 		if latest, ok := s.o.Node.State().Master(m.Name); ok {
@@ -250,7 +250,7 @@ func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	if _, _, errReply := s.lookupMaster(c, args[0]); errReply != nil {
 		return errReply
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	req := &sentinelv1.CheckQuorumRequest{Name: args[0], NodesOnly: s.o.CkquorumNodesOnly()}
 	resp, err := s.admin.CheckQuorum(ctx, req)
@@ -265,4 +265,9 @@ func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 		return errorReply("NOQUORUM " + resp.GetMessage())
 	}
 	return simple("OK " + resp.GetMessage())
+}
+
+// withChangeTimeout applies changeTimeout to ctx, extended by the measured delays.
+func (s *Server) withChangeTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, s.o.Node.Status().Delays.ForChange(changeTimeout))
 }

@@ -78,7 +78,7 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 	}
 	var settings map[string]string
 	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(clusterParameters, name) }) {
-		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		ctx, cancel := s.withChangeTimeout(ctx)
 		defer cancel()
 		resp, err := s.admin.GetSettings(ctx,
 			&sentinelv1.GetSettingsRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
@@ -117,7 +117,7 @@ func (s *Server) configSet(ctx context.Context, args []string) reply {
 	if errReply != nil {
 		return errReply
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	var done []string
 	for _, step := range []struct {

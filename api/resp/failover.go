@@ -33,7 +33,7 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	case m.Failover != nil && !m.Failover.Switched:
 		return errInProgress
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	id := failoverRequestID(st, m)
 	if len(args) < 2 {
@@ -118,7 +118,7 @@ func (s *Server) resetMasters(ctx context.Context, _ *conn, args []string) reply
 	if args[0] == "" { // An empty pattern matches no name.
 		return integer(0)
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := s.withChangeTimeout(ctx)
 	defer cancel()
 	resp, err := s.admin.ResetMasters(ctx, &sentinelv1.ResetMastersRequest{Pattern: args[0]})
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// changeTimeout limits a change, so that clients learn of a lost quorum within 1.5 s.
+	// changeTimeout limits a change, so that clients learn of a lost quorum within 1.5 s on a LAN.
 	changeTimeout = 1500 * time.Millisecond
 	// rejectTimeout is how long a rejected TLS client may take to receive the reason.
 	rejectTimeout = time.Second

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
 // ackTracker records the acknowledgements that followers send to this node while it is the leader.
@@ -25,6 +27,8 @@ type ackTracker struct {
 
 	mu    sync.Mutex
 	peers map[raft.ServerID]ack
+	// lossSeenAt is when the heartbeats to any follower last showed a lost packet.
+	lossSeenAt time.Time
 	// updated is signaled after each acknowledgement.
 	updated broadcast
 }
@@ -44,6 +48,8 @@ type ack struct {
 	// rejectingSince is when the follower began to reject entries while still responding, as it
 	// does with a full disk. It is zero if the follower accepts entries.
 	rejectingSince time.Time
+	// heartbeats and appends hold the durations of the latest requests without and with entries.
+	heartbeats, appends samples
 }
 
 func newAckTracker(stalled func() time.Duration) *ackTracker {
@@ -70,6 +76,34 @@ func (b *ackTracker) record(id raft.ServerID, term, check, match, committed uint
 	a.at, a.stalled = time.Now(), b.stalled()
 	b.peers[id] = a
 	b.updated.signal()
+}
+
+// recordDuration stores how long a follower took to acknowledge a request. It does nothing if the follower's record
+// is from another term.
+func (b *ackTracker) recordDuration(id raft.ServerID, req *raft.AppendEntriesRequest, took time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	a := b.peers[id]
+	switch {
+	case a.term != req.Term:
+		return
+	case link.IsHeartbeat(req):
+		// A slow heartbeat alone does not show a loss, because the route may have become longer.
+		if a.heartbeats.fastest(1)-took > minRetransmissionDelay {
+			b.lossSeenAt = time.Now()
+		}
+		a.heartbeats.add(took)
+	case len(req.Entries) > 0:
+		a.appends.add(took)
+	}
+	b.peers[id] = a
+}
+
+// lastLoss returns when the heartbeats to any follower last showed a lost packet.
+func (b *ackTracker) lastLoss() time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.lossSeenAt
 }
 
 // recordRejection records the time at which a follower began to reject entries. It does nothing if
@@ -152,7 +186,7 @@ type ackTransport struct {
 func (t ackTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	check := t.tracker.checkSeq.Load()
+	check, sent := t.tracker.checkSeq.Load(), time.Now()
 	if err := t.raftTransport.AppendEntries(id, target, req, resp); err != nil {
 		return err
 	}
@@ -164,7 +198,9 @@ func (t ackTransport) AppendEntries(
 		match, _ = lastEntryOf(req)
 	}
 	t.tracker.record(id, req.Term, check, match, min(match, req.LeaderCommitIndex))
-	if !resp.Success && len(req.Entries) > 0 {
+	if resp.Success {
+		t.tracker.recordDuration(id, req, time.Since(sent))
+	} else if len(req.Entries) > 0 {
 		t.tracker.recordRejection(id, req.Term)
 	}
 	return nil

@@ -40,7 +40,7 @@ type candidacyTransport struct {
 func (t candidacyTransport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	if !t.awaitCandidacy(id, req) {
+	if !t.awaitSlowVoters() || !t.awaitCandidacy(id, req) {
 		*resp = raft.RequestPreVoteResponse{RPCHeader: req.RPCHeader, Term: req.Term}
 		return nil
 	}
@@ -61,6 +61,17 @@ func (t candidacyTransport) shouldAskAgain(voter raft.ServerID, req *raft.Reques
 	return r != nil && t.server.raftState(r) == raft.Candidate && r.CurrentTerm() < req.Term &&
 		t.server.state().Drained(string(voter)) &&
 		time.Since(t.lastLeaderContact()) < leaderLossTimeouts*t.server.o.Timing.Heartbeat
+}
+
+// awaitSlowVoters gives the candidate for which this node has voted the time to collect votes from slow disks. Raft
+// would stand against it after a heartbeat timeout. It returns false if the node stops first.
+func (t candidacyTransport) awaitSlowVoters() bool {
+	select {
+	case <-time.After(t.server.extraElectionTime() - time.Since(t.lastLeaderContact())):
+		return true
+	case <-t.server.stopping:
+		return false
+	}
 }
 
 // awaitCandidacy waits until this node may send req to a voter. It returns false if the election

@@ -221,7 +221,7 @@ func (c *comparer) report(ctx context.Context, rd round) (delivered bool) {
 		c.log.Error("the nodes have different states", "index", rd.index, "verified", v.Verified,
 			"diverged", v.Diverged, "without_majority", v.Disputed)
 	}
-	ctx, cancel := context.WithTimeout(ctx, defaultCallTimeout)
+	ctx, cancel := c.server.withDefaultTimeout(ctx)
 	defer cancel()
 	own, tookPart := results[c.server.self]
 	delete(results, c.server.self)

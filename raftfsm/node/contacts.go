@@ -90,7 +90,7 @@ func (n *Node) Contacts() map[string]Contact {
 		}
 		known := Contact{Reachable: c.responded[id], At: n.server.acks.latest(id).at}
 		if leads {
-			known.Reachable = now.Sub(known.At) <= n.o.Timing.HeardWithin()
+			known.Reachable = now.Sub(known.At) <= n.o.Timing.Response()
 		}
 		if c.lastContact[id].After(known.At) {
 			known.At = c.lastContact[id]
@@ -153,7 +153,7 @@ func (n *Node) Awaited() []string {
 }
 
 // Heard returns the Raft IDs of this node and of the members that have sent it an acknowledgement
-// within [Timing.HeardWithin]. It returns nil unless this node is the leader.
+// within [timing.Profile.Response]. It returns nil unless this node is the leader.
 func (n *Node) Heard() []string {
 	r := n.server.raft.Load()
 	if r == nil || n.server.raftState(r) != raft.Leader {
@@ -162,7 +162,7 @@ func (n *Node) Heard() []string {
 	out := []string{string(n.server.self)}
 	for _, v := range n.State().Servers() {
 		if id := raft.ServerID(v.ID); id != n.server.self &&
-			time.Since(n.server.acks.latest(id).at) <= n.o.Timing.HeardWithin() {
+			time.Since(n.server.acks.latest(id).at) <= n.o.Timing.Response() {
 			out = append(out, v.ID)
 		}
 	}

@@ -10,16 +10,21 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
-// latencySamples is the number of recent log writes that the median latency covers.
-const latencySamples = 128
+const (
+	// latencySamples is the number of recent log writes that the median latency covers.
+	latencySamples = 128
+	// stallLimit is the value of [diskMonitor.stallLimit] in a node.
+	stallLimit = timing.Write
+)
 
 // diskMonitor tracks the calls to the stores. It detects a stalled log, and distinguishes a
 // goroutine that is stuck from one that is waiting for the disk. Restarting the process does not
 // help with the latter, because a new process would wait for the same disk.
 type diskMonitor struct {
-	// stallLimit is how long a log write may take before the log store counts as stalled.
+	// stallLimit is how much longer than its predecessor a log write may take before the log store counts as stalled.
 	stallLimit time.Duration
 	calls      pendingCounter
 
@@ -28,6 +33,7 @@ type diskMonitor struct {
 	writeStarts []time.Time     // start of each log write in progress; Raft makes one at a time
 	latencies   []time.Duration // ring buffer of recent log writes
 	next        int             // the index in latencies to overwrite next
+	recent      samples         // the latest of those writes
 }
 
 // beginCall records the start of a call to a store. The caller must call end when the store call
@@ -58,6 +64,7 @@ func (d *diskMonitor) beginLogWrite() (end func()) {
 			d.latencies = append(d.latencies, 0)
 		}
 		d.latencies[d.next] = time.Since(begun)
+		d.recent.add(d.latencies[d.next])
 		d.next = (d.next + 1) % latencySamples
 	}
 }
@@ -89,6 +96,19 @@ func (d *diskMonitor) medianLatency() (median time.Duration, samples int) {
 	return sorted[len(sorted)/2], len(sorted)
 }
 
+// writeTime returns the duration of the fastest of the latest n log writes, up to the longest supported one. It
+// returns 0 before the first write.
+func (d *diskMonitor) writeTime(n int) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.writeTimeLocked(n)
+}
+
+// writeTimeLocked is writeTime for a caller that holds mu.
+func (d *diskMonitor) writeTimeLocked(n int) time.Duration {
+	return min(d.recent.fastest(n), timing.Write)
+}
+
 // isWriting reports whether a log write is in progress.
 func (d *diskMonitor) isWriting() bool {
 	d.mu.Lock()
@@ -96,13 +116,13 @@ func (d *diskMonitor) isWriting() bool {
 	return len(d.writeStarts) > 0
 }
 
-// stalled reports whether a log write has been in progress for longer than stallLimit. Raft does
+// stalled reports whether a log write has been in progress for too long; see stallLimit. Raft does
 // not detect this: its main loop is blocked in the store, so it still reports the leader state long
 // after the others have elected another node.
 func (d *diskMonitor) stalled() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.writeStarts) > 0 && time.Since(d.writeStarts[0]) > d.stallLimit
+	return len(d.writeStarts) > 0 && time.Since(d.writeStarts[0]) > d.stallLimit+d.writeTimeLocked(1)
 }
 
 // monitoredLogStore reports the writes to Raft's log to a diskMonitor. Reads are not reported,

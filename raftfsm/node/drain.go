@@ -78,7 +78,7 @@ func (ho *handover) transferIfDrained(ctx context.Context) error {
 // successorOfBridge returns the Raft ID of a voter that can take over and reaches every instance that this
 // node reaches. If there is such a voter, this node is not needed as a bridge between two zones.
 func (ho *handover) successorOfBridge(s *raftfsm.State) (raftID string, ok bool) {
-	if l := ho.leader.slot.get(); l == nil || time.Since(l.since) < bridgeVoteWait {
+	if l := ho.leader.slot.get(); l == nil || time.Since(l.since) < ho.server.delays().ForChange(bridgeVoteWait) {
 		return "", false
 	}
 	for _, v := range s.Servers() {

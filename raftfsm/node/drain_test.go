@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 func drain(m *member, end bool) *raftlogv1.Command {
@@ -132,7 +133,7 @@ func TestDrainedNodeLeadsIfNoOtherIsRunning(t *testing.T) {
 		if err := third.halt(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(abstainTimeouts*TimingDefault.Election - time.Second)
+		time.Sleep(abstainTimeouts*timing.Default.Election - time.Second)
 		for _, d := range []*member{m, other} {
 			if d.leader.slot.get() != nil {
 				t.Fatalf("drained n%d became the leader before its delay expired", d.number)

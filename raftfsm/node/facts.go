@@ -47,7 +47,7 @@ func (lr *leaderRole) commitIfNew(l *leadership, c *raftlogv1.Command, data []by
 	if trial := raftfsm.NewBatch(s).Apply(s.Index()+1, c); trial.Code == raftfsm.OK && !trial.Changed {
 		return raftfsm.Result{Index: s.Index(), Term: l.term}, nil
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, defaultCallTimeout)
+	ctx, cancel := lr.server.withDefaultTimeout(l.ctx)
 	defer cancel()
 	return lr.commitIn(ctx, l, data)
 }

@@ -36,6 +36,9 @@ func (lf *leaderFinder) watchLeader(ctx context.Context, r *raft.Raft) {
 	for {
 		_, id := lf.server.leader(r)
 		lf.contacts.recordLeader(id, lf.server.lastContact(r))
+		if id != "" {
+			lf.server.endElection()
+		}
 		if a, err := lf.client.leaderAddr(); err == nil && a != lf.o.GRPC {
 			lf.client.conns.Warm(a.String())
 		}
@@ -115,12 +118,12 @@ func (lf *leaderFinder) askPeer(
 		return false
 	}
 	asked[address] = time.Time{}
-	call, cancel := context.WithTimeout(ctx, findLeaderInterval)
-	defer cancel()
-	c, err := lf.client.conns.Client(call, address)
+	c, err := lf.client.conns.Client(ctx, address)
 	if err != nil {
 		return false
 	}
+	call, cancel := context.WithTimeout(ctx, lf.server.delays().ForChange(lf.o.Timing.Response()))
+	defer cancel()
 	resp, err := c.Join(call,
 		&peerv1.JoinRequest{
 			Node: lf.registrar.registration(), ClusterName: lf.o.ClusterName, ClusterId: lf.server.clusterOfLog(),

@@ -138,11 +138,12 @@ func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Serv
 // A duty may call transfer. Because a duty's context is canceled when the leadership ends, the
 // election uses only the deadline of ctx and ignores cancellation.
 func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Server) error {
-	until := time.Now().Add(ho.o.Timing.Election + time.Second)
+	delays := ho.server.delays()
+	until := time.Now().Add(delays.ForChange(ho.o.Timing.Election + time.Second))
 	if d, ok := ctx.Deadline(); ok && d.Before(until) {
 		until = d
 	}
-	wait, done := context.WithTimeout(ctx, dutyStopTimeout)
+	wait, done := context.WithTimeout(ctx, delays.ForChange(dutyStopTimeout))
 	_ = ho.leader.slot.tasks.wait(wait)
 	// An entry whose proposer has given up may still be appended, and the successor would miss it.
 	_ = ho.server.pendingCalls.wait(wait)

@@ -22,6 +22,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -130,7 +131,7 @@ func (m *member) create(id *identity.Identity, voters []raft.Server) {
 	}
 	host := cmp.Or(m.host, m.number)
 	n, err := newNode(Options{
-		NodeID: fmt.Sprintf("n%d", m.number), ClusterName: "test", Timing: TimingDefault, Log: log,
+		NodeID: fmt.Sprintf("n%d", m.number), ClusterName: "test", Timing: timing.Default, Log: log,
 		Peers: m.peers, BootstrapExpect: m.expect, Observer: m.watches, Raft: addr(host, 26579+m.moved),
 		GRPC: addr(host, 26479+m.moved), Version: "test", Zone: m.zone,
 		ConfirmsVote:  func(raftfsm.Vote) bool { return !m.blind.Load() },

@@ -13,6 +13,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // TestNodeStartsOnDataDirectoriesOfReleases starts a node on the data directory of each release: log, snapshot and
@@ -68,7 +69,7 @@ func startKept(t *testing.T, dir string) *Node {
 		t.Fatal(err)
 	}
 	n, err := New(Options{
-		NodeID: "kept", ClusterName: "kept", Dir: dir, BootstrapExpect: 1, Timing: TimingLAN,
+		NodeID: "kept", ClusterName: "kept", Dir: dir, BootstrapExpect: 1, Timing: timing.LAN,
 		RaftListener: l, Raft: at, GRPC: at, Version: "test",
 	})
 	if err != nil {

@@ -124,7 +124,7 @@ func (lr *leaderRole) runDutiesOnce(
 // whether a new one begins. The leadership also ends if the node is no longer fit to lead, whatever
 // Raft reports. If it becomes fit again before another node is elected, a new leadership begins.
 func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestablish <-chan struct{}) {
-	fitnessCheck := time.NewTicker(lr.o.StallLimit / 4)
+	fitnessCheck := time.NewTicker(stallLimit / 4)
 	defer fitnessCheck.Stop()
 	fit := lr.server.isFitToLead()
 	for {
@@ -162,10 +162,8 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestab
 }
 
 // establish commits a Mark entry and begins a new leadership. If the state has no cluster ID yet,
-// it commits that first.
+// it commits that first. It has no time limit, because a further Mark would only queue behind the first.
 func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
-	ctx, cancel := context.WithTimeout(ctx, lr.o.Timing.Election+time.Second)
-	defer cancel()
 	if lr.server.state().Cluster().ID == "" {
 		found := &raftlogv1.FoundCluster{ClusterId: lr.server.id.Get().ClusterID, ClusterName: lr.o.ClusterName}
 		_, data, err := lr.server.encode(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: found}})
@@ -243,7 +241,7 @@ func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) 
 // voters has acknowledged requests that were sent after the call began. It returns ErrNotLeader if
 // confirmTimeout passes or l ends first.
 func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
-	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout,
+	ctx, cancel := context.WithTimeoutCause(l.ctx, lr.server.delays().ForQuery(confirmTimeout),
 		errors.New("a majority of voters did not respond in time"))
 	defer cancel()
 	check := lr.server.acks.beginCheck()
@@ -278,13 +276,13 @@ func (lr *leaderRole) confirmLeadership(ctx context.Context, l *leadership) (uin
 }
 
 // Verify confirms with a majority of the voters that this node is still the leader in the given
-// term. Without a confirmation within a second, it returns ErrNotLeader or a context error.
+// term. Without a confirmation within confirmTimeout, it returns ErrNotLeader or a context error.
 func (n *Node) Verify(ctx context.Context, term uint64) error {
 	l := n.leader.slot.get()
 	if l == nil || l.term != term {
 		return fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.server.delays().ForQuery(confirmTimeout))
 	defer cancel()
 	_, err := n.leader.confirmLeadership(ctx, l)
 	return err
@@ -300,7 +298,7 @@ func (n *Node) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command)
 
 // proposeIn implements [Node.ProposeIn].
 func (lr *leaderRole) proposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := lr.server.withDefaultTimeout(ctx)
 	defer cancel()
 	c = proto.CloneOf(c)
 	lr.server.completeHeader(c).Term = term

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 func TestLeadRunsDutiesOnlyDuringLeadership(t *testing.T) {
@@ -173,9 +175,9 @@ func TestStoppingTransfersLeadership(t *testing.T) {
 			t.Errorf("stopping took %v; want at most %v", took, 2*time.Second)
 		}
 		h.leader(h.others(l)...)
-		if took := time.Since(begun); took > TimingDefault.Heartbeat {
+		if took := time.Since(begun); took > timing.Default.Heartbeat {
 			t.Errorf("another node led after %v: leadership was not transferred; want at most %v", took,
-				TimingDefault.Heartbeat)
+				timing.Default.Heartbeat)
 		}
 	})
 }

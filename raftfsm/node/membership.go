@@ -163,7 +163,7 @@ func (c memberChange) apply(r *raft.Raft, index uint64) error {
 // proof: a node that responded a moment ago may be dead by now, and a node that responds may have a
 // full disk.
 func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *leadership, voters []raft.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*ms.o.Timing.Heartbeat)
+	ctx, cancel := context.WithTimeout(ctx, ms.server.delays().ForChange(2*ms.o.Timing.Heartbeat))
 	defer cancel()
 	mark, err := ms.leader.commitMark(ctx, r, l.term)
 	if errors.Is(err, ErrNotLeader) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
@@ -172,7 +173,7 @@ type overrideTransport struct {
 func (t overrideTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	if !isHeartbeat(req) && t.overrides.isHeld(id, target) {
+	if !link.IsHeartbeat(req) && t.overrides.isHeld(id, target) {
 		return errMoving
 	}
 	return t.raftTransport.AppendEntries(id, t.overrides.resolve(id, target), req, resp)

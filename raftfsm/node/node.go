@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // Node is a member of a cluster, or a node that is about to join or bootstrap one. It creates its
@@ -108,7 +109,7 @@ func newNode(o Options, h hooks) (*Node, error) {
 	}
 	conns := h.peers
 	if conns == nil {
-		conns = link.NewPool(creds, o.DialContext)
+		conns = link.NewPool(creds, o.DialContext, o.Timing)
 	}
 	n.wire(id, file, conns, creds)
 	return n, nil
@@ -117,7 +118,7 @@ func newNode(o Options, h hooks) (*Node, error) {
 // wire creates the parts of the node in dependency order.
 func (n *Node) wire(id *identity.Identity, file *integrityFile, conns peerPool, creds *link.Credentials) {
 	o, log, stopping := &n.o, n.log, make(chan struct{})
-	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: o.StallLimit}}
+	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: stallLimit}}
 	server := &raftServer{
 		o: o, log: log, storage: n.storage, id: id, self: id.Get().RaftID, acks: newAckTracker(o.Stalled),
 		stopping: stopping, removed: make(chan struct{}),
@@ -194,6 +195,9 @@ func FromNode(ctx context.Context) bool {
 // RaftID returns this node's Raft server ID, which was generated when its data directory was
 // initialized.
 func (n *Node) RaftID() string { return string(n.server.self) }
+
+// Timing returns the node's raft-timing profile.
+func (n *Node) Timing() timing.Profile { return n.o.Timing }
 
 // State returns the latest applied state, which may be out of date.
 func (n *Node) State() *raftfsm.State { return n.server.fsm.State() }

@@ -7,20 +7,17 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // minRelease is the first release that supports [raftfsm.MinLevel].
 const minRelease = "v0.16.0"
-
-// oldVoterTimeout limits the wait for a node that accepts the connection, but does not respond.
-const oldVoterTimeout = time.Second
 
 // refuseOldVoters returns ErrOldVoter if one of the running peers is too old for a rolling upgrade, and
 // votes or will vote in this node's cluster. s is the newest state that this node knows, and may be empty.
@@ -104,10 +101,9 @@ func (n *Node) checkNewCluster(ctx context.Context, peers []*peerv1.DescribeResp
 	return refuseOldVoters(self, s, slices.Concat(peers, n.describeAll(ctx, addresses)))
 }
 
-// readStateAt returns a copy of the state of the node at a gRPC address.
+// readStateAt returns a copy of the state of the node at a gRPC address. The transfer has no time limit, because
+// gRPC's keepalive detects a dead connection.
 func (n *Node) readStateAt(ctx context.Context, address string) (*raftfsm.State, error) {
-	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
-	defer cancel()
 	c, err := n.client.conns.Client(ctx, address)
 	if err != nil {
 		return nil, err
@@ -122,7 +118,7 @@ func (n *Node) readStateAt(ctx context.Context, address string) (*raftfsm.State,
 // describeAll calls Describe on all addresses concurrently, and returns the responses. It does not use the
 // pool, in which a failed connection would make the next call fail too.
 func (n *Node) describeAll(ctx context.Context, addresses []string) []*peerv1.DescribeResponse {
-	ctx, cancel := context.WithTimeout(ctx, oldVoterTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timing.Request)
 	defer cancel()
 	req := &peerv1.DescribeRequest{ClusterName: n.o.ClusterName, NodeId: n.o.NodeID, RaftId: n.RaftID()}
 	responses := make([]*peerv1.DescribeResponse, len(addresses))

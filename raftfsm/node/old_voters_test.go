@@ -10,6 +10,7 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 func TestOnlyOldVotersOfTheSameClusterAreRefused(t *testing.T) {
@@ -91,8 +92,8 @@ func TestUnresponsivePeersDelayTheStartBrieflyBelowTheMinLevel(t *testing.T) {
 		h.leader()
 		m := h.members[0]
 		m.peers = []string{h.members[1].o.GRPC.String(), h.members[2].o.GRPC.String()}
-		if took := h.timeToLoad(m); took != oldVoterTimeout {
-			t.Errorf("loading took %v; want %v", took, oldVoterTimeout)
+		if took := h.timeToLoad(m); took != timing.Request {
+			t.Errorf("loading took %v; want %v", took, timing.Request)
 		}
 	})
 }

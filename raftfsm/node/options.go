@@ -14,19 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/formation"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
-)
-
-// Timing holds Raft's timeouts. It must be the same on all nodes.
-type Timing struct {
-	Heartbeat, Election time.Duration
-}
-
-// The presets for the raft-timing directive and for --dev.
-var (
-	TimingDefault = Timing{500 * time.Millisecond, 500 * time.Millisecond}
-	TimingLAN     = Timing{200 * time.Millisecond, 200 * time.Millisecond}
-	TimingWAN     = Timing{time.Second, time.Second}
-	TimingDev     = Timing{50 * time.Millisecond, 50 * time.Millisecond}
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // Options configures a node. Once New has succeeded, the Node owns RaftListener.
@@ -52,11 +40,8 @@ type Options struct {
 	Secret raftfsm.Secret
 	// SecondarySecret, if set, is also accepted from other nodes, so that Secret can be rotated.
 	SecondarySecret raftfsm.Secret
-	// Timing holds the election timeouts. The zero value means TimingDefault.
-	Timing Timing
-	// StallLimit is how long a log write may block before a leader stops sending. Zero means one
-	// second.
-	StallLimit time.Duration
+	// Timing holds the limits that detect a failure. The zero value means [timing.Default].
+	Timing timing.Profile
 	// RaftListener accepts Raft connections. Other nodes dial the announced address, Raft.
 	RaftListener net.Listener
 	// DialContext opens connections to other nodes. Nil means plain TCP.
@@ -130,14 +115,11 @@ func (o *Options) complete(h hooks) error {
 	case o.Dir == "" && h.stores == nil:
 		o.BootstrapExpect, o.Peers = 1, nil
 	}
-	if o.Timing == (Timing{}) {
-		o.Timing = TimingDefault
+	if o.Timing == (timing.Profile{}) {
+		o.Timing = timing.Default
 	}
 	if t := o.Timing; t.Heartbeat > t.Election || t.Heartbeat < 5*time.Millisecond {
 		errs = append(errs, fmt.Errorf("raft timing %v: expected 5ms ≤ heartbeat ≤ election", t))
-	}
-	if o.StallLimit <= 0 {
-		o.StallLimit = time.Second
 	}
 	if o.Stalled == nil {
 		o.Stalled = func() time.Duration { return 0 }
@@ -153,6 +135,3 @@ func (o *Options) complete(h hooks) error {
 	}
 	return nil
 }
-
-// HeardWithin returns how long a member counts as reachable after its last acknowledgement.
-func (t Timing) HeardWithin() time.Duration { return max(time.Second, 2*t.Heartbeat) }

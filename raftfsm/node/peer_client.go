@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/formation"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // peerPool provides connections to other nodes by gRPC address. [link.Pool] implements it.
@@ -91,6 +92,8 @@ func (n *Node) LeaderConn(ctx context.Context) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := n.server.cancelOnNewLeader(ctx)
+	defer cancel()
 	cc, err := n.client.conns.ReadyConn(ctx, a.String())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoLeader, err)
@@ -99,7 +102,7 @@ func (n *Node) LeaderConn(ctx context.Context) (*grpc.ClientConn, error) {
 }
 
 // NodeConn returns a gRPC connection to the member with the given Raft ID. The Node owns the
-// connection. If the connection is not ready, NodeConn briefly tries to reconnect. If that fails,
+// connection. If the connection is not ready, NodeConn tries to reconnect. If that fails,
 // it returns a [connfault.Fault] if the cause is known. Otherwise, calls on the connection return the error.
 func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error) {
 	node, ok := n.State().Node(raftID)
@@ -110,11 +113,15 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
+	retries, cancel := context.WithTimeout(ctx, n.server.delays().ForQuery(timing.Query))
 	defer cancel()
 	for s := cc.GetState(); s != connectivity.Ready && s != connectivity.Shutdown; s = cc.GetState() {
 		cc.Connect() // only affects an idle connection, such as one that has failed
-		if !cc.WaitForStateChange(ctx, s) {
+		wait := ctx  // The first attempt has its own limit.
+		if s == connectivity.TransientFailure {
+			wait = retries
+		}
+		if !cc.WaitForStateChange(wait, s) {
 			break
 		}
 	}
@@ -154,14 +161,14 @@ func (pc *peerClient) isRunning(ctx context.Context, node *raftfsm.Node) bool {
 	return err == nil && d.GetRaftId() == node.RaftID && !d.GetRemoved()
 }
 
-// describe calls Describe on the node at a gRPC address, with a timeout of [link.ConnectTimeout].
+// describe calls Describe on the node at a gRPC address.
 func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.DescribeResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
-	defer cancel()
 	c, err := pc.conns.Client(ctx, address)
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, pc.o.Timing.Response())
+	defer cancel()
 	return c.Describe(ctx,
 		&peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)})
 }
@@ -213,7 +220,7 @@ func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) 
 	if pc.creds == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pc.o.Timing.Connect())
 	defer cancel()
 	dial := pc.o.DialContext
 	if dial == nil {
@@ -229,9 +236,8 @@ func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) 
 	return pc.creds.Check(conn)
 }
 
-// reportTimeout limits one report to the leader. reportRetryDelay is the delay before the next
-// attempt if the leader could not be reached.
-const reportTimeout, reportRetryDelay = time.Second, 100 * time.Millisecond
+// reportRetryDelay is the delay before the next report if the leader could not be reached.
+const reportRetryDelay = 100 * time.Millisecond
 
 // reportToLeader calls send with a client for the leader, until ctx is done. It does so as soon as
 // another node becomes the leader, and again after each delay that send returns. It does nothing
@@ -245,7 +251,7 @@ func (pc *peerClient) reportToLeader(
 		leaderChanged, wait := pc.server.leaderChanged.next(), (<-chan time.Time)(nil)
 		if _, id := pc.server.leader(r); id != "" && id != pc.server.self {
 			if id != reportedTo || !time.Now().Before(due) {
-				call, cancel := context.WithTimeout(ctx, reportTimeout)
+				call, cancel := context.WithTimeout(ctx, pc.o.Timing.Response())
 				call, stop := pc.server.cancelOnNewLeader(call)
 				pause := reportRetryDelay
 				leader, err := pc.leaderClient(call)

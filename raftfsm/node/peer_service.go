@@ -78,7 +78,7 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*memberChangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.n.server.delays().ForChange(2*memberChangeTimeout))
 	defer cancel()
 	var resp *peerv1.JoinResponse
 	err := p.n.admission.recordReportedAddress(ctx, req)
@@ -111,7 +111,7 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := p.n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	res, err := p.n.leader.proposeAsLeader(ctx, req.GetCommand(), data)
 	if err != nil {
@@ -133,7 +133,7 @@ func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) 
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := p.n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	index, err := p.n.leader.readIndexAsLeader(ctx)
 	if err != nil {
@@ -148,7 +148,7 @@ func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peer
 	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
 	}
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := p.n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	l, err := p.n.leader.awaitLeadership(ctx)
 	if err != nil {
@@ -169,7 +169,7 @@ func (p peerService) TellProbes(
 	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
 	}
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := p.n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	l, err := p.n.leader.awaitLeadership(ctx)
 	if err != nil {
@@ -223,8 +223,11 @@ func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest
 	if !p.n.server.integrity.isTrusted() {
 		return nil, toStatus(ErrUntrusted)
 	}
-	s := p.n.State()
-	resp := &peerv1.ReadStateResponse{Index: s.Index(), RaftId: p.n.RaftID()}
+	s, delays := p.n.State(), p.n.server.delays()
+	resp := &peerv1.ReadStateResponse{
+		Index: s.Index(), RaftId: p.n.RaftID(),
+		RoundTripMs: delays.RoundTrip.Milliseconds(), WriteMs: delays.Write.Milliseconds(),
+	}
 	if req.GetNewerThan() == 0 || s.Index() <= req.GetNewerThan() {
 		return resp, nil
 	}
@@ -294,7 +297,7 @@ func (p peerService) BeginRepair(
 	if err := p.checkMember(ctx, req.GetMember(), caller); err != nil {
 		return nil, err
 	}
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := p.n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	resp, err := p.n.membership.beginRepair(ctx, caller, req.GetValidateOnly())
 	return resp, toStatus(err)

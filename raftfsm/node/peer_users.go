@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
 	"github.com/raftsentinel/raftsentinel/internal/sockowner"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // peerUsersName is the file that lists the other users whose nodes this node accepts. It is hidden, because it is
@@ -154,7 +155,7 @@ func awaitUsersOfMembers(ctx context.Context, r *raft.Raft) []int {
 // listeningUser returns the user that receives the connections to HOST:PORT. It connects, because a host name may
 // have several addresses.
 func listeningUser(ctx context.Context, address string) (int, error) {
-	conn, err := (&net.Dialer{Timeout: link.ConnectTimeout}).DialContext(ctx, "tcp", address)
+	conn, err := (&net.Dialer{Timeout: timing.Query}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return 0, err
 	}

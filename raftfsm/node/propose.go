@@ -11,17 +11,13 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 const (
-	// leaderSearchTimeout is how long a call is retried while there is no leader. An election takes
-	// about as long with the default timing.
-	leaderSearchTimeout = 1200 * time.Millisecond
-	// leaderSearchInterval is the longest delay between two such attempts. A leader change triggers
-	// the next attempt immediately.
+	// leaderSearchInterval is the longest delay between two attempts of a call while there is no leader. A leader
+	// change triggers the next attempt immediately.
 	leaderSearchInterval = 50 * time.Millisecond
-	// defaultCallTimeout limits a call whose context has no deadline.
-	defaultCallTimeout = 5 * time.Second
 	// enqueueTimeout is how long Raft may take to accept a command. If it expires, nothing was
 	// appended.
 	enqueueTimeout = 500 * time.Millisecond
@@ -42,14 +38,14 @@ type proposer struct {
 //
 // ErrNoLeader, ErrNotLeader and ErrDiskFull mean that nothing was appended, and ErrUnknownOutcome
 // that the command may have been. A refusal by the state machine is reported in Result.Code, not as
-// an error. If ctx has no deadline, the call times out after five seconds.
+// an error. If ctx has no deadline, [timing.Request] applies.
 func (n *Node) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	return n.proposer.propose(ctx, c)
 }
 
 // propose implements [Node.Propose].
 func (pr *proposer) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := pr.server.withDefaultTimeout(ctx)
 	defer cancel()
 	if pr.server.isRemoved() { // After a restart, such a node has no state whose feature level could be checked.
 		return raftfsm.Result{}, ErrRemoved
@@ -79,12 +75,12 @@ func refusalResult(s *raftfsm.State, err error) (raftfsm.Result, error) {
 	return raftfsm.Result{}, err
 }
 
-// withDefaultTimeout applies defaultCallTimeout to ctx unless it already has a deadline.
-func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDefaultTimeout applies [timing.Request] to ctx unless it already has a deadline.
+func (rs *raftServer) withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, defaultCallTimeout)
+	return context.WithTimeout(ctx, rs.delays().ForChange(timing.Request))
 }
 
 // forward sends a command to the leader once, and waits until it is committed and also applied on

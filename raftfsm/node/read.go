@@ -73,7 +73,7 @@ const confirmRetryDelay = 50 * time.Millisecond
 // would send the site's clients to a former master that has just restarted too.
 func (n *Node) confirmStoredState(ctx context.Context) {
 	defer n.reader.unconfirmed.Store(false) // Without a leader, the stored state is better than none.
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	for n.reader.unconfirmed.Load() {
 		if _, err := n.Read(ctx); err == nil {
@@ -121,12 +121,12 @@ func (n *Node) LastContact() time.Duration {
 
 // Read performs a linearizable read: it returns a state that includes every command committed
 // before the call (Ongaro's thesis, section 6.4). It returns ErrNoLeader, ErrNotLeader, ErrRemoved,
-// ErrUntrusted or ctx's error. If ctx has no deadline, the call times out after five seconds.
+// ErrUntrusted or ctx's error. If ctx has no deadline, [timing.Request] applies.
 func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 	if !n.server.integrity.isTrusted() {
 		return nil, ErrUntrusted
 	}
-	ctx, cancel := withDefaultTimeout(ctx)
+	ctx, cancel := n.server.withDefaultTimeout(ctx)
 	defer cancel()
 	var s *raftfsm.State
 	err := n.server.retryUntilLeader(ctx, func(ctx context.Context) error {
@@ -164,7 +164,7 @@ func (rd *reader) fetchReadIndex() (uint64, error) {
 		return 0, err
 	}
 	// Time out early in case the leader has just died. A read is safe to retry.
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rd.server.delays().ForChange(confirmTimeout))
 	defer cancel()
 	resp, err := client.ReadIndex(ctx, &peerv1.ReadIndexRequest{})
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	fixture "github.com/raftsentinel/raftsentinel/internal/launcher"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
@@ -259,7 +260,7 @@ func TestLeaderConnFailsIfTheLeadersPortIsClosed(t *testing.T) {
 func TestNodeWithoutADirectoryFormsASingleNodeCluster(t *testing.T) {
 	l := listen(t, "127.0.0.1:0")
 	n, err := New(Options{
-		NodeID: "dev", ClusterName: "dev", Timing: TimingDev, RaftListener: l, Raft: parseAddr(t, l.Addr().String()),
+		NodeID: "dev", ClusterName: "dev", Timing: timing.Dev, RaftListener: l, Raft: parseAddr(t, l.Addr().String()),
 		GRPC: parseAddr(t, "127.0.0.1:1"),
 	})
 	if err != nil {

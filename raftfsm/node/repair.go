@@ -180,7 +180,7 @@ func (rp *repairer) findLeader(ctx context.Context, peers []string) (peerv1.Peer
 func (rp *repairer) call(
 	ctx context.Context, leader peerv1.PeerServiceClient, validateOnly bool,
 ) (*peerv1.BeginRepairResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, defaultCallTimeout)
+	ctx, cancel := rp.server.withDefaultTimeout(ctx)
 	defer cancel()
 	resp, err := leader.BeginRepair(ctx,
 		&peerv1.BeginRepairRequest{Member: rp.server.member(rp.server.self), ValidateOnly: validateOnly})

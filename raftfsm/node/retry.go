@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
 // replicationRetryDelay is the delay between two attempts to send entries to a follower.
@@ -27,17 +29,12 @@ type retryTransport struct {
 	shouldRetry func(id raft.ServerID, target raft.ServerAddress, term uint64) bool
 }
 
-// isHeartbeat reports whether a request has neither entries nor a commit index.
-func isHeartbeat(req *raft.AppendEntriesRequest) bool {
-	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
-}
-
 // AppendEntries implements raft.Transport. Heartbeats are not retried, because Raft sends them
 // frequently anyway.
 func (t retryTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	if isHeartbeat(req) {
+	if link.IsHeartbeat(req) {
 		return t.raftTransport.AppendEntries(id, target, req, resp)
 	}
 	return t.retry(id, target, req, resp)

@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// transportTimeout limits each Raft request to another node.
-	transportTimeout = time.Second
 	// shutdownTransferTimeout limits the leadership transfer at shutdown.
 	shutdownTransferTimeout = time.Second
 	// pendingCallsTimeout is how long shutdown waits for Raft calls that are in progress.
@@ -236,12 +234,12 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	if n.hooks.transport != nil {
 		trans = n.hooks.transport()
 	} else {
-		trans = link.NewTransport(n.link, transportTimeout, newRaftLog(n.log))
+		trans = link.NewTransport(n.link, n.o.Timing, newRaftLog(n.log))
 	}
 	trans = integrityTransport{raftTransport: trans, integrity: n.server.integrity}
 	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
 	trans = stallTransport{trans, n.storage.disk.stalled}
-	trans = newSilenceTransport(trans, n.server)
+	trans = &silenceTransport{raftTransport: trans, server: n.server}
 	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},
@@ -265,7 +263,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 		}
 	}
 	r, err := raft.NewRaft(conf, trimmingFSM{n.server.fsm, boundary}, cached,
-		monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm},
+		monitoredStableStore{st.stable, &n.storage.disk, n.server.writeTerm},
 		monitoredSnapshotStore{guardedSnapshotStore{st.snaps, n.server.integrity}, &n.storage.disk}, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())

@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // raftServer is the local Raft server: the hashicorp/raft instance, its transport and its state
@@ -36,6 +37,9 @@ type raftServer struct {
 	acks *ackTracker
 	// rivals records the other candidates in an election.
 	rivals rivalTracker
+	pace   electionPace
+	// reportedDelays is the latest measurement that a leader has reported, or nil.
+	reportedDelays atomic.Pointer[timing.Delays]
 	// lastLedTerm is the latest term in which this process was the Raft leader, or 0.
 	lastLedTerm atomic.Uint64
 	// lastHeartbeat is when [heartbeatTransport] last acknowledged a heartbeat, or nil.
@@ -246,10 +250,10 @@ func (rs *raftServer) completeHeader(c *raftlogv1.Command) *raftlogv1.Header {
 }
 
 // retryUntilLeader calls try, and repeats it while it fails with ErrNoLeader or ErrNotLeader. It
-// gives up with the last error after [leaderSearchTimeout], when ctx is done, or when the node
+// gives up with the last error after [timing.LeaderSearch], when ctx is done, or when the node
 // stops. If the node was removed, it returns ErrRemoved.
 func (rs *raftServer) retryUntilLeader(ctx context.Context, try func(context.Context) error) error {
-	until := time.Now().Add(leaderSearchTimeout)
+	until := time.Now().Add(rs.delays().ForChange(timing.LeaderSearch))
 	for {
 		next := rs.leaderChanged.next()
 		if rs.isRemoved() {
@@ -282,7 +286,8 @@ func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (ra
 	}
 	got := make(chan answer, 1)
 	rs.goTracked(func() {
-		f := r.Apply(data, enqueueTimeout)
+		// Raft accepts no entry during a write.
+		f := r.Apply(data, enqueueTimeout+2*rs.storage.disk.writeTime(1))
 		err := f.Error()
 		if err != nil {
 			got <- answer{nil, err}
@@ -403,10 +408,10 @@ func (rs *raftServer) hasRecentLog(id raft.ServerID, r *raft.Raft) bool {
 }
 
 // isReachable reports whether a member has acknowledged the current term within
-// [Timing.HeardWithin].
+// [timing.Profile.Response].
 func (rs *raftServer) isReachable(id raft.ServerID, r *raft.Raft) bool {
 	a := rs.acks.latest(id)
-	return a.term == r.CurrentTerm() && time.Since(a.at) <= rs.o.Timing.HeardWithin()
+	return a.term == r.CurrentTerm() && time.Since(a.at) <= rs.o.Timing.Response()
 }
 
 // replicatesTo reports whether this node is the leader in term, and its configuration has the given

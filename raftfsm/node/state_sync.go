@@ -12,14 +12,15 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 const (
 	// stateCompareInterval is how often a node compares its state with the leader's, and therefore
 	// how long its log may lag before it adopts the leader's state.
 	stateCompareInterval = time.Second
-	// readStateTimeout limits one request for the leader's state.
-	readStateTimeout = 5 * time.Second
+	// maxStateComparePause limits the pause after a slow copy of the state, in which the node does not notice a lag.
+	maxStateComparePause = 50 * time.Second
 	// maxStateSize is the size in bytes of the largest state that is accepted from the leader. A
 	// state with 10,000 masters takes 17 MiB.
 	maxStateSize = 1 << 30
@@ -59,7 +60,8 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 		}
 		known, pause = max(known, index), stateCompareInterval
 		if err == nil {
-			pause = max(pause, 10*time.Since(began)) // a large state is expensive for both nodes
+			// A large state is expensive for both nodes.
+			pause = min(max(pause, 10*time.Since(began)), maxStateComparePause)
 		}
 	}
 }
@@ -75,8 +77,11 @@ func (rs *raftServer) lastLogIndex() uint64 {
 // adoptLeaderStateIfBehind returns the index of the leader's state. If the local state is older
 // than known, an index that the leader reported earlier, it also fetches and publishes the leader's
 // state. On the leader itself, it returns ErrNoLeader.
+//
+// A copy can take minutes on a slow link, so it has no time limit. It ends if another node becomes the leader, or if
+// gRPC's keepalive finds the connection dead.
 func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
+	ctx, cancel := rd.server.cancelOnNewLeader(ctx)
 	defer cancel()
 	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
@@ -85,10 +90,20 @@ func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (u
 	req := &peerv1.ReadStateRequest{}
 	if own := rd.server.state().Index(); own < known {
 		req.NewerThan = max(own, 1)
+	} else {
+		ctx, cancel = rd.server.withDefaultTimeout(ctx)
+		defer cancel()
 	}
 	resp, err := client.ReadState(ctx, req, grpc.MaxCallRecvMsgSize(maxStateSize))
-	if err != nil || len(resp.GetSnapshot()) == 0 {
-		return resp.GetIndex(), err
+	if err != nil {
+		return 0, err
+	}
+	rd.server.reportedDelays.Store(&timing.Delays{
+		RoundTrip: time.Duration(resp.GetRoundTripMs()) * time.Millisecond,
+		Write:     time.Duration(resp.GetWriteMs()) * time.Millisecond,
+	})
+	if len(resp.GetSnapshot()) == 0 {
+		return resp.GetIndex(), nil
 	}
 	s, err := raftfsm.ReadSnapshot(bytes.NewReader(resp.GetSnapshot()))
 	if err != nil {

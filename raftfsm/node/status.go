@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // Status is a snapshot of a node's Raft status.
@@ -43,6 +44,8 @@ type Status struct {
 	FsyncP50 time.Duration
 	// FsyncSamples is the number of writes that FsyncP50 covers.
 	FsyncSamples int
+	// Delays extend the time limits of requests that involve other nodes.
+	Delays timing.Delays
 }
 
 // Status returns this node's Raft status from local data, without contacting another node. It also
@@ -53,7 +56,7 @@ func (n *Node) Status() Status {
 		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(),
 		LastContact: n.LastContact(),
 		ClusterID:   cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()),
-		Loading: !n.reader.canServe(s), Integrity: n.server.integrity.status(),
+		Loading: !n.reader.canServe(s), Integrity: n.server.integrity.status(), Delays: n.server.delays(),
 	}
 	st.FsyncP50, st.FsyncSamples = n.storage.disk.medianLatency()
 	st.Waiting, st.Planned, st.Forming = n.formation.Waiting(), n.formation.Planned(), n.formation.IsForming()

@@ -27,7 +27,7 @@ type storage struct {
 // awaitStallEnd returns when the log store is not stalled, or ctx is done.
 func (sto *storage) awaitStallEnd(ctx context.Context) {
 	for sto.disk.stalled() {
-		if !sleep(ctx, sto.o.StallLimit) {
+		if !sleep(ctx, stallLimit) {
 			return
 		}
 	}

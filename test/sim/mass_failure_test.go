@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
-	"github.com/raftsentinel/raftsentinel/raftfsm/node"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -159,7 +159,7 @@ func (w *harness) stallWithSlowDisk(leader *simNode) (tookEffect bool) {
 	for p := w.failoverProgress(); p.finished < len(w.groups) && stalls < maxStalls; p = w.failoverProgress() {
 		stalls++
 		beforeSwitch, afterSwitch = max(beforeSwitch, p.beforeSwitch), max(afterSwitch, p.afterSwitch)
-		w.stall(leader, node.TimingDefault)
+		w.stall(leader, timing.Default)
 		w.advanceCoarsely(gap)
 	}
 	w.t.Logf("%d stalls, with up to %d failovers before the switch and %d after it", stalls, beforeSwitch, afterSwitch)
@@ -184,7 +184,7 @@ func (w *harness) delayConfirmations(leader *simNode) (tookEffect bool) {
 		return false
 	}
 	for range stalls {
-		w.stall(leader, node.TimingWAN)
+		w.stall(leader, timing.WAN)
 		w.passUnchecked(gap)
 	}
 	late := w.log.count("is not confirmed")
@@ -193,9 +193,9 @@ func (w *harness) delayConfirmations(leader *simNode) (tookEffect bool) {
 }
 
 // stall pauses a node for just below three quarters of the heartbeat timeout.
-func (w *harness) stall(n *simNode, timing node.Timing) {
+func (w *harness) stall(n *simNode, profile timing.Profile) {
 	w.t.Helper()
-	d := timing.Heartbeat*3/4 - time.Millisecond
+	d := profile.Heartbeat*3/4 - time.Millisecond
 	w.logf("%v stalls for %v, with the failovers at %+v", n, d, w.failoverProgress())
 	resume := n.process.pause()
 	w.passUnchecked(d)

@@ -41,6 +41,7 @@ func (m nodeAdapter) Status() api.NodeStatus {
 		Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
 		Planned: st.Planned, Forming: st.Forming, SkewedClocks: m.SkewedClocks(),
 		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting, Integrity: doctor.Integrity(st.Integrity),
+		Delays: st.Delays, Distant: m.DistantMembers(), SupportedRoundTrip: m.Timing().RoundTrip(),
 	}
 }
 

@@ -34,7 +34,7 @@ func (p announcedProxies) Addrs(st *raftfsm.State, name string) (master, replica
 // Isolated implements resp.Proxies. While the node has a leader, a stalled barrier is temporary or
 // affects every node, so clients are better off waiting in the proxy.
 func (p announcedProxies) Isolated(name string) bool {
-	if age := p.d.node.LastContact(); age >= 0 && age <= raftTiming(p.d.config).HeardWithin() {
+	if age := p.d.node.LastContact(); age >= 0 && age <= raftTiming(p.d.config).Response() {
 		return false
 	}
 	return slices.ContainsFunc(p.d.proxy.Status(), func(s proxy.Status) bool {

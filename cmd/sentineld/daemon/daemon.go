@@ -44,6 +44,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // Options configures a Daemon.
@@ -267,16 +268,16 @@ func makeDir(path string) error {
 }
 
 // raftTiming returns the Raft timeouts that raft-timing selects. --dev overrides that directive.
-func raftTiming(c *config.Config) node.Timing {
+func raftTiming(c *config.Config) timing.Profile {
 	switch {
 	case c.Dev:
-		return node.TimingDev
+		return timing.Dev
 	case c.RaftTiming == config.TimingLAN:
-		return node.TimingLAN
+		return timing.LAN
 	case c.RaftTiming == config.TimingWAN:
-		return node.TimingWAN
+		return timing.WAN
 	}
-	return node.TimingDefault
+	return timing.Default
 }
 
 // nodeOptions returns the options of the Raft node, which announces its ports at host.
@@ -415,7 +416,7 @@ func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel,
 		Shutdown:       d.shutdown,
 		ConfigFile:     d.options.ConfigFile,
-		ContactTimeout: raftTiming(d.config).HeardWithin(),
+		ContactTimeout: raftTiming(d.config).Response(),
 		Periods: resp.Periods{
 			Info: probe.InfoEvery, Ping: detector.LongestProbePeriod, Election: raftTiming(d.config).Election,
 		},

@@ -1070,7 +1070,11 @@ type ReadStateResponse struct {
 	// A snapshot of it; empty where none is wanted.
 	Snapshot []byte `protobuf:"bytes,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// The node that responds.
-	RaftId        string `protobuf:"bytes,3,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
+	RaftId string `protobuf:"bytes,3,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
+	// The longest round trip between the leader and a member.
+	RoundTripMs int64 `protobuf:"varint,4,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"`
+	// The duration of a log write on the member with the slowest disk.
+	WriteMs       int64 `protobuf:"varint,5,opt,name=write_ms,json=writeMs,proto3" json:"write_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1124,6 +1128,20 @@ func (x *ReadStateResponse) GetRaftId() string {
 		return x.RaftId
 	}
 	return ""
+}
+
+func (x *ReadStateResponse) GetRoundTripMs() int64 {
+	if x != nil {
+		return x.RoundTripMs
+	}
+	return 0
+}
+
+func (x *ReadStateResponse) GetWriteMs() int64 {
+	if x != nil {
+		return x.WriteMs
+	}
+	return 0
 }
 
 // RequestComparisonRequest names the caller.
@@ -1737,11 +1755,13 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x12TellProbesResponse\"1\n" +
 	"\x10ReadStateRequest\x12\x1d\n" +
 	"\n" +
-	"newer_than\x18\x01 \x01(\x04R\tnewerThan\"^\n" +
+	"newer_than\x18\x01 \x01(\x04R\tnewerThan\"\x9d\x01\n" +
 	"\x11ReadStateResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\fR\bsnapshot\x12\x17\n" +
-	"\araft_id\x18\x03 \x01(\tR\x06raftId\"3\n" +
+	"\araft_id\x18\x03 \x01(\tR\x06raftId\x12\"\n" +
+	"\rround_trip_ms\x18\x04 \x01(\x03R\vroundTripMs\x12\x19\n" +
+	"\bwrite_ms\x18\x05 \x01(\x03R\awriteMs\"3\n" +
 	"\x18RequestComparisonRequest\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\"\x1b\n" +
 	"\x19RequestComparisonResponse\"@\n" +

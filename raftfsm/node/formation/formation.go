@@ -27,13 +27,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 const (
-	// callTimeout limits each call to a peer.
-	callTimeout = time.Second
-	// joinTimeout limits a Join request, which has to commit an entry.
-	joinTimeout = 5 * time.Second
+	// callTimeout limits each call to a peer. An unreachable peer fails earlier, with the attempt to connect.
+	callTimeout = timing.Request
+	// joinTimeout limits a Join request. To replace a member, the leader commits four entries, each on two disks in
+	// turn. A node without a cluster has no measurements, so it allows for the slowest disks.
+	joinTimeout = timing.Request + 8*timing.Write
 	// arrivalTimeout is how long after the founding a node that promised to join is reported as
 	// missing. Such a node may never join.
 	arrivalTimeout = time.Hour

@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/connfault"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // serveWith returns the address of a server that passes each connection to handle.
@@ -67,7 +68,7 @@ func TestPoolKeepsTheCauseOfAFailedConnection(t *testing.T) {
 		connfault.CertificateInvalid: {secure.Listener.Addr().String(), withTLS(x509.NewCertPool())},
 		connfault.TLSRejected:        {secure.Listener.Addr().String(), withTLS(trusted)},
 	} {
-		pool := NewPool(credsOf("n1-a", "s3cret"), c.dial)
+		pool := NewPool(credsOf("n1-a", "s3cret"), c.dial, timing.Dev)
 		conn, err := pool.Conn(c.address)
 		if err != nil {
 			t.Fatal(err)

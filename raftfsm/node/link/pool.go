@@ -16,11 +16,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
-
-// ConnectTimeout is how long connecting to another node may take. After that, the call fails
-// without having been sent.
-const ConnectTimeout = 500 * time.Millisecond
 
 // poolIdleTimeout is how long a connection is kept after its last call. A follower calls the leader
 // at least every five seconds.
@@ -36,6 +33,8 @@ var errClosed = errors.New("the node is stopping")
 type Pool struct {
 	creds  credentials.TransportCredentials
 	dialer DialFunc
+	// connectTimeout limits one attempt to connect.
+	connectTimeout time.Duration
 
 	mu     sync.Mutex
 	open   map[string]*pooledConn
@@ -51,11 +50,11 @@ type pooledConn struct {
 }
 
 // NewPool returns an empty Pool. dialer opens connections to other nodes, and nil means plain TCP.
-func NewPool(creds credentials.TransportCredentials, dialer DialFunc) *Pool {
+func NewPool(creds credentials.TransportCredentials, dialer DialFunc, profile timing.Profile) *Pool {
 	if dialer == nil {
 		dialer = new(net.Dialer).DialContext
 	}
-	return &Pool{creds: creds, dialer: dialer, open: map[string]*pooledConn{}}
+	return &Pool{creds: creds, dialer: dialer, connectTimeout: profile.Connect(), open: map[string]*pooledConn{}}
 }
 
 // newConn creates a gRPC client for an address. It does not connect yet.
@@ -76,7 +75,7 @@ func (p *Pool) newConn(address string) (*pooledConn, error) {
 			Backoff: backoff.Config{
 				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 100 * time.Millisecond,
 			},
-			MinConnectTimeout: ConnectTimeout,
+			MinConnectTimeout: p.connectTimeout,
 		}),
 	}
 	cc, err := grpc.NewClient("passthrough:///"+address, options...)
@@ -150,14 +149,14 @@ func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceCl
 	return peerv1.NewPeerServiceClient(cc), nil
 }
 
-// ReadyConn returns the pooled connection to the node at an address once it is ready, waiting at
-// most [ConnectTimeout]. An error means that nothing was sent.
+// ReadyConn returns the pooled connection to the node at an address once it is ready, waiting for at
+// most one attempt to connect. An error means that nothing was sent.
 func (p *Pool) ReadyConn(ctx context.Context, address string) (*grpc.ClientConn, error) {
 	cc, err := p.Conn(address)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.connectTimeout)
 	defer cancel()
 	cc.Connect()
 	for {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // slowPeer responds after a delay.
@@ -44,7 +45,7 @@ func TestPoolClosesIdleConnections(t *testing.T) {
 			func(ctx context.Context, network, address string) (net.Conn, error) {
 				dials++
 				return l.dial(ctx, network, address)
-			})
+			}, timing.Default)
 		defer func() { _ = p.Close() }()
 		call := func() {
 			t.Helper()

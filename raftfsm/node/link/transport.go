@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // Transport is Raft's transport over a Link. It binds each connection to a server ID.
@@ -17,35 +19,31 @@ import (
 type Transport struct {
 	*raft.NetworkTransport // receives requests from other nodes
 	link                   *Link
-	timeout                time.Duration
+	profile                timing.Profile
 	log                    hclog.Logger
 
-	mu      sync.Mutex
-	senders map[route]*sender // nil after Close
+	mu sync.Mutex
+	// senders is keyed by ID@HOST:PORT, and is nil after Close.
+	senders map[raft.ServerAddress]*sender
 }
 
 const (
-	// A request with at least bulkSize bytes of entries gets bulkFactor times the normal timeout.
-	// An entry that can never be sent in time would block all later ones forever. With these
-	// values, 8 MB need 7 Mbit/s.
-	bulkSize   = 256 << 10
-	bulkFactor = 10
+	// snapshotTimeout is how long a follower may take to install a snapshot that it has received. It needs about ten
+	// fsyncs, and has to decode the whole state. After a timeout, the leader sends the whole snapshot again.
+	snapshotTimeout = time.Minute
 	// senderIdleTimeout is how long a sender is kept after its last request. A leader sends to each
 	// member several times a second.
 	senderIdleTimeout = 5 * time.Second
 )
 
-// route identifies a sender. Large requests use separate connections.
-type route struct {
-	target raft.ServerAddress // ID@HOST:PORT
-	bulk   bool
-}
-
 // sender sends requests to one node, and closes its connections when it becomes idle. A shared
 // raft.NetworkTransport would keep the connections to a departed node, with a 256 KB buffer each,
 // for as long as it runs.
 type sender struct {
-	*raft.NetworkTransport
+	// heartbeats has the connection that detects a failure. The responses to the other requests wait for the node's
+	// disk, and get more time.
+	heartbeats, requests *raft.NetworkTransport
+
 	calls     int         // requests in progress; guarded by Transport.mu, as is idleTimer
 	idleTimer *time.Timer // calls closeIdle
 	spares    *spareConns
@@ -55,8 +53,10 @@ type sender struct {
 // open.
 func (s *sender) close() {
 	s.idleTimer.Stop()
-	_ = s.Close()
-	s.CloseStreams()
+	for _, t := range []*raft.NetworkTransport{s.heartbeats, s.requests} {
+		_ = t.Close()
+		t.CloseStreams()
+	}
 	s.spares.discard()
 }
 
@@ -64,18 +64,19 @@ func (s *sender) close() {
 // connection.
 type dialOnlyStream struct {
 	*Link
-	timeout time.Duration
-	spares  *spareConns
-	closed  chan struct{}
+	connectTimeout, timeout time.Duration
+	spares                  *spareConns
+	closed                  chan struct{}
 }
 
-// Dial implements raft.StreamLayer. It returns a spare connection if one is ready. Otherwise it
-// dials with the normal timeout, even for bulk senders.
-func (o dialOnlyStream) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
-	if conn := o.spares.take(); conn != nil {
-		return conn, nil
+// Dial implements raft.StreamLayer. It uses a spare connection if one is ready.
+func (o dialOnlyStream) Dial(address raft.ServerAddress, _ time.Duration) (conn net.Conn, err error) {
+	if conn = o.spares.take(); conn == nil {
+		if conn, err = o.Link.Dial(address, o.connectTimeout); err != nil {
+			return nil, err
+		}
 	}
-	return o.Link.Dial(address, o.timeout)
+	return &progressConn{Conn: conn, timeout: o.timeout}, nil
 }
 
 // Accept implements net.Listener. It blocks until Close is called, and then fails.
@@ -90,35 +91,38 @@ func (o dialOnlyStream) Close() error {
 	return nil
 }
 
-// NewTransport returns a transport without pipelining that applies timeout to each request. It
-// starts goroutines, and must be called while [Link.Run] is running.
-func NewTransport(l *Link, timeout time.Duration, log hclog.Logger) *Transport {
+// NewTransport returns a transport without pipelining. It starts goroutines, and must be called while [Link.Run] is
+// running.
+func NewTransport(l *Link, profile timing.Profile, log hclog.Logger) *Transport {
 	return &Transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: l, Logger: log, Timeout: timeout, MaxRPCsInFlight: 1,
+			Stream: l, Logger: log, MaxRPCsInFlight: 1,
 		}),
-		link: l, timeout: timeout, log: log, senders: map[route]*sender{},
+		link: l, profile: profile, log: log, senders: map[raft.ServerAddress]*sender{},
 	}
 }
 
-// newSender returns a sender for a route. The caller must hold mu.
-func (t *Transport) newSender(to route) *sender {
-	spares := &spareConns{}
-	config := &raft.NetworkTransportConfig{
-		Stream: dialOnlyStream{t.link, t.timeout, spares, make(chan struct{})}, Logger: t.log, Timeout: t.timeout,
-		MaxPool: maxConnsPerNode, MaxRPCsInFlight: 1,
-	}
-	if to.bulk {
-		config.Timeout, config.MaxPool = bulkFactor*t.timeout, 1
-	}
-	s := &sender{NetworkTransport: raft.NewNetworkTransportWithConfig(config), spares: spares}
+// newOutbound returns a transport that only sends, and keeps up to conns connections. Its timeout is that of a
+// [progressConn], because Raft's own would include the transfer.
+func (t *Transport) newOutbound(spares *spareConns, conns int, timeout time.Duration) *raft.NetworkTransport {
+	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: dialOnlyStream{t.link, t.profile.Connect(), timeout, spares, make(chan struct{})}, Logger: t.log,
+		MaxPool: conns, MaxRPCsInFlight: 1,
+	})
+}
+
+// newSender returns a sender for a node. The caller must hold mu.
+func (t *Transport) newSender(to raft.ServerAddress) *sender {
+	s := &sender{spares: &spareConns{}}
+	s.heartbeats = t.newOutbound(s.spares, 1, t.profile.Response())
+	s.requests = t.newOutbound(s.spares, maxConnsPerNode-1, t.profile.Response()+timing.VoteWrites*timing.Write)
 	s.idleTimer = time.AfterFunc(senderIdleTimeout, func() { t.closeIdle(to, s) })
 	return s
 }
 
-// send calls request with the sender of a route, and creates the sender if necessary. After Close,
+// send calls request with the sender for a node, and creates the sender if necessary. After Close,
 // it returns raft.ErrTransportShutdown.
-func (t *Transport) send(to route, request func(*sender) error) error {
+func (t *Transport) send(to raft.ServerAddress, request func(*sender) error) error {
 	t.mu.Lock()
 	if t.senders == nil {
 		t.mu.Unlock()
@@ -147,7 +151,7 @@ func (t *Transport) send(to route, request func(*sender) error) error {
 }
 
 // sendAsCandidate is like send, and also opens the connections that this node needs if it wins.
-func (t *Transport) sendAsCandidate(to route, request func(*sender) error) error {
+func (t *Transport) sendAsCandidate(to raft.ServerAddress, request func(*sender) error) error {
 	return t.send(to, func(s *sender) error {
 		t.openSpares(to, s)
 		return request(s)
@@ -155,12 +159,12 @@ func (t *Transport) sendAsCandidate(to route, request func(*sender) error) error
 }
 
 // openSpares opens the connections of a sender that concurrent requests will need, unless they are open.
-func (t *Transport) openSpares(to route, s *sender) {
-	s.spares.fill(func() (net.Conn, error) { return t.link.Dial(to.target, t.timeout) })
+func (t *Transport) openSpares(to raft.ServerAddress, s *sender) {
+	s.spares.fill(func() (net.Conn, error) { return t.link.Dial(to, t.profile.Connect()) })
 }
 
 // closeIdle closes a sender unless it has a request in progress.
-func (t *Transport) closeIdle(to route, s *sender) {
+func (t *Transport) closeIdle(to raft.ServerAddress, s *sender) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s.calls == 0 && t.senders[to] == s {
@@ -169,13 +173,9 @@ func (t *Transport) closeIdle(to route, s *sender) {
 	}
 }
 
-// isBulk reports whether the entries of a request total at least bulkSize bytes.
-func isBulk(req *raft.AppendEntriesRequest) bool {
-	size := 0
-	for _, e := range req.Entries {
-		size += len(e.Data)
-	}
-	return size >= bulkSize
+// IsHeartbeat reports whether a request has neither entries nor a commit index.
+func IsHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
 }
 
 // joinTarget returns the address ID@HOST:PORT.
@@ -192,15 +192,18 @@ func cutTarget(a raft.ServerAddress) (id raft.ServerID, address string, ok bool)
 	return raft.ServerID(a[:i]), string(a[i+1:]), true
 }
 
-// AppendEntries implements raft.Transport. A large request (see isBulk) uses separate connections
-// with a longer timeout.
+// AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	to := route{joinTarget(id, target), isBulk(req)}
+	to := joinTarget(id, target)
 	return t.send(to, func(s *sender) error {
-		err := s.AppendEntries(id, to.target, req, resp)
-		if err == nil && !to.bulk {
+		via := s.requests
+		if IsHeartbeat(req) {
+			via = s.heartbeats
+		}
+		err := via.AppendEntries(id, to, req, resp)
+		if err == nil {
 			t.openSpares(to, s) // The follower may have joined or restarted since the election.
 		}
 		return err
@@ -211,33 +214,34 @@ func (t *Transport) AppendEntries(
 func (t *Transport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	to := route{target: joinTarget(id, target)}
-	return t.sendAsCandidate(to, func(s *sender) error { return s.RequestVote(id, to.target, req, resp) })
+	to := joinTarget(id, target)
+	return t.sendAsCandidate(to, func(s *sender) error { return s.requests.RequestVote(id, to, req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	to := route{target: joinTarget(id, target)}
-	return t.sendAsCandidate(to, func(s *sender) error { return s.RequestPreVote(id, to.target, req, resp) })
+	to := joinTarget(id, target)
+	return t.sendAsCandidate(to, func(s *sender) error { return s.requests.RequestPreVote(id, to, req, resp) })
 }
 
-// InstallSnapshot implements raft.Transport.
+// InstallSnapshot implements raft.Transport. It opens a connection of its own, because Raft closes it afterwards.
 func (t *Transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
-	to := route{target: joinTarget(id, target)}
-	return t.send(to, func(s *sender) error { return s.InstallSnapshot(id, to.target, req, resp, data) })
+	via := t.newOutbound(&spareConns{}, 0, snapshotTimeout)
+	defer func() { _ = via.Close() }()
+	return via.InstallSnapshot(id, joinTarget(id, target), req, resp, data)
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(
 	id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {
-	to := route{target: joinTarget(id, target)}
-	return t.send(to, func(s *sender) error { return s.TimeoutNow(id, to.target, req, resp) })
+	to := joinTarget(id, target)
+	return t.send(to, func(s *sender) error { return s.requests.TimeoutNow(id, to, req, resp) })
 }
 
 // Close implements raft.WithClose. It closes the link too.

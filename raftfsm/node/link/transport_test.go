@@ -1,8 +1,10 @@
 package link
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -18,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 )
 
 // listen opens a port of this machine.
@@ -34,17 +37,12 @@ func listen(t *testing.T) (net.Listener, raftfsm.Addr) {
 	return l, addr
 }
 
-// slowConn takes a while for each 64 KB.
-type slowConn struct {
-	net.Conn
-	each time.Duration
-}
+// slowConn writes to a link of 1 Mbit/s.
+type slowConn struct{ net.Conn }
 
 func (c slowConn) Write(p []byte) (n int, err error) {
-	for piece := range slices.Chunk(p, 64<<10) {
-		if len(piece) == 64<<10 {
-			time.Sleep(c.each)
-		}
+	for piece := range slices.Chunk(p, 12_500) {
+		time.Sleep(time.Duration(len(piece)) * 8 * time.Microsecond)
 		k, err := c.Conn.Write(piece)
 		if n += k; err != nil {
 			return n, err
@@ -53,50 +51,79 @@ func (c slowConn) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// A large entry arrives over a slow network even if the request timeout is short. Otherwise it
-// would block all later entries.
-func TestTransportSendsLargeEntries(t *testing.T) {
-	transports := slowTransports(t, time.Second/4, 40*time.Millisecond) // 1.6 MB/s
+// slowTransport returns a transport that sends at 1 Mbit/s to the node n2-b. That node responds to each request when
+// the duration in takes has passed.
+func slowTransport(t *testing.T, takes time.Duration) *Transport {
+	t.Helper()
+	dialling, accepting, _ := linkPair(t, slog.New(slog.DiscardHandler))
+	accepting.Open("c1")
+	dial := dialling.dialer
+	dialling.dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		return slowConn{conn}, err
+	}
+	from := NewTransport(dialling, timing.Default, hclog.NewNullLogger())
+	to := NewTransport(accepting, timing.Default, hclog.NewNullLogger())
+	t.Cleanup(func() { _, _ = from.Close(), to.Close() })
 	go func() {
-		for rpc := range transports[1].Consumer() {
-			req := rpc.Command.(*raft.AppendEntriesRequest)
-			rpc.Respond(&raft.AppendEntriesResponse{Term: 7, Success: true, LastLog: uint64(len(req.Entries[0].Data))},
-				nil)
+		select {
+		case rpc := <-to.Consumer():
+			if rpc.Reader != nil {
+				_, _ = io.Copy(io.Discard, rpc.Reader)
+			}
+			select {
+			case <-time.After(takes):
+				rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+			case <-t.Context().Done():
+			}
+		case <-t.Context().Done():
 		}
 	}()
-	for _, size := range []int{1, 1 << 20, 1} {
-		req := &raft.AppendEntriesRequest{Term: 7, Entries: []*raft.Log{{Data: make([]byte, size)}}}
-		var resp raft.AppendEntriesResponse
-		if err := transports[0].AppendEntries("n2-b", transports[1].LocalAddr(), req, &resp); err != nil ||
-			resp.LastLog != uint64(size) {
-			t.Errorf("got %d bytes: %+v, %v; want no error and %v", size, resp, err, uint64(size))
-		}
-	}
+	return from
 }
 
-// slowTransports are those of two nodes, n1-a and n2-b; the first sends slowly.
-func slowTransports(t *testing.T, timeout, each time.Duration) []*Transport {
-	t.Helper()
-	var out []*Transport
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	t.Cleanup(wg.Wait)
-	t.Cleanup(cancel)
-	for _, id := range []string{"n1-a", "n2-b"} {
-		l, addr := listen(t)
-		link := New(l, authOf(id, "s3cret"), addr, nil, slog.New(slog.DiscardHandler))
-		wg.Go(func() { _ = link.Run(ctx) })
-		link.Open("c1")
-		dial := link.dialer
-		link.dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := dial(ctx, network, address)
-			return slowConn{conn, each}, err
-		}
-		tr := NewTransport(link, timeout, hclog.NewNullLogger())
-		t.Cleanup(func() { _ = tr.Close() })
-		out = append(out, tr)
+// A request that could never finish in time would block all later ones. A node that does not respond must still be
+// noticed.
+func TestTransportWaitsForProgressOnly(t *testing.T) {
+	const size = 20 << 20
+	heartbeat := func(tr *Transport) error {
+		return tr.AppendEntries("n2-b", "n2:1", &raft.AppendEntriesRequest{Term: 7}, new(raft.AppendEntriesResponse))
 	}
-	return out
+	entry := func(size int) func(*Transport) error {
+		return func(tr *Transport) error {
+			req := &raft.AppendEntriesRequest{Term: 7, Entries: []*raft.Log{{Data: make([]byte, size)}}}
+			return tr.AppendEntries("n2-b", "n2:1", req, new(raft.AppendEntriesResponse))
+		}
+	}
+	snapshot := func(size int) func(*Transport) error {
+		return func(tr *Transport) error {
+			return tr.InstallSnapshot("n2-b", "n2:1", &raft.InstallSnapshotRequest{Term: 7, Size: int64(size)},
+				new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, size)))
+		}
+	}
+	for name, c := range map[string]struct {
+		send  func(*Transport) error
+		takes time.Duration
+		fails bool
+	}{
+		"a large entry":                   {send: entry(size / 4)},
+		"a large snapshot":                {send: snapshot(size)},
+		"an entry for a slow disk":        {send: entry(1), takes: 3 * timing.Write},
+		"a snapshot for a slow disk":      {send: snapshot(1), takes: 20 * timing.Fsync},
+		"a heartbeat without a response":  {send: heartbeat, takes: 1100 * time.Millisecond, fails: true},
+		"an entry without any response":   {send: entry(1), takes: 5 * time.Second, fails: true},
+		"a snapshot without any response": {send: snapshot(1), takes: 2 * time.Minute, fails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				err := c.send(slowTransport(t, c.takes))
+				if c.fails != (err != nil) {
+					t.Errorf("got the error %v; want an error: %v", err, c.fails)
+				}
+				time.Sleep(timing.Default.Connect()) // The spare connections may still be opening.
+			})
+		})
+	}
 }
 
 // All connections to a node are opened with the first request, stay open while requests are sent to it,
@@ -105,8 +132,8 @@ func TestTransportClosesIdleConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialling, accepting, _ := linkPair(t, slog.New(slog.DiscardHandler))
 		accepting.Open("c1")
-		from, to := NewTransport(dialling, time.Second, hclog.NewNullLogger()),
-			NewTransport(accepting, time.Second, hclog.NewNullLogger())
+		from, to := NewTransport(dialling, timing.Default, hclog.NewNullLogger()),
+			NewTransport(accepting, timing.Default, hclog.NewNullLogger())
 		defer func() { _, _ = from.Close(), to.Close() }()
 		var takes atomic.Int64
 		go func() {
@@ -128,11 +155,11 @@ func TestTransportClosesIdleConnections(t *testing.T) {
 		}
 		var first []*trackedConn
 		for range 10 {
-			for _, size := range []int{1, bulkSize} {
-				req := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, size)}}}
+			for _, req := range []*raft.AppendEntriesRequest{{Entries: []*raft.Log{{}}}, {}} {
 				if err := from.AppendEntries("n2-b", "n2:1", req, new(raft.AppendEntriesResponse)); err != nil {
 					t.Fatal(err)
 				}
+				synctest.Wait()
 			}
 			if first == nil {
 				first = open()
@@ -140,13 +167,13 @@ func TestTransportClosesIdleConnections(t *testing.T) {
 			time.Sleep(senderIdleTimeout - time.Second)
 		}
 		// The requests were sequential, but a heartbeat must never wait for a new connection.
-		const want = maxConnsPerNode + 1 // Large requests have their own connection.
+		const want = maxConnsPerNode
 		isNew := func(c *trackedConn) bool { return !slices.Contains(first, c) }
 		if now := open(); len(first) != want || len(now) != want || slices.ContainsFunc(now, isNew) {
 			t.Errorf("connections %v, and after nine more rounds %v; want the same %d", first, now, want)
 		}
 		takes.Store(int64(senderIdleTimeout + time.Second))
-		req := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, bulkSize)}}}
+		req := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, 256<<10)}}}
 		if err := from.AppendEntries("n2-b", "n2:1", req, new(raft.AppendEntriesResponse)); err != nil {
 			t.Errorf("a slow request: %v; want no error", err)
 		}
@@ -177,7 +204,7 @@ func TestTransportBindsConnectionsToServers(t *testing.T) {
 		})
 		link.Open("c1")
 		links = append(links, link)
-		transports = append(transports, NewTransport(link, time.Second, hclog.NewNullLogger()))
+		transports = append(transports, NewTransport(link, timing.Default, hclog.NewNullLogger()))
 	}
 	go func() {
 		for rpc := range transports[1].Consumer() {
