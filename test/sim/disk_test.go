@@ -20,7 +20,9 @@ type diskFault struct {
 	// before and after are the delays before and after a write becomes durable. A kill during the
 	// first loses the write. A real slow disk has both, because bolt syncs twice for each write.
 	before, after time.Duration
-	err           error
+	// snapshot is the delay before a snapshot becomes durable.
+	snapshot time.Duration
+	err      error
 	// ended is closed when the fault ends.
 	ended chan struct{}
 	hits  atomic.Int64

@@ -24,6 +24,7 @@ type Network struct {
 	healed    chan struct{} // healed is closed and replaced when a cut ends.
 	latency   time.Duration
 	delay     func(from, to string) time.Duration
+	byteTime  time.Duration // byteTime is how long a connection takes to send one byte.
 	ports     uint16
 }
 
@@ -45,6 +46,13 @@ func (n *Network) SetDelay(delay func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = delay
+}
+
+// SetBandwidth limits each direction of each connection to the given bits per second.
+func (n *Network) SetBandwidth(bits int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.byteTime = 8 * time.Second / time.Duration(bits)
 }
 
 // Listen opens a listener at address, which must have the form IP:port.
@@ -374,6 +382,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	if before := c.out.chunks; len(before) > 0 && at.Before(before[len(before)-1].at) {
 		at = before[len(before)-1].at
 	}
+	at = at.Add(time.Duration(len(b)) * c.net.byteTime)
 	c.out.chunks = append(c.out.chunks, chunk{at, slices.Clone(b)})
 	c.out.wake()
 	return len(b), nil

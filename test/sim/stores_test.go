@@ -204,7 +204,12 @@ func (s *faultySink) Write(b []byte) (n int, err error) {
 	return s.SnapshotSink.Write(b)
 }
 
-func (s *faultySink) Close() error { return s.write(snapshotStore, s.SnapshotSink.Close) }
+func (s *faultySink) Close() error {
+	if f := s.disk.fault.Load(); f != nil && f.snapshot > 0 {
+		f.delay(s.process, f.snapshot)
+	}
+	return s.write(snapshotStore, s.SnapshotSink.Close)
+}
 
 // Cancel leaves the unfinished snapshot behind if the process has been killed.
 func (s *faultySink) Cancel() error { return s.write(snapshotStore, s.SnapshotSink.Cancel) }
