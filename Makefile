@@ -319,9 +319,9 @@ bench-program: redis
 	@$(GO) build -o $(BENCH) ./test/bench
 
 .PHONY: bench
-bench: bench-program ## measures many masters against v0.5.0 and redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment, NODES=1 monitors the 9,000 masters with one node
-	@GO=$(GO) PROGRAMS='sentineld sentinelctl' scripts/get-releases.sh v0.5.0
-	$(BENCH) -scale -baseline bin/releases/v0.5.0 -rounds $(or $(RUNS),3) -nodes $(or $(NODES),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
+bench: bench-program ## measures many masters against the previous release and redis-sentinel, for docs/reference/benchmarks.md; RUNS=3 by default, ONLY selects one experiment, NODES=1 monitors the 9,000 masters with one node
+	@GO=$(GO) PROGRAMS='sentineld sentinelctl' scripts/get-releases.sh v0.16.0
+	$(BENCH) -scale -previous bin/releases/v0.16.0 -rounds $(or $(RUNS),3) -nodes $(or $(NODES),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
 
 .PHONY: bench-failover
 bench-failover: bench-program ## measures failover times, for docs/reference/benchmarks.md; ROUNDS=20 by default

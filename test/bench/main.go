@@ -45,7 +45,6 @@ type options struct {
 	crash        bool
 	proxy        bool
 	scale        bool
-	baseline     string
 	previous     string
 	load         int
 	nodes        int
@@ -65,7 +64,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.IntVar(&o.rounds, "rounds", 20, "rounds of each row")
 	f.StringVar(&o.write, "write", "", "document to put the table into")
 	f.StringVar(&o.writeTargets, "write-targets", "test/bench/README.md",
-		"with -scale and -write, the document that gets the table with the earlier builds and the targets")
+		"with -scale and -write, the document that gets the table with the previous release and the targets")
 	f.StringVar(&o.only, "only", "",
 		"only rows whose name contains this; with -protocol or -proxy, "+unpipelined+" selects the rate at -P 1; "+
 			"with -protocol, "+overTLS+" selects the TLS rates; with -proxy, "+synchronous+" selects synchronous mode")
@@ -78,11 +77,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		"measure a writer's outage with the shortest safe crash detection time")
 	f.BoolVar(&o.proxy, "proxy", false, "measure plain clients through the proxy and through HAProxy")
 	f.BoolVar(&o.scale, "scale", false, "compare clusters of many masters with redis-sentinel, in -rounds runs")
-	f.StringVar(&o.baseline, "baseline", "",
-		"with -scale, also measure v0.5.0, whose sentineld and sentinelctl are in this directory")
 	f.StringVar(&o.previous, "previous", "",
-		"with -scale, also measure an earlier build, whose sentineld and sentinelctl are in this directory")
-	f.IntVar(&o.load, "load", 0, "number of busy threads during the mass failure")
+		"with -scale, also measure the previous release, whose sentineld and sentinelctl are in this directory")
+	f.IntVar(&o.load, "load", 2, "number of busy threads in the experiment mass-failure")
 	f.DurationVar(&o.idle, "idle", 3*time.Minute,
 		"how long the steady state of 500 masters is measured; the default covers one full cycle of health checks")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes that monitor the 9,000 masters")

@@ -13,7 +13,7 @@ import (
 // benchScale runs the benchmarks of package scale.
 func benchScale(ctx context.Context, o options, dir string, stdout io.Writer, progress *progressLog) error {
 	so := scale.Options{
-		Build: dir, Baseline: o.baseline, Sentinel: o.sentinel, Runs: o.rounds, Only: o.only,
+		Build: dir, Sentinel: o.sentinel, Runs: o.rounds, Only: o.only,
 		Idle: o.idle, Nodes: o.nodes, Rest: o.rest, Profiles: o.profiles, Progress: progress,
 		Previous: o.previous, Load: o.load,
 	}
@@ -21,7 +21,8 @@ func benchScale(ctx context.Context, o options, dir string, stdout io.Writer, pr
 	if o.profiles != "" {
 		tags = "profile"
 	}
-	if err := goBuild(ctx, tags, "-o", dir+"/", "./cmd/sentineld", "./cmd/sentinelctl", "./test/farm"); err != nil {
+	err := goBuild(ctx, tags, "-o", dir+"/", "./cmd/sentineld", "./cmd/sentinelctl", "./test/farm", "./test/bareserver")
+	if err != nil {
 		return err
 	}
 	sync, err := fsyncP50(dir)
@@ -49,7 +50,7 @@ func benchScale(ctx context.Context, o options, dir string, stdout io.Writer, pr
 }
 
 // publishScale writes the results of this build and of redis-sentinel into the page for users, and the full table,
-// with the earlier builds and the targets, into the page for contributors.
+// with the previous release and the targets, into the page for contributors.
 func publishScale(o options, intro, table string) error {
 	return errors.Join(
 		replaceIn(o.write, "bench", intro+tablesForUsers(table)),

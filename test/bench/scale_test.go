@@ -40,10 +40,10 @@ func copyOf(t *testing.T, path string) string {
 	return copied
 }
 
-func TestPublishScaleKeepsTargetsAndEarlierBuildsOffThePageForUsers(t *testing.T) {
+func TestPublishScaleKeepsTargetsAndPreviousReleaseOffThePageForUsers(t *testing.T) {
 	const (
 		intro    = "One run.\n\n"
-		headings = "| Measurement | Unit | sentineld | v0.5.0 | redis-sentinel | Target | Result |\n" +
+		headings = "| Measurement | Unit | sentineld | v0.16.0 | redis-sentinel | Target | Result |\n" +
 			"|---|---|---|---|---|---|---|\n"
 		memory   = "| Memory | MiB | **60** | **39** | **34** | ≤ 50 | **missed** |\n"
 		events   = "| Events |  | **0** |  |  | 0 in every run | met |\n"

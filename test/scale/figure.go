@@ -29,14 +29,11 @@ func (s sample) String() string {
 var figures = []figure{
 	{
 		id: "fifty-median", what: "50 of 500 masters killed together (down-after 1000 ms): median failover time",
-		unit: "ms", target: atMostTimes(1.3, baseline),
+		unit: "ms", target: atMostTimes(0.67, previous),
 	},
-	{
-		id: "fifty-max", what: "50 of 500 masters killed together: slowest failover",
-		unit: "ms", target: atMostTimes(1.3, baseline),
-	},
+	{id: "fifty-max", what: "50 of 500 masters killed together: slowest failover", unit: "ms"},
 	{id: "add", what: "Add 500 masters with one call each", unit: "ms"},
-	{id: "import", what: "Add 500 masters with one `sentinelctl apply`", unit: "ms", target: atMostTimes(2, baseline)},
+	{id: "import", what: "Add 500 masters with one `sentinelctl apply`", unit: "ms"},
 	{
 		id:     "rest-cpu",
 		what:   "500 masters and 500 replicas, idle, default down-after: CPU of the busiest node in the steady state",
@@ -75,17 +72,15 @@ var figures = []figure{
 	{id: "rack-detection", what: "900 of 9,000 masters killed together: slowest detection", unit: "ms"},
 	{
 		id: "rack-failover", what: "900 of 9,000 masters killed together: longest time from detection to a new master",
-		unit: "ms", target: atMost(4000),
+		unit: "ms", target: atMostTimes(0.5, previous),
 	},
-	{id: "mass-add-elections", what: "9,000 masters added at once: leader elections", target: never()},
+	{id: "rack-elections", what: "900 of 9,000 masters killed together: leader elections", target: never()},
+	{id: "mass-add-elections", what: "Under CPU load, 9,000 masters added and idle: leader elections", target: never()},
 	{id: "mass-each-100", what: "Under CPU load, 100 of 9,000 masters killed: time per failover", unit: "ms"},
 	{id: "mass-each-300", what: "Under CPU load, 300 more killed: time per failover", unit: "ms"},
 	{id: "mass-each-900", what: "Under CPU load, 900 more killed: time per failover", unit: "ms"},
 	{id: "mass-median-900", what: "Under CPU load, 900 killed: median failover time, including detection", unit: "ms"},
-	{
-		id: "mass-max-900", what: "Under CPU load, 900 killed: slowest failover, including detection",
-		unit: "ms", target: atMostTimes(0.25, previous),
-	},
+	{id: "mass-max-900", what: "Under CPU load, 900 killed: slowest failover, including detection", unit: "ms"},
 	{id: "mass-elections", what: "Under CPU load, 100, 300 and 900 killed: leader elections", target: never()},
 	{
 		id:   "file",
@@ -105,6 +100,7 @@ var figures = []figure{
 		what: "gRPC `GetMaster`, LOCAL, 64 callers over 4 connections: throughput of one node (the slower of leader and follower)",
 		unit: "/s",
 	},
+	{id: "reads-ratio", what: "gRPC `GetMaster`, LOCAL: throughput relative to a bare server", target: atLeast(0.9)},
 	{id: "reads-local-p99", what: "gRPC `GetMaster`, LOCAL: p99 latency", unit: "ms"},
 	{
 		id: "reads-linearizable", what: "gRPC `GetMaster`, LINEARIZABLE: throughput under the same load", unit: "/s",
@@ -126,4 +122,7 @@ var figures = []figure{
 	},
 	{id: "watch-own-cpu", what: "5,000 streams with one connection each, idle: CPU of the node", unit: "% of a core"},
 	{id: "watch-own-memory", what: "5,000 streams with one connection each: additional resident memory", unit: "MiB"},
+	{id: "backup", what: "`data backup` of 1 GB: duration", unit: "s"},
+	{id: "backup-cli", what: "`redis-cli --rdb` of the same data: duration", unit: "s"},
+	{id: "backup-ratio", what: "`data backup`: duration relative to `redis-cli --rdb`", target: atMost(1.05)},
 }

@@ -68,8 +68,8 @@ func (w *setup) idleWithDefaults(ctx context.Context, out sample) error {
 		return err
 	}
 	window := w.o.Idle
-	if w.subject == baseline || w.subject == redisSentinel {
-		// These subjects repeat all their work at least every ten seconds.
+	if w.subject == redisSentinel {
+		// It repeats all its work at least every ten seconds.
 		window = min(window, idleWindow)
 	}
 	return w.measureIdle(ctx, out, "rest", window)

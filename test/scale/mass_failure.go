@@ -13,14 +13,16 @@ import (
 // followUp is the time that a cluster gets to finish its failovers after the last switch.
 const followUp = 20 * time.Second
 
-// massFailure adds 9,000 masters, and kills 100, 300 and then 900 of them, while Options.Load threads compete for
-// the CPUs. The killed masters stay down.
+// massFailure adds 9,000 masters, and kills 100, 300 and then 900 of them. Options.Load threads compete for
+// the CPUs throughout. The killed masters stay down.
 func massFailure(ctx context.Context, o Options, of subject) (out sample, err error) {
 	w, err := newSetup(ctx, o, of, size{nodes: o.Nodes, groups: manyGroups}, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
+	stop := lab.LoadCPUs(ctx, o.Load)
+	defer stop()
 	out = sample{}
 	out["mass-add-elections"], err = w.countElections(ctx, func() error {
 		if _, err := w.importAll(ctx, w.groups); err != nil {
@@ -31,8 +33,6 @@ func massFailure(ctx context.Context, o Options, of subject) (out sample, err er
 	if err != nil {
 		return nil, err
 	}
-	stop := lab.LoadCPUs(ctx, o.Load)
-	defer stop()
 	out["mass-elections"], err = w.countElections(ctx, func() error {
 		for first, dying := range []int{100, 300, manyDie} {
 			if err := w.killEvenly(ctx, out, first, dying); err != nil {

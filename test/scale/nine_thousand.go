@@ -17,9 +17,9 @@ const (
 
 // nineThousand measures an idle cluster with 9,000 masters, and then kills 900 of them. It does not
 // run with redis-sentinel, which would exceed the file descriptor limit.
-func nineThousand(ctx context.Context, o Options, _ subject) (out sample, err error) {
+func nineThousand(ctx context.Context, o Options, of subject) (out sample, err error) {
 	// This timing is recommended for thousands of masters.
-	w, err := newSetup(ctx, o, thisBuild, size{nodes: o.Nodes, groups: manyGroups}, "raft-timing wan")
+	w, err := newSetup(ctx, o, of, size{nodes: o.Nodes, groups: manyGroups}, "raft-timing wan")
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,11 @@ func (w *setup) killRack(ctx context.Context, out sample) error {
 		return err
 	}
 	profiles := w.profile(ctx, "rack", 10*time.Second)
-	f, err := w.measureFailovers(ctx, w.spreadGroups(0, manyDie))
+	var f *failovers
+	out["rack-elections"], err = w.countElections(ctx, func() (err error) {
+		f, err = w.measureFailovers(ctx, w.spreadGroups(0, manyDie))
+		return err
+	})
 	down.stop()
 	if err := errors.Join(err, profiles()); err != nil {
 		return err

@@ -26,9 +26,9 @@ const (
 )
 
 // reads saturates one node with lookups of one master, first the leader and then a follower. It
-// reports the figures of the slower node.
-func reads(ctx context.Context, o Options, _ subject) (out sample, err error) {
-	w, err := newSetup(ctx, o, thisBuild, size{nodes: 3, groups: 1})
+// reports the figures of the slower node, and compares its throughput with that of a bare gRPC server.
+func reads(ctx context.Context, o Options, of subject) (out sample, err error) {
+	w, err := newSetup(ctx, o, of, size{nodes: 3, groups: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +43,11 @@ func reads(ctx context.Context, o Options, _ subject) (out sample, err error) {
 	leader, follower, err := w.leaderAndFollower(ctx)
 	if err != nil {
 		return nil, err
+	}
+	nodes := w.Watcher.(*lab.Sentineld).Nodes
+	bareRate, err := w.readFromBareServer(ctx, nodes[leader].GRPCAddr())
+	if err != nil {
+		return nil, fmt.Errorf("bare server: %w", err)
 	}
 	out = sample{}
 	for _, c := range []struct {
@@ -59,7 +64,7 @@ func reads(ctx context.Context, o Options, _ subject) (out sample, err error) {
 				return nil, err
 			}
 			profiles := w.profile(ctx, fmt.Sprintf("reads-%s-%s", c.name, who), readFor)
-			rate, p99, err := w.readFrom(ctx, n, c.want)
+			rate, p99, err := readFrom(ctx, nodes[n].GRPCAddr(), w.request(c.want))
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", c.name, err)
 			}
@@ -74,15 +79,30 @@ func reads(ctx context.Context, o Options, _ subject) (out sample, err error) {
 			}
 		}
 	}
+	out["reads-ratio"] = out["reads-local"] / bareRate
 	return out, nil
 }
 
-// readFrom returns a node's responses per second, and its p99 latency in milliseconds.
-func (w *setup) readFrom(ctx context.Context, node int, c sentinelv1.Consistency) (rate, p99 float64, err error) {
+// request returns a lookup of the first master.
+func (w *setup) request(c sentinelv1.Consistency) *sentinelv1.GetMasterRequest {
+	return &sentinelv1.GetMasterRequest{Name: w.groups[0].name, Consistency: c}
+}
+
+// readFromBareServer returns the responses per second of a bare gRPC server that has a node's response.
+func (w *setup) readFromBareServer(ctx context.Context, nodeAddr string) (float64, error) {
+	req := w.request(sentinelv1.Consistency_CONSISTENCY_LOCAL)
+	addr, err := w.startBareServer(ctx, nodeAddr, req)
+	if err != nil {
+		return 0, err
+	}
+	rate, _, err := readFrom(ctx, addr, req)
+	return rate, err
+}
+
+// readFrom returns a server's responses per second, and its p99 latency in milliseconds.
+func readFrom(ctx context.Context, addr string, req *sentinelv1.GetMasterRequest) (rate, p99 float64, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	req := &sentinelv1.GetMasterRequest{Name: w.groups[0].name, Consistency: c}
-	addr := w.Watcher.(*lab.Sentineld).Nodes[node].GRPCAddr()
 	var (
 		wg   sync.WaitGroup
 		errs [readerConns]error

@@ -14,15 +14,12 @@ import (
 
 // Options configure a benchmark run.
 type Options struct {
-	// Build is the directory with sentineld, sentinelctl and farm of this build.
+	// Build is the directory with sentineld, sentinelctl, farm and bareserver of this build.
 	Build string
-	// Baseline is the directory with sentineld and sentinelctl of v0.5.0. If it is set, they are
-	// also measured, in the experiments that compare.
-	Baseline string
-	// Previous is the directory with sentineld and sentinelctl of an earlier build. If it is set, they are also
-	// measured, with 500 masters and in the mass failure.
+	// Previous is the directory with sentineld and sentinelctl of the previous release. If it is set, they are also
+	// measured, in the experiments that compare.
 	Previous string
-	// Load is the number of busy threads during the mass failure.
+	// Load is the number of busy threads in the experiment mass-failure.
 	Load int
 	// Sentinel also measures redis-sentinel, in the experiments that compare.
 	Sentinel bool
@@ -30,7 +27,7 @@ type Options struct {
 	Runs int
 	// Only selects the experiments whose name contains this string.
 	Only string
-	// Idle is how long the steady state of this build is measured with 500 masters.
+	// Idle is how long the steady state of sentineld is measured with 500 masters.
 	Idle time.Duration
 	// Nodes is the number of nodes that monitor the 9,000 masters.
 	Nodes int
@@ -50,8 +47,7 @@ type subject string
 
 const (
 	thisBuild     subject = "sentineld"
-	baseline      subject = "v0.5.0"
-	previous      subject = "Earlier build"
+	previous      subject = "v0.16.0"
 	redisSentinel subject = "redis-sentinel"
 )
 
@@ -65,13 +61,14 @@ type experiment struct {
 
 // experiments lists the experiments in the order in which they run.
 var experiments = []experiment{
-	{name: "five-hundred", peers: []subject{baseline, previous, redisSentinel}, run: fiveHundred},
-	{name: "nine-thousand", run: nineThousand},
+	{name: "five-hundred", peers: []subject{previous, redisSentinel}, run: fiveHundred},
+	{name: "nine-thousand", peers: []subject{previous}, run: nineThousand},
 	{name: "mass-failure", peers: []subject{previous}, run: massFailure},
 	{name: "file", run: fromFile},
 	{name: "log", run: longLog},
-	{name: "reads", run: reads},
+	{name: "reads", peers: []subject{previous}, run: reads},
 	{name: "watchers", run: watchers},
+	{name: "backup", peers: []subject{previous}, run: backup},
 }
 
 // Run runs the selected experiments and returns their results. Each run measures all subjects in
@@ -102,7 +99,7 @@ func Run(ctx context.Context, o Options) (*Table, error) {
 
 // subjects returns the subjects that an experiment measures.
 func (o Options) subjects(e experiment) []subject {
-	wanted := map[subject]bool{baseline: o.Baseline != "", previous: o.Previous != "", redisSentinel: o.Sentinel}
+	wanted := map[subject]bool{previous: o.Previous != "", redisSentinel: o.Sentinel}
 	all := []subject{thisBuild}
 	for _, peer := range e.peers {
 		if wanted[peer] {
@@ -112,9 +109,9 @@ func (o Options) subjects(e experiment) []subject {
 	return all
 }
 
-// program returns the path of a program of this build or of an earlier one.
+// program returns the path of a program of this build or of the previous release.
 func (o Options) program(of subject, name string) string {
-	dirs := map[subject]string{thisBuild: o.Build, baseline: o.Baseline, previous: o.Previous}
+	dirs := map[subject]string{thisBuild: o.Build, previous: o.Previous}
 	return filepath.Join(dirs[of], name)
 }
 

@@ -35,10 +35,7 @@ func (t *Table) measured() []figure {
 
 // String returns the table in Markdown. A cell shows the median, followed by the individual runs.
 func (t *Table) String() string {
-	subjects := []subject{thisBuild, baseline, redisSentinel}
-	if slices.ContainsFunc(t.measured(), func(f figure) bool { return len(t.byFigure[f.id][previous]) > 0 }) {
-		subjects = append(subjects, previous)
-	}
+	subjects := []subject{thisBuild, previous, redisSentinel}
 	var b strings.Builder
 	b.WriteString("| Measurement | Unit |")
 	for _, of := range subjects {
