@@ -36,12 +36,17 @@ func backup(ctx context.Context, o Options, of subject) (out sample, err error) 
 		return nil, err
 	}
 	dir := filepath.Join(w.lab.Dir(), "backups")
+	cli := []string{"-h", host, "-p", port, "--rdb", filepath.Join(dir, "dump.rdb")}
+	// The first download is not counted, because a virtual machine may have to get the memory for it from its host.
+	if _, err := timeDownload(ctx, dir, "redis-cli", cli...); err != nil {
+		return nil, err
+	}
 	ours, err := timeDownload(ctx, dir,
 		o.program(of, "sentinelctl"), "--endpoints", w.grpcEndpoints(), "data", "backup", g.name, dir)
 	if err != nil {
 		return nil, err
 	}
-	theirs, err := timeDownload(ctx, dir, "redis-cli", "-h", host, "-p", port, "--rdb", filepath.Join(dir, "dump.rdb"))
+	theirs, err := timeDownload(ctx, dir, "redis-cli", cli...)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +69,8 @@ func (w *setup) startLargeMaster(ctx context.Context) (*group, error) {
 	}
 	options := lab.Plain(master.Addr())
 	options.ReadTimeout = limit
-	if err := w.lab.Connect(options).Do(ctx, "DEBUG", "POPULATE", backupKeys, "key", backupValueSize).Err(); err != nil {
+	client := w.lab.Connect(options)
+	if err := client.Do(ctx, "DEBUG", "POPULATE", backupKeys, "key", backupValueSize).Err(); err != nil {
 		return nil, err
 	}
 	groups := []*group{{name: "large", master: master.Addr()}}

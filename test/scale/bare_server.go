@@ -15,7 +15,9 @@ import (
 
 // startBareServer starts a bare gRPC server that repeats the response of the node at nodeAddr to req. It returns the
 // address of that server.
-func (w *setup) startBareServer(ctx context.Context, nodeAddr string, req *sentinelv1.GetMasterRequest) (string, error) {
+func (w *setup) startBareServer(
+	ctx context.Context, nodeAddr string, req *sentinelv1.GetMasterRequest,
+) (string, error) {
 	response, err := getMaster(ctx, nodeAddr, req)
 	if err != nil {
 		return "", err

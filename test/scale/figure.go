@@ -81,6 +81,7 @@ var figures = []figure{
 	{id: "mass-each-900", what: "Under CPU load, 900 more killed: time per failover", unit: "ms"},
 	{id: "mass-median-900", what: "Under CPU load, 900 killed: median failover time, including detection", unit: "ms"},
 	{id: "mass-max-900", what: "Under CPU load, 900 killed: slowest failover, including detection", unit: "ms"},
+	{id: "mass-failover-900", what: "Under CPU load, 900 killed: slowest failover, without detection", unit: "ms"},
 	{id: "mass-elections", what: "Under CPU load, 100, 300 and 900 killed: leader elections", target: never()},
 	{
 		id:   "file",

@@ -61,12 +61,13 @@ func (w *setup) killEvenly(ctx context.Context, out sample, first, dying int) er
 	if err := errors.Join(err, profiles()); err != nil {
 		return err
 	}
-	detection, _, err := f.splitAt(down.detected)
+	detection, failover, err := f.splitAt(down.detected)
 	if err != nil {
 		return err
 	}
 	middle, slowest := medianAndMax(f.sinceKill(), 0)
 	out[fmt.Sprint("mass-median-", dying)], out[fmt.Sprint("mass-max-", dying)] = middle, slowest
+	out[fmt.Sprint("mass-failover-", dying)] = millis(slices.Max(failover))
 	out[fmt.Sprint("mass-each-", dying)] = (slowest - millis(slices.Min(detection))) / float64(dying)
 	return nil
 }
