@@ -298,7 +298,7 @@ func (s *adminService) RemoveMaster(
 		Command: &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}},
 		Master:  name, ExpectedRevision: req.GetExpectedRevision(), ValidateOnly: req.GetValidateOnly(),
 		Preflight: func(ctx context.Context, _ *raftfsm.State) error {
-			ctx, cancel := preflight.WithTimeout(ctx)
+			ctx, cancel := preflight.WithTimeout(ctx, unfenceTimeout)
 			defer cancel()
 			warnings = awaitUnfenced(ctx, s.node, name)
 			return nil
@@ -329,6 +329,9 @@ func revisionAfterUnfence(before, after *raftfsm.State, name string) uint64 {
 	}
 	return m.Revision
 }
+
+// unfenceTimeout is how long a request waits in [awaitUnfenced].
+const unfenceTimeout = time.Second
 
 // awaitUnfenced waits until every instance of the named master has its own min-replicas-to-write
 // value back, which fencing had overwritten. It does not restore the values itself. If ctx ends

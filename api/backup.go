@@ -243,7 +243,7 @@ func (s *clusterService) restoreAsLeader(
 // original settings the restore would forget. It refuses the restore if an instance is still
 // fenced, because nothing would reset that instance afterwards.
 func awaitUnfencedForRestore(ctx context.Context, node Node, now, backup *raftfsm.State) error {
-	ctx, cancel := preflight.WithTimeout(ctx)
+	ctx, cancel := preflight.WithTimeout(ctx, unfenceTimeout)
 	defer cancel()
 	for m := range now.Masters() {
 		if _, stays := backup.Master(m.Name); stays {

@@ -14,7 +14,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -304,7 +303,7 @@ func TestRestoreWaitsForFencedInstances(t *testing.T) {
 				}
 				limits(&raftlogv1.Fence{Found: []*raftlogv1.WriteLimits{{Instance: at, ToWrite: 1, MaxLag: 10}}})
 				if c.back {
-					time.AfterFunc(preflight.InspectTimeout/2, func() {
+					time.AfterFunc(unfenceTimeout/2, func() {
 						limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}})
 					})
 				}

@@ -236,7 +236,7 @@ func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 // not grow with the number of instances, and that a hung instance does not use it up.
 func TestPasswordRotationWithSlowInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inspector := &slowInspector{takes: preflight.InspectTimeout / 3, hung: "10.0.0.4"}
+		inspector := &slowInspector{takes: detector.ExchangeTimeout / 3, hung: "10.0.0.4"}
 		r := newHarness(t, func(o *Options) { o.Inspector = inspector })
 		r.monitor(t, "m", "10.0.0.1")
 		r.replica(t, "10.0.0.2")

@@ -144,10 +144,6 @@ func (i *Info) IsParkedWithoutMisconf() bool {
 // INFO may come from a process that has exited.
 func (o *Observation) ReadSinceOutage() bool { return o.Info != nil && o.InfoAt.After(o.Outage.Last) }
 
-// UnresponsiveAfter is how long a reply must be overdue before the instance is reported as
-// unresponsive, regardless of down-after. It is longer than a typical slow command.
-const UnresponsiveAfter = 5 * time.Second
-
 // UnresponsiveFor returns how long this node has been waiting for a reply from the instance, or 0
 // if it is not waiting or a local error prevents probing. The time since the last reply is used
 // only while the instance is disconnected, because probes are rare if there are many instances.

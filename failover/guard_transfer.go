@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -15,19 +14,8 @@ import (
 // Only the leader runs the restart guard, and replicas resync from a restarted master within seconds. A leader with
 // a broken link therefore cannot wait for down-after before it hands leadership to another node.
 
-const (
-	// overdueAfter is how long this node waits for a reply before it suspects its own link to the instance.
-	overdueAfter = 500 * time.Millisecond
-	// guardPollInterval is how often a group is evaluated while a restart may need another leader.
-	guardPollInterval = 250 * time.Millisecond
-)
-
-// IsOverdue reports whether this node has lost contact with an instance, which need not be down yet. The time for
-// which this node itself was stalled does not count.
-func IsOverdue(o detector.Observation, now time.Time) bool {
-	disconnected := !o.Connected && o.LatestCause != 0 && o.LocalError == ""
-	return o.Down || disconnected || o.UnresponsiveFor(now)-o.PendingStall > overdueAfter
-}
+// guardPollInterval is how often a group is evaluated while a restart may need another leader.
+const guardPollInterval = 250 * time.Millisecond
 
 // transferForGuard returns the next step toward a transfer if the restart guard needs an instance that only other
 // nodes reach. Otherwise it returns nil.
@@ -36,7 +24,7 @@ func transferForGuard(v observed.View) steps.Step {
 		return nil
 	}
 	for _, a := range neededAfterRestart(v) {
-		if o, _ := v.Observe(a); !IsOverdue(o, v.Now) {
+		if o, _ := v.Observe(a); !o.IsOverdue(v.Now) {
 			continue
 		}
 		if step := transferAfterRestart(v, a); step != nil {
@@ -68,7 +56,7 @@ func neededAfterRestart(v observed.View) []raftfsm.Addr {
 	}
 	reached := func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return !IsOverdue(o, v.Now)
+		return !o.IsOverdue(v.Now)
 	}
 	switch {
 	case len(endangered) == 0:
@@ -128,7 +116,7 @@ func transferBeforeRestart(v observed.View) steps.Step {
 // time, they go first, so that the check cannot delay a failover.
 func linkCheckTime(v observed.View) (due time.Time, lost bool) {
 	o, _ := v.Observe(v.Master.Address)
-	if !IsOverdue(o, v.Now) || o.LastAnyReply.IsZero() || o.AuthRejected {
+	if !o.IsOverdue(v.Now) || o.LastAnyReply.IsZero() || o.AuthRejected {
 		return time.Time{}, false
 	}
 	since, voteAfter := v.Now.Add(-o.UnresponsiveFor(v.Now)), v.Master.Options.DownAfter

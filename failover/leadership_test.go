@@ -194,8 +194,6 @@ func (*leadership) Borrow(context.Context, raftfsm.Addr) (procedure.Conn, func()
 
 func (*leadership) Deadline(raftfsm.Addr) time.Duration { return time.Second }
 
-func (*leadership) Allowance(raftfsm.Addr) time.Duration { return 0 }
-
 func (*leadership) ReplicaOfAddr(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	return a
 }

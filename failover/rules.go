@@ -45,7 +45,7 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 
 // IsSettled reports whether a group is healthy and has nothing pending, given its next step. Neither
 // the passage of time nor a routine INFO can then change that step or the leader's memory. Only a
-// change of the state or of a down status, a master that is unresponsive or [IsOverdue], or an INFO that
+// change of the state or of a down status, a master that is unresponsive or overdue, or an INFO that
 // [detector.Info.Differs] can.
 func IsSettled(v observed.View, next steps.Step) bool {
 	m := v.Master
@@ -57,7 +57,7 @@ func IsSettled(v observed.View, next steps.Step) bool {
 		return in.Maintenance != nil || in.Isolated() || limitsToRestore
 	})
 	master, _ := v.Observe(m.Address)
-	if hasException || m.PausedOrHeld() || DependsOnObservations(m) || IsOverdue(master, v.Now) {
+	if hasException || m.PausedOrHeld() || DependsOnObservations(m) || master.IsOverdue(v.Now) {
 		return false
 	}
 	// A replica that waits for a retry or for its turn causes no step yet.

@@ -42,7 +42,7 @@ func (c *cluster) checkSettled(v observed.View, next steps.Step) {
 func (c *cluster) executorIsNotified(v observed.View, was *settledGroup) bool {
 	m := c.master()
 	// The executor does not skip a group whose master is unresponsive, or whose master's reply is overdue.
-	if m.Revision != was.revision || v.Unresponsive(m.Address) || failover.IsOverdue(c.obs[m.Address], v.Now) {
+	if o := c.obs[m.Address]; m.Revision != was.revision || v.Unresponsive(m.Address) || o.IsOverdue(v.Now) {
 		return true
 	}
 	for a, now := range c.obs {

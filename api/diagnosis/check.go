@@ -56,7 +56,7 @@ func (s *Service) checkGroups(ctx context.Context, masters []*raftfsm.Master) []
 				Observation: o,
 			})
 		})
-		s.addStalls(g)
+		s.addProbeResults(g)
 		g.CompareUsers()
 	})
 	return out

@@ -13,7 +13,7 @@ import (
 
 // Inspector connects to an instance with the user, password, renamed commands and TLS setting of
 // the given options. It never falls back to another password. An error means that the instance was
-// unreachable or its reply was invalid.
+// unreachable, did not reply within [detector.ExchangeTimeout], or sent an invalid reply.
 type Inspector interface {
 	Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error)
 
@@ -96,10 +96,9 @@ func (c *Checker) inspectAll(ctx context.Context, instances []raftfsm.Instance, 
 	return found
 }
 
-// WithTimeout limits a check to InspectTimeout or half of the time until the deadline of ctx,
+// WithTimeout limits a check to the given time or half of the time until the deadline of ctx,
 // whichever is shorter. The rest of the time is left for the change itself.
-func WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	limit := InspectTimeout
+func WithTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}

@@ -51,7 +51,7 @@ func (c *Checker) checkNewMaster(
 	if c.Inspector == nil {
 		return nil
 	}
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	probeCtx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// InspectTimeout limits the time that one check waits for the Redis instances.
-	InspectTimeout = time.Second
+	// checkTimeout limits one check of instances that keep replying. The [Inspector] gives up on any other instance
+	// much sooner.
+	checkTimeout = 15 * time.Second
 	// MaxReason is the maximum length, in bytes, of a reason that is stored in the replicated
 	// state.
 	MaxReason = 512

@@ -41,7 +41,7 @@ func (c *Checker) checkReadyToResume(ctx context.Context, v *Report, m *raftfsm.
 	if !m.PausedOrHeld() || c.Inspector == nil {
 		return nil
 	}
-	inspectCtx, cancel := WithTimeout(ctx)
+	inspectCtx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var sentinels foundSentinels
 	var authFailed, missingCommands []string
@@ -115,7 +115,7 @@ func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	if c.Inspector == nil {
 		return nil
 	}
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	why := ""
 	switch seen, err := c.Inspector.Inspect(ctx, a, m.Options); {

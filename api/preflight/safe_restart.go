@@ -17,7 +17,7 @@ func (c *Checker) CheckSafeRestart(ctx context.Context, m *raftfsm.Master) error
 	if c.Inspector == nil {
 		return nil
 	}
-	inspectCtx, cancel := WithTimeout(ctx)
+	inspectCtx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var sentinels foundSentinels
 	checked := false

@@ -34,7 +34,7 @@ func (c *Checker) CheckFailover(ctx context.Context, m *raftfsm.Master) *apierro
 	asked := slices.DeleteFunc(slices.Clone(m.Instances), func(in raftfsm.Instance) bool {
 		return c.Observe(in.Addr).Down
 	})
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var sentinels foundSentinels
 	for i, f := range c.inspectAll(ctx, asked, m.Options) {
@@ -112,11 +112,7 @@ func IdentifySentinels(
 	seen []ActiveSentinel,
 ) []ActiveSentinel {
 	seen = distinctSentinels(seen)
-	limit := helloTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	count := len(seen)
 	if slices.Contains(seen, ActiveSentinel{}) {

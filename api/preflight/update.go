@@ -51,7 +51,7 @@ func (c *Checker) checkCredentials(
 	if c.Inspector == nil || !SetsAnyOption(set.GetOptions(), "auth-user", "auth-pass", "tls") {
 		return nil
 	}
-	inspectCtx, cancel := WithTimeout(ctx)
+	inspectCtx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	// Both TLS settings are tried concurrently, because a Redis without TLS never responds to a
 	// handshake, which would use up all the time.
@@ -121,7 +121,7 @@ func (c *Checker) checkRenamedCommands(ctx context.Context, v *Report, m *raftfs
 	if c.Inspector == nil || now["ping"] == next["ping"] && now["info"] == next["info"] {
 		return nil
 	}
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	works := func(f inspectResult) bool {
 		return f.err == nil && f.inspection.AuthRejected == "" && !slices.Contains(f.inspection.MissingCommands, "ping")
@@ -169,7 +169,7 @@ func (c *Checker) checkOptionPermissions(
 		) {
 		return nil
 	}
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	return v.checkPermissions(o, m.Instances, c.inspectAll(ctx, m.Instances, o))
 }
@@ -207,7 +207,7 @@ func (c *Checker) anyRejects(
 	o raftfsm.Options,
 	rejectedInProbes func(detector.Observation) bool,
 ) bool {
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	for i, f := range c.inspectAll(ctx, instances, o) {
 		if f.inspection.AuthRejected != "" || f.err != nil && rejectedInProbes(c.Observe(instances[i].Addr)) {

@@ -28,7 +28,7 @@ func (c *Checker) checkUserReplication(ctx context.Context, v *Report, m *raftfs
 	if c.Inspector == nil || !o.ReplicateUsers || m.Options.ReplicateUsers {
 		return nil
 	}
-	ctx, cancel := WithTimeout(ctx)
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	found := c.inspectAll(ctx, m.Instances, o)
 	var master Inspection

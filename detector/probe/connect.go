@@ -140,13 +140,14 @@ func (pr *prober) dialOnce(ctx context.Context) *redisconn.Conn {
 	pr.track.RecordSent(now)
 	pr.dialAttempts++
 	pr.publish()
-	until, cutAtDownDeadline := now.Add(p.dialTimeout()), false
-	if d, ok := pr.track.Deadline(pr.limits()); ok && d.Before(until) {
-		until, cutAtDownDeadline = d, true
-	}
+	downAt, mayBecomeDown := pr.track.Deadline(pr.limits())
 	pr.mu.Unlock()
-	within, cancel := context.WithDeadline(ctx, until)
-	defer cancel()
+	within := ctx
+	if mayBecomeDown {
+		var cancel context.CancelFunc
+		within, cancel = context.WithDeadline(ctx, downAt)
+		defer cancel()
+	}
 	pr.loop.Rest()
 	conn, err := pr.dial(within, p)
 	pr.loop.Step()
@@ -157,6 +158,7 @@ func (pr *prober) dialOnce(ctx context.Context) *redisconn.Conn {
 	done := time.Now()
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
+	cutAtDownDeadline := isTimeout(err) && mayBecomeDown && !done.Before(downAt)
 	cause := redisconn.CauseOf(err)
 	// A dying process may still accept connections and then reset them.
 	pr.processGone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset
@@ -171,16 +173,16 @@ func (pr *prober) dialOnce(ctx context.Context) *redisconn.Conn {
 		pr.fault = redisconn.DescribeError(err)
 	case redisconn.IsLocalError(err):
 		pr.track.RecordLocalError(done, err.Error())
-	case isTimeout(err) && cutAtDownDeadline:
+	case cutAtDownDeadline:
 		pr.track.RecordClosed() // The SDOWN deadline cut the dial short, so keep the earlier cause.
 	default:
 		pr.recordBreak(done, err)
 	}
 	pr.publish()
 	switch {
-	case isTimeout(err):
-		pr.updateDownState(done, until)
-	case pr.processGone:
+	case cutAtDownDeadline:
+		pr.updateDownState(done, downAt)
+	case isTimeout(err), pr.processGone:
 		pr.updateDownState(done, done)
 	}
 	return nil
@@ -192,7 +194,11 @@ func (pr *prober) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	free := sync.OnceFunc(func() { <-pr.f.dials })
 	defer free()
 	defer time.AfterFunc(maxDialSlotTime, free).Stop()
-	return pr.f.opts.Dialer.Dial(ctx, p.target, clientName)
+	conn, err := pr.f.opts.Dialer.Dial(ctx, p.targetWithin(p.dialTimeout()), clientName)
+	if err == nil {
+		conn.SetExchangeTimeout(0) // Probes and borrowers have their own deadlines.
+	}
+	return conn, err
 }
 
 // secondConnDue reports whether to try a second connection now, for an overdue probe that was sent at the given
@@ -217,7 +223,7 @@ func (pr *prober) startSecondConn(ctx context.Context) {
 	now := time.Now()
 	pr.secondConnPending, pr.secondConnAt = true, now
 	pr.track.RecordSent(now)
-	p, until := pr.plan, now.Add(pr.plan.dialTimeout())
+	p, until := pr.plan, now.Add(pr.published.obs.Timeout(pr.plan.dialTimeout()))
 	pr.f.proberGoroutines.Go(func() {
 		within, cancel := context.WithDeadline(ctx, until)
 		defer cancel()

@@ -18,11 +18,9 @@ const (
 	inspectTick              = time.Second
 	inspectionsPerTick       = 20
 	maxConcurrentInspections = 4
-	// inspectTimeout is the timeout of one inspection. An instance is inspected again after
-	// [inspectRetryDelay] if the inspection failed or found denied commands or outdated
-	// credentials, which an operator is likely to fix soon. Otherwise the instance is inspected
+	// An instance is inspected again after [inspectRetryDelay] if the inspection failed or found denied commands or
+	// outdated credentials, which an operator is likely to fix soon. Otherwise the instance is inspected
 	// again after [inspectInterval], because ACLs can change without a restart.
-	inspectTimeout    = 2 * time.Second
 	inspectRetryDelay = time.Minute
 	inspectInterval   = time.Hour
 )
@@ -107,12 +105,10 @@ func (s *snapshot) awaitsModules(now time.Time) bool {
 // result is partial, but keeps the previously known modules and memory limit. It opens a separate
 // connection, because the permission check leaves a connection unusable.
 func (pr *prober) inspect(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
-	defer cancel()
 	seen := pr.published.load()
 	known := &inspection{at: time.Now(), nextDue: time.Now().Add(inspectRetryDelay)}
 	// The connection has no name, because CLIENT SETNAME is one of the permissions to check.
-	conn, err := pr.f.opts.Dialer.Dial(ctx, seen.plan.target, "")
+	conn, err := pr.f.opts.Dialer.Dial(ctx, seen.plan.targetWithin(detector.InspectionTimeout), "")
 	if err == nil {
 		known.formerLogin, known.savesNothing = conn.FormerLogin(), conn.SavesNothing(ctx)
 		known.modules, known.memoryLimit = conn.Modules(ctx), conn.MemoryLimit(ctx)

@@ -77,7 +77,14 @@ func (p *plan) sameRecordedFacts(q *plan) bool {
 	return p.group.Generation == q.group.Generation && *p.record == *q.record && p.removals == q.removals
 }
 
-// dialTimeout returns the time limit for a connection attempt. The maximum of 2 s allows for a lost
+// targetWithin returns the target, with a time limit for each stage of the dial and for each exchange.
+func (p *plan) targetWithin(exchangeTimeout time.Duration) redisconn.Target {
+	t := p.target
+	t.ExchangeTimeout = exchangeTimeout
+	return t
+}
+
+// dialTimeout returns the time limit for each stage of a connection attempt. The maximum of 2 s allows for a lost
 // SYN, which the kernel retransmits after 1 s.
 func (p *plan) dialTimeout() time.Duration {
 	return min(max(p.limits.DownAfter/2, gridStep), 2*time.Second)

@@ -9,13 +9,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-const (
-	// profileTimeout limits the reading of a profile on a new connection. It allows for a slow link.
-	profileTimeout = 5 * time.Second
-	// profileLoanTimeout limits the reading on the probe's connection, which suspends the probes.
-	profileLoanTimeout = time.Second
-)
-
 // profiler is a prober's state for reading the [detector.Profile] of its instance.
 type profiler struct {
 	last               *detector.Profile
@@ -73,17 +66,17 @@ func (pr *prober) startProfileReading() {
 // readProfile reads the profile on a new connection. If the instance accepts none, for example at
 // maxclients, it borrows the probe's connection.
 func (pr *prober) readProfile(asked *plan, withSettings, withUsers bool) (p *detector.Profile, err error) {
-	ctx, cancel := context.WithTimeout(pr.ctx, profileTimeout)
-	defer cancel()
-	conn, err := pr.f.opts.Dialer.Dial(ctx, asked.target, "")
+	conn, err := pr.f.opts.Dialer.Dial(pr.ctx, asked.targetWithin(detector.InspectionTimeout), "")
 	if err == nil {
-		p, err = conn.Profile(ctx, withSettings, withUsers)
+		p, err = conn.Profile(pr.ctx, withSettings, withUsers)
 		_ = conn.Close()
 	}
-	if err == nil || ctx.Err() != nil {
+	if err == nil || isTimeout(err) || pr.ctx.Err() != nil {
 		return p, err
 	}
-	loan, cancelLoan := context.WithTimeout(pr.ctx, profileLoanTimeout)
+	// A loan suspends the probes, so it gets the shorter limit.
+	seen := pr.published.load().obs
+	loan, cancelLoan := context.WithTimeout(pr.ctx, seen.Timeout(detector.ExchangeTimeout))
 	defer cancelLoan()
 	conn, giveBack, loanErr := pr.f.Lend(loan, pr.addr)
 	if loanErr != nil {

@@ -42,6 +42,8 @@ type Conn struct {
 	out    []byte
 	rtt    time.Duration
 	sent   time.Time
+	// exchangeTimeout is [Target.ExchangeTimeout].
+	exchangeTimeout time.Duration
 	// pendingReplies is the number of replies in an exchange that timed out while reading, or 0.
 	pendingReplies int
 	// multiSectionInfo is true if the instance accepts several sections in one INFO command.
@@ -121,6 +123,9 @@ func (c *Conn) Close() error {
 func (c *Conn) Interrupt() {
 	_ = c.net.SetDeadline(time.Unix(1, 0)) // This fails only on a closed socket, on which nothing blocks.
 }
+
+// SetExchangeTimeout replaces [Target.ExchangeTimeout] for the following exchanges.
+func (c *Conn) SetExchangeTimeout(d time.Duration) { c.exchangeTimeout = d }
 
 // LocalAddr returns the local network address.
 func (c *Conn) LocalAddr() net.Addr { return c.net.LocalAddr() }
@@ -216,12 +221,20 @@ func (c *Conn) resumeRead(ctx context.Context, n int, read func() error) error {
 	return nil
 }
 
-// withContext runs f with the deadline and cancellation of ctx applied to the socket. A timeout
+// deadline returns the deadline of an exchange that begins now, or zero if there is none.
+func (c *Conn) deadline(ctx context.Context) time.Time {
+	deadline, limited := ctx.Deadline()
+	if c.exchangeTimeout > 0 && (!limited || time.Until(deadline) > c.exchangeTimeout) {
+		return time.Now().Add(c.exchangeTimeout)
+	}
+	return deadline
+}
+
+// withContext runs f with [Conn.deadline] and the cancellation of ctx applied to the socket. A timeout
 // error matches both [os.ErrDeadlineExceeded] and [context.DeadlineExceeded]. A cancellation
 // matches only [context.Canceled].
 func (c *Conn) withContext(ctx context.Context, f func() error) error {
-	deadline, _ := ctx.Deadline()
-	if err := c.net.SetDeadline(deadline); err != nil {
+	if err := c.net.SetDeadline(c.deadline(ctx)); err != nil {
 		return err
 	}
 	if ctx.Done() != nil {

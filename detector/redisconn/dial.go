@@ -35,6 +35,9 @@ type Target struct {
 	TLS string
 	// NoConfigRewrite is true if the group has config-rewrite no. See [Conn.AllowConfigRewrite].
 	NoConfigRewrite bool
+	// ExchangeTimeout, if positive, limits each stage of the dial separately, and then each exchange on the connection.
+	// Work that needs many round trips then fails only if it stops making progress.
+	ExchangeTimeout time.Duration
 }
 
 // TargetOf returns the dial parameters for the instance a of group m: the group's TLS option,
@@ -78,19 +81,22 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	if dial == nil {
 		dial = t.dial
 	}
+	connecting, cancel := t.limitStage(ctx)
+	defer cancel()
 	at := t.Addr
-	if t.IP != "" && d.UseKnownIP != nil && d.UseKnownIP(ctx, at.Host, t.IP) {
+	if t.IP != "" && d.UseKnownIP != nil && d.UseKnownIP(connecting, at.Host, t.IP) {
 		at.Host = t.IP
 	}
-	nc, err := dial(ctx, "tcp", at.String())
+	connect := func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", at.String()) }
+	nc, err := connect(connecting)
 	if err != nil {
 		return nil, fmt.Errorf("instance %s: connect: %w", t.Addr, err)
 	}
 	if t.TLS == "yes" || t.TLS == "" && d.TLSDefault {
+		securing, cancel := t.limitStage(ctx)
+		defer cancel()
 		tc := tls.Client(nc, d.tlsConfig(t.Addr.Host))
-		if err := handshake(ctx, tc, func() (net.Conn, error) {
-			return dial(ctx, "tcp", at.String())
-		}); err != nil {
+		if err := handshake(securing, tc, connect); err != nil {
 			_ = nc.Close()
 			return nil, fmt.Errorf("instance %s: %w", t.Addr, err)
 		}
@@ -101,13 +107,21 @@ func (d *Dialer) Dial(ctx context.Context, t Target, clientName string) (*Conn, 
 	}
 	c := &Conn{
 		net: nc, addr: t.Addr, rename: t.Rename, in: reader{src: nc, rename: t.Rename},
-		noConfigRewrite: t.NoConfigRewrite,
+		noConfigRewrite: t.NoConfigRewrite, exchangeTimeout: t.ExchangeTimeout,
 	}
 	if err := c.initSession(ctx, t, clientName); err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
 	return c, nil
+}
+
+// limitStage returns the context for one stage of a dial.
+func (t Target) limitStage(ctx context.Context) (context.Context, context.CancelFunc) {
+	if t.ExchangeTimeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, t.ExchangeTimeout)
 }
 
 // dial connects by host name. If the DNS lookup fails or uses up half of the available time, it

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -25,29 +26,38 @@ func (e HandshakeError) Unwrap() error { return e.err }
 var errNoTLS = errors.New("the port does not use TLS")
 
 // handshake performs the TLS handshake. Redis without TLS treats the ClientHello as an incomplete
-// line and does not reply, which looks like a hung instance. To tell the two apart, the handshake
-// gets only half of the time, and the rest is used to try a plaintext PING.
-func handshake(ctx context.Context, c *tls.Conn, dial func() (net.Conn, error)) error {
-	limit := ctx
+// line and does not reply, which looks like a hung instance. To tell the two apart, a plaintext PING
+// is tried after half of the time. The handshake continues meanwhile, because the link may only be slow.
+func handshake(ctx context.Context, c *tls.Conn, dial func(context.Context) (net.Conn, error)) error {
+	var plaintextTest sync.WaitGroup
+	defer plaintextTest.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	if until, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		limit, cancel = context.WithTimeout(ctx, time.Until(until)/2)
-		defer cancel()
+		plaintextTest.Go(func() {
+			select {
+			case <-ctx.Done():
+			case <-time.After(time.Until(until) / 2):
+				if respondsWithoutTLS(ctx, dial) {
+					stop(errNoTLS)
+				}
+			}
+		})
 	}
-	err := c.HandshakeContext(limit)
-	if err != nil && limit.Err() != nil && ctx.Err() == nil && respondsWithoutTLS(ctx, dial) {
+	switch err := c.HandshakeContext(ctx); {
+	case err == nil:
+		return nil
+	case errors.Is(context.Cause(ctx), errNoTLS):
 		return HandshakeError{errNoTLS}
-	}
-	if err != nil {
+	default:
 		return handshakeError(err)
 	}
-	return nil
 }
 
 // respondsWithoutTLS reports whether a plaintext PING on a new connection gets a reply. An error
 // reply counts.
-func respondsWithoutTLS(ctx context.Context, dial func() (net.Conn, error)) bool {
-	c, err := dial()
+func respondsWithoutTLS(ctx context.Context, dial func(context.Context) (net.Conn, error)) bool {
+	c, err := dial(ctx)
 	if err != nil {
 		return false
 	}

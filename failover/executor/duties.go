@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -154,7 +153,7 @@ func (d *duties) markOverdue() {
 		if !ok || s.busy || !s.settled {
 			continue
 		}
-		if o, _ := d.e.o.Fleet.Observe(m.Address); failover.IsOverdue(o, now) {
+		if o, _ := d.e.o.Fleet.Observe(m.Address); o.IsOverdue(now) {
 			d.markDue(st, name)
 		}
 	}

@@ -47,9 +47,7 @@ func (i instances) Borrow(ctx context.Context, a raftfsm.Addr) (procedure.Conn, 
 	return i.e.o.Fleet.Lend(ctx, a)
 }
 
-func (i instances) Deadline(a raftfsm.Addr) time.Duration { return i.e.deadlineFor(a) }
-
-func (i instances) Allowance(a raftfsm.Addr) time.Duration { return i.e.allowance(a) }
+func (i instances) Deadline(a raftfsm.Addr) time.Duration { return i.e.timeoutFor(a, i.e.o.Deadline) }
 
 func (i instances) ReplicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	return i.replicaOfAddr(ctx, m, a)

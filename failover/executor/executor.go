@@ -85,8 +85,7 @@ type Options struct {
 	// Parallel is the maximum number of concurrent steps of each [failover.Urgency]. The default is 256.
 	Parallel int
 	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The
-	// default is 1 s.
-	// It is extended for a distant instance: see [Executor.deadlineFor].
+	// default is [detector.ExchangeTimeout]. It is extended for a distant instance: see [Executor.timeoutFor].
 	Deadline time.Duration
 	// OnPoint, if set, is called synchronously at each [procedure.Point].
 	OnPoint func(procedure.Point)
@@ -96,7 +95,6 @@ type Options struct {
 const (
 	// defaultParallel is large, because a worker mostly waits for Redis and for disks.
 	defaultParallel = 256
-	defaultDeadline = time.Second
 	// scanInterval is how often a group is evaluated even if nothing has changed, because its next
 	// step may depend on the time. For a group that [failover.IsSettled], the scan is only a
 	// safeguard, and one in scansPerSettledScan is enough.
@@ -154,7 +152,7 @@ func New(o Options) (*Executor, error) {
 		o.Parallel = defaultParallel
 	}
 	if o.Deadline <= 0 {
-		o.Deadline = defaultDeadline
+		o.Deadline = detector.ExchangeTimeout
 	}
 	return &Executor{
 		o: o, lastInputs: map[string]decisionInputs{}, failedTransfers: map[string]time.Time{},

@@ -250,14 +250,14 @@ func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm
 	return a
 }
 
-// respondingIPs dials the addresses in ips concurrently, for up to urgentTimeout, and returns
+// respondingIPs dials the addresses in ips concurrently, for up to urgentTimeout in a LAN, and returns
 // those at which the instance responds. It returns all of them if there is only one, or if none
 // responds.
 func (d *duties) respondingIPs(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
 	if len(ips) < 2 {
 		return ips
 	}
-	ctx, cancel := context.WithTimeout(ctx, urgentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.e.timeoutFor(a, urgentTimeout))
 	defer cancel()
 	answers := make([]bool, len(ips))
 	var each sync.WaitGroup

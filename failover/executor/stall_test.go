@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -25,7 +26,7 @@ func TestStallOfTheLeaderDoesNotCountAgainstTheCandidate(t *testing.T) {
 	for name, c := range map[string]struct {
 		stall time.Duration
 		want  raftfsm.Addr
-	}{"stalled leader": {defaultDeadline, addr(2)}, "slow candidate": {0, addr(3)}} {
+	}{"stalled leader": {detector.ExchangeTimeout, addr(2)}, "slow candidate": {0, addr(3)}} {
 		t.Run(name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				var stalled, timeouts atomic.Int64

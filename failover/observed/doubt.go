@@ -3,16 +3,12 @@ package observed
 import (
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-const (
-	// maxReplyDelay is how long a probe may be unanswered before this node no longer counts as reaching a
-	// disputed master.
-	maxReplyDelay = 500 * time.Millisecond
-	// ReachTTL is how long the result of a reachability check is used.
-	ReachTTL = time.Second
-)
+// ReachTTL is how long the result of a reachability check is used.
+const ReachTTL = time.Second
 
 // Reach is the result of asking the voters whether they get replies from an instance.
 type Reach struct {
@@ -52,7 +48,7 @@ func (v View) MasterInDoubt() bool {
 		return false
 	}
 	reach, checked := v.RecentReach(m.Address)
-	replies := o.Connected && o.UnresponsiveFor(v.Now) <= maxReplyDelay
+	replies := o.Connected && o.ReplyDelay(v.Now) <= detector.OverdueAfter
 	return !replies || 2*against >= v.State.Voters() || checked && !reach.IsMajority(v.State)
 }
 

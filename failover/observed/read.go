@@ -28,13 +28,27 @@ func (v View) MaxInfoAge() time.Duration {
 	return 2*v.ProbePeriod() + v.ReadingDelay
 }
 
+// roundTripsPerReading is the number of round trips until a requested INFO arrives, because an
+// earlier probe may still be in flight.
+const roundTripsPerReading = 2
+
+// ReadingDelay returns the value of [View.ReadingDelay] for the group m.
+func ReadingDelay(m *raftfsm.Master, observe func(raftfsm.Addr) (detector.Observation, bool)) time.Duration {
+	var longest time.Duration
+	for _, in := range m.Instances {
+		o, _ := observe(in.Addr)
+		longest = max(longest, o.Allowance())
+	}
+	return roundTripsPerReading * longest
+}
+
 // ExpectsInfo reports whether an instance will probably return an INFO as soon as it is asked: it returned the last
-// one, and neither its last reply nor the pending one is slow, apart from this node's own stalls. If its INFO is old,
-// this node has been too busy, and that must not count against the instance.
+// one, and neither its last reply nor the pending one is slow, apart from the round trip and this node's own stalls.
+// If its INFO is old, this node has been too busy or too far away, and that must not count against the instance.
 func (v View) ExpectsInfo(a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	isHealthy := v.Responds(a) && o.Connected && o.Info != nil && !o.InfoFailed && o.LatestCause == 0
-	lastReply, pendingReply := o.PingTime-o.PingStall, o.UnresponsiveFor(v.Now)-o.PendingStall
+	lastReply, pendingReply := o.PingTime-o.PingStall-o.Allowance(), o.UnresponsiveFor(v.Now)-o.PendingStall
 	return isHealthy && lastReply < v.ProbePeriod() && pendingReply < v.ProbePeriod()+v.ReadingDelay
 }
 

@@ -109,7 +109,8 @@ func (b *borrowedConn) Close() error {
 // argument dialErr is the error of the failed dial. The loan lasts until the connection is closed
 // or passed to keepConn.
 func (x *execution) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Conn, error) {
-	ctx, cancel := x.clock.WithTimeout(ctx, exchangeTimeout)
+	// The probe first waits for its own reply.
+	ctx, cancel := x.clock.WithTimeout(ctx, exchangeTimeout+x.allowance(a))
 	defer cancel()
 	c, giveBack, err := x.instances.Borrow(ctx, a)
 	if err != nil {

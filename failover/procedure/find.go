@@ -2,7 +2,6 @@ package procedure
 
 import (
 	"context"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -22,9 +21,6 @@ type Found struct {
 	NoMasterResponds bool
 }
 
-// findDeadline limits the search for a master.
-const findDeadline = 12 * time.Second
-
 // findMaster searches for the master of an unverified group, and commits its address. The same
 // commit pauses the group if the search reports a reason to. If no master is committed, it records
 // the reason in the group's memory. It always returns nil, because the rules schedule the next
@@ -32,9 +28,7 @@ const findDeadline = 12 * time.Second
 func (x *execution) findMaster(ctx context.Context, m *raftfsm.Master) error {
 	found := Found{Address: m.Address}
 	if x.o.Find != nil {
-		limit, cancel := x.clock.WithTimeout(ctx, findDeadline)
-		found = x.o.Find(limit, m)
-		cancel()
+		found = x.o.Find(ctx, m)
 	}
 	settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation, PausedReason: sanitize(found.PauseReason)}
 	if found.Address != m.Address {

@@ -44,8 +44,6 @@ type Instances interface {
 	Borrow(ctx context.Context, a raftfsm.Addr) (c Conn, giveBack func(), err error)
 	// Deadline returns the time limit of a dial or an exchange with an instance.
 	Deadline(a raftfsm.Addr) time.Duration
-	// Allowance returns the time to allow for each further round trip to an instance.
-	Allowance(a raftfsm.Addr) time.Duration
 	// ReplicaOfAddr returns the address to use in a REPLICAOF command that points at instance a.
 	ReplicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr
 }
@@ -145,6 +143,12 @@ func NewLeader(cluster Cluster, instances Instances, clock Clock, log *slog.Logg
 }
 
 func (l *Leader) since(t time.Time) time.Duration { return l.clock.Now().Sub(t) }
+
+// allowance returns the time to allow for each further round trip to an instance.
+func (l *Leader) allowance(a raftfsm.Addr) time.Duration {
+	o, _ := l.instances.Observe(a)
+	return o.Allowance()
+}
 
 // Propose commits a command in this leadership's term. If the state machine refuses the command,
 // the error wraps errChanged, because the group has changed since the decision.

@@ -22,8 +22,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// keepTimeout is the longest that the demotion of a master is delayed to save its lost writes.
-const keepTimeout = time.Second
+const (
+	// keepTimeout is the longest that the demotion of a master waits for the file with its lost writes.
+	keepTimeout = time.Second
+	// roundTripsPerSave covers stopping the writes, and reading them on a new connection.
+	roundTripsPerSave = 15
+)
 
 var (
 	errNoWrites          = errors.New("there are no lost writes")
@@ -68,10 +72,13 @@ func (x *execution) keepWrites(
 	old *detector.Info,
 ) *keepTask {
 	m := v.Master
-	saving, endSaving := x.clock.WithTimeout(ctx, diskTimeout)
-	ctx, cancel := x.clock.WithTimeout(saving, keepTimeout)
+	saving, endSaving := x.clock.WithTimeout(ctx, diskTimeout+roundTripsPerSave*x.allowance(a))
+	waiting, endWaiting := x.clock.WithTimeout(saving, keepTimeout)
+	defer endWaiting()
+	// A timeout would make c unusable for the demotion, so keepTimeout must not apply to its commands.
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
-	k := &keepTask{done: make(chan struct{}), pausedUntil: x.clock.Now().Add(x.keepPause())}
+	k := &keepTask{done: make(chan struct{}), pausedUntil: x.clock.Now().Add(x.keepPause(a))}
 	f := m.LastSwitchFrom(a)
 	in, _ := m.Instance(a)
 	lost, known := lineage.FindLostWrites(v, in, old)
@@ -114,7 +121,7 @@ func (x *execution) keepWrites(
 			x.log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
 		}
 	})
-	<-ctx.Done()
+	<-waiting.Done()
 	return k
 }
 
@@ -176,15 +183,15 @@ func (k *keepTask) withoutMarker(offset int64) int64 {
 func (k *keepTask) blockedWritesAt(t time.Time) bool { return k.limited || t.Before(k.pausedUntil) }
 
 // keepPause returns the length of the write pause, which covers the wait for the file and the demotion.
-func (x *execution) keepPause() time.Duration {
-	return keepTimeout + x.o.Deadline + candidates.PauseSlack
+func (x *execution) keepPause(a raftfsm.Addr) time.Duration {
+	return keepTimeout + x.instances.Deadline(a) + candidates.PauseSlack
 }
 
-// allowWrites lifts the write pause that stopWrites has set, even if ctx is canceled, and only logs
+// allowWrites lifts the write pause on an instance, even if ctx is canceled, and only logs
 // a failure. It does not restore min-replicas-to-write. Call it after a demotion too, because a
 // paused replica does not apply its master's writes.
 func (x *execution) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
-	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.o.Deadline)
+	ctx, cancel := x.clock.WithTimeout(context.WithoutCancel(ctx), x.instances.Deadline(a))
 	defer cancel()
 	if err := c.Unpause(ctx); err != nil {
 		x.log.Debug("not unpaused", "master", m.Name, "instance", a.String(), "error", err)
@@ -204,7 +211,7 @@ func (x *execution) stopWrites(
 	a raftfsm.Addr,
 	c Conn,
 ) (limited bool, err error) {
-	refused, err := splitRefusal(c.PauseWrites(ctx, x.keepPause()))
+	refused, err := splitRefusal(c.PauseWrites(ctx, x.keepPause(a)))
 	if refused == nil {
 		return false, err
 	}

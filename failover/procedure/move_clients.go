@@ -91,7 +91,7 @@ func (x *execution) disconnectClients(
 	if refused, _ := splitRefusal(err); refused != nil {
 		closed, err = c.KillAll(within)
 	} else if err == nil {
-		perConn := moveTimePerConn + x.instances.Allowance(a)/connsPerRoundTrip
+		perConn := moveTimePerConn + x.allowance(a)/connsPerRoundTrip
 		all, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a)+time.Duration(len(ids))*perConn)
 		defer cancel()
 		if closed, err = c.KillClients(all, ids, movePause); err == nil {

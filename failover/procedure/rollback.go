@@ -44,9 +44,7 @@ func (x *execution) rollBack(
 	if h != nil {
 		h.keepConns() // the old master may not accept a second connection
 	}
-	within, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(f.From))
-	defer cancel()
-	c, info, err := x.openControl(within, m, f.From)
+	c, info, err := x.openControl(ctx, m, f.From)
 	if err != nil {
 		return fmt.Errorf("master %s after the rollback: %w", f.From, err)
 	}
@@ -58,8 +56,6 @@ func (x *execution) rollBack(
 		}
 		x.group.recordInfo(f.From, info)
 	}
-	if err := c.Unpause(within); err != nil {
-		x.log.Debug("not unpaused", "master", m.Name, "instance", f.From.String(), "error", err)
-	}
+	x.allowWrites(ctx, m, f.From, c)
 	return nil
 }

@@ -161,13 +161,13 @@ func (x *execution) prepareMember(
 	r raftfsm.SyncReplica,
 	master *detector.Info,
 ) bool {
-	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(r.Addr))
-	defer cancel()
 	c, info, err := x.openControl(ctx, m, r.Addr)
 	if err != nil {
 		return false
 	}
 	defer x.group.keepConn(r.Addr, c)
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(r.Addr))
+	defer cancel()
 	if err := x.closeLeftoverBarriers(ctx, m, c); err != nil {
 		x.result.admitAt = x.clock.Now().Add(limitsRetry)
 		x.log.Warn("a replica cannot join the in-sync set until its barrier connections are listed and closed",

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
 	"github.com/raftsentinel/raftsentinel/api/preflight"
@@ -18,9 +17,6 @@ import (
 )
 
 const (
-	// checkUpTimeout is how long an instance may take to respond to all commands of a check.
-	// Listening for Sentinels takes additional time.
-	checkUpTimeout = 2 * time.Second
 	// maxListedClients is the number of clients above which a routine check skips CLIENT LIST.
 	// Redis serves no other command while it builds the list.
 	maxListedClients = 1000
@@ -42,22 +38,21 @@ func (i Inspector) CheckUp(
 		out: doctor.Instance{Addr: a, Priority: raftfsm.UnknownPriority, Symptoms: v.Observation.Symptoms},
 	}
 	target := redisconn.TargetOf(m, a)
-	limited, cancel := context.WithTimeout(ctx, checkUpTimeout)
-	defer cancel()
+	target.ExchangeTimeout = detector.InspectionTimeout
 	// The connection gets no name, because the permission to set one is among the checks.
-	conn, err := i.dialer.Dial(limited, target, "")
+	conn, err := i.dialer.Dial(ctx, target, "")
 	if err == nil {
 		conn.CacheRefusals(v.Refused)
-		err = c.collect(limited, conn)
+		err = c.collect(ctx, conn)
 		_ = conn.Close()
 		if err != nil && !c.isAtMaxClients(err) {
-			seen, _ := i.explainFailure(limited, target, err)
+			seen, _ := i.explainFailure(ctx, target, err)
 			c.out.Sentinel = seen.IsSentinel
 		}
 	}
 	switch {
 	case err == nil && v.Scope == diagnosis.Everything && m.Options.KeepsLostWrites():
-		c.out.PSYNCRejected = i.rejectsPSYNC(limited, target, v.Refused)
+		c.out.PSYNCRejected = i.rejectsPSYNC(ctx, target, v.Refused)
 	case err == nil, c.out.Sentinel:
 	case c.isAtMaxClients(err):
 		c.collectAtMaxClients(ctx)
@@ -116,8 +111,7 @@ func (c *checkUp) recordFailure(err error) {
 func (c *checkUp) collect(ctx context.Context, conn *redisconn.Conn) error {
 	if c.visit.Scope == diagnosis.SentinelsOnly {
 		// This may need PUBLISH. If that waits for a write pause, it must not delay the next check.
-		ctx, cancel := context.WithTimeout(ctx, checkUpTimeout/2)
-		defer cancel()
+		conn.SetExchangeTimeout(detector.ExchangeTimeout)
 		return rejection(c.detectSentinels(ctx, conn))
 	}
 	out := &c.out

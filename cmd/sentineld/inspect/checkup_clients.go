@@ -57,14 +57,14 @@ func (c *checkUp) listClients(ctx context.Context, conn *redisconn.Conn) {
 	}
 }
 
-// pauseTestTimeout is how long a PUBLISH must block to show that writes are paused.
+// pauseTestTimeout is how long a PUBLISH must block, in addition to the round trip, to show that writes are paused.
 const pauseTestTimeout = 500 * time.Millisecond
 
 // detectWritePause detects a write pause without CLIENT LIST, by sending a PUBLISH. A pause also
 // blocks that command, which changes no data and which the ACL user of a Redis Sentinel may run. If
 // PUBLISH blocks, it is recorded in c.out.Blocked and the connection becomes unusable.
 func (c *checkUp) detectWritePause(ctx context.Context, conn *redisconn.Conn) {
-	test, cancel := context.WithTimeout(ctx, pauseTestTimeout)
+	test, cancel := context.WithTimeout(ctx, pauseTestTimeout+c.visit.Observation.Allowance())
 	defer cancel()
 	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) &&
 		ctx.Err() == nil {
@@ -102,7 +102,7 @@ func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything || c.out.Clients.Connected > maxClientsOverProbe {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkUpTimeout)
+	ctx, cancel := context.WithTimeout(ctx, detector.InspectionTimeout)
 	defer cancel()
 	conn, giveBack, err := c.visit.Borrow(ctx, c.out.Addr)
 	if err != nil {
@@ -113,7 +113,7 @@ func (c *checkUp) collectAtMaxClients(ctx context.Context) {
 	defer conn.CacheRefusals(nil)
 	// If the exchange were cancelled, the probe would lose its connection and could not get
 	// another.
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpTimeout)
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), detector.InspectionTimeout)
 	defer cancel()
 	list, _ := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
 	c.out.ClientHosts = connectionsByHost(list)

@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/preflight"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
@@ -11,12 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxFindHops is how many instances [Locate] asks along a replication chain. Each gets an equal
-// share of findTimeout.
-const (
-	findTimeout = 3 * time.Second
-	maxFindHops = 4
-)
+// maxFindHops is how many instances [Locate] asks along a replication chain.
+const maxFindHops = 4
 
 // Find locates the master of a group whose address comes from a configuration file. If Sentinels
 // still monitor the group, the result holds a reason to pause the group.
@@ -35,9 +30,7 @@ func (i Inspector) Find(ctx context.Context, m *raftfsm.Master) procedure.Found 
 			if len(m.VotesAgainst(in.Addr)) > 0 {
 				continue
 			}
-			hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
-			its, err := i.Inspect(hop, in.Addr, m.Options)
-			cancel()
+			its, err := i.Inspect(ctx, in.Addr, m.Options)
 			if err == nil && its.Info != nil && (lineage.WasLinkedToMaster(m, its.Info) || len(its.Sentinels) > 0) {
 				found, at, seen = procedure.Found{Address: m.Address}, in.Addr, its
 				break
@@ -63,10 +56,8 @@ func Locate(
 ) (_ raftfsm.Addr, seen preflight.Inspection, problem string) {
 	chain := at.String() + " " // chain is the start of the problem text.
 	for range maxFindHops {
-		hop, cancel := context.WithTimeout(ctx, findTimeout/maxFindHops)
 		var err error
-		seen, err = i.Inspect(hop, at, o)
-		cancel()
+		seen, err = i.Inspect(ctx, at, o)
 		switch {
 		case err != nil:
 			return at, seen, chain + "does not respond: " + err.Error()

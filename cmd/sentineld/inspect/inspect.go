@@ -26,6 +26,7 @@ func New(dialer *redisconn.Dialer) Inspector { return Inspector{dialer} }
 func (i Inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (preflight.Inspection, error) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
 	target := redisconn.TargetOf(&raftfsm.Master{Options: o}, a)
+	target.ExchangeTimeout = detector.ExchangeTimeout
 	conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect")
 	if rejected, ok := authRejection(err); ok {
 		return preflight.Inspection{AuthRejected: rejected, TLSError: redisconn.DescribeTLSError(err)}, nil
@@ -133,16 +134,23 @@ func (i Inspector) explainFailure(
 	target redisconn.Target,
 	err error,
 ) (preflight.Inspection, error) {
-	conn, again := i.dialer.Dial(ctx, target, "")
-	if again != nil {
-		return preflight.Inspection{}, errors.New(redisconn.DescribeError(err))
-	}
-	defer func() { _ = conn.Close() }()
-	reply, _ := conn.Do(ctx, "INFO", "server")
-	if text, ok := reply.(string); ok && strings.Contains(text, "redis_mode:sentinel") {
+	// After a timeout, another connection would only double the wait.
+	if redisconn.CauseOf(err) != raftfsm.CauseTimeout && i.isSentinel(ctx, target) {
 		return preflight.Inspection{IsSentinel: true}, nil
 	}
 	return preflight.Inspection{}, errors.New(redisconn.DescribeError(err))
+}
+
+// isSentinel reports whether the server at the target identifies itself as a Sentinel.
+func (i Inspector) isSentinel(ctx context.Context, target redisconn.Target) bool {
+	conn, err := i.dialer.Dial(ctx, target, "")
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close() }()
+	reply, _ := conn.Do(ctx, "INFO", "server")
+	text, _ := reply.(string)
+	return strings.Contains(text, "redis_mode:sentinel")
 }
 
 // authRejection reports whether err is an authentication failure, and returns the instance's reply

@@ -176,9 +176,9 @@ func (g *Group) updateCommandRules(ctx context.Context) {
 // replicationLogins returns the logins of the instances that have been read in this round. An instance that
 // fails now is omitted, because it must not delay a revocation. It is an error if no login could be read.
 func (g *Group) replicationLogins(ctx context.Context, m *raftfsm.Master) (logins []users.ReplicationLogin, err error) {
-	ctx, cancel := g.env.Scheduler.WithTimeout(ctx, readTimeout)
-	defer cancel()
 	g.forEach(m, func(in *instance) error {
+		ctx, cancel := g.env.Scheduler.WithTimeout(ctx, in.timeout())
+		defer cancel()
 		in.login, in.loginErr = in.conn.ReplicationLogin(ctx)
 		return nil
 	})

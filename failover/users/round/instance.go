@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -22,12 +23,11 @@ import (
 const (
 	// namePrefix starts the names of the replicator's connections. A random part follows.
 	namePrefix = "sentineld-users:"
-	// readTimeout limits each step of a round. A step that writes gets timePerWrite more for each user.
-	readTimeout  = 2 * time.Second
+	// timePerWrite is added to [instance.timeout] for each user that a step writes.
 	timePerWrite = 2 * time.Millisecond
 	// maxSilence is how long a probe may be unanswered before a round skips the instance. It is shorter than
-	// readTimeout, so that a frozen instance delays one round and not the next one too.
-	maxSilence = readTimeout / 2
+	// [instance.timeout], so that a frozen instance delays one round and not the next one too.
+	maxSilence = detector.InspectionTimeout / 2
 	// retryInterval is how often a failed save and the rejected users are tried again.
 	retryInterval = 10 * time.Second
 	// failureGrace is how long a responding instance may fail before that is a problem.
@@ -88,20 +88,26 @@ func (in *instance) disconnect() {
 	in.conn, in.isExclusive = nil, false
 }
 
+// timeout returns the time limit of one step of a round.
+func (in *instance) timeout() time.Duration {
+	o, _ := in.env.Instances.Observe(in.addr)
+	return o.Timeout(detector.InspectionTimeout)
+}
+
 // read lists the users of the process that this node's probes have identified as a member of the group.
 func (in *instance) read(ctx context.Context, m *raftfsm.Master) error {
 	v := observed.View{
 		State: in.env.Log.State(), Master: m, Observe: in.env.Instances.Observe, Now: in.env.Scheduler.Now(),
 	}
 	o, _ := v.Observe(in.addr)
-	if !v.Responds(in.addr) || o.Info == nil || o.UnresponsiveFor(v.Now) > maxSilence ||
+	if !v.Responds(in.addr) || o.Info == nil || o.ReplyDelay(v.Now) > maxSilence ||
 		lineage.IsForeign(v, *m.InstanceRef(in.addr), o.Info) {
 		return errSkipped
 	}
 	if !users.IsSupported(o.Info.Release()) {
 		return fmt.Errorf("it runs %s, but the option needs Redis 7.0 or later", o.Info.Release())
 	}
-	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, in.timeout())
 	defer cancel()
 	if in.conn != nil && in.process.RunID == o.Info.RunID && in.connOptions.Equal(m.Options) {
 		if err := in.list(ctx); err == nil || ctx.Err() != nil || isReply(err) {
@@ -159,7 +165,7 @@ func (in *instance) lockOutOthers(ctx context.Context) error {
 	if in.isExclusive {
 		return nil
 	}
-	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, in.timeout())
 	defer cancel()
 	if err := in.conn.SetName(ctx, in.connName); err != nil {
 		return err
@@ -230,7 +236,7 @@ func (in *instance) save(ctx context.Context, m *raftfsm.Master) error {
 	if !in.hasChanged && in.process.KeepsOriginalFile(m, in.listed.Users) {
 		return nil
 	}
-	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, in.timeout())
 	defer cancel()
 	return in.conn.SaveUsers(ctx)
 }
@@ -318,7 +324,7 @@ func (in *instance) write(
 	if len(writes) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, readTimeout+time.Duration(len(writes))*timePerWrite)
+	ctx, cancel := in.env.Scheduler.WithTimeout(ctx, in.timeout()+time.Duration(len(writes))*timePerWrite)
 	defer cancel()
 	var commands, fallbacks [][]string
 	for _, w := range writes {
