@@ -25,6 +25,17 @@ var instanceEntries = map[string]Entry{
 		Advice:    "check fewer masters at a time, or raise --max-wait",
 		Commands:  run("sentinelctl doctor {master}"),
 	},
+	"instance_distant": {
+		Severity: Warning,
+		Effect:   effectNoFailover,
+		Condition: "The round trip from the examining node to an instance is above 400 ms, or above a tenth of " +
+			"`down-after-milliseconds`. Round trips of up to 50 ms are never reported.",
+		Why: "the instance may be considered down while a node reconnects to it, and failovers and switchovers " +
+			"may fail",
+		Advice: "set down-after-milliseconds to at least ten times the round trip. If the round trip is above " +
+			"400 ms, check the instance's load, or move the nodes closer to it",
+		Commands: run("{redis-cli} --latency"),
+	},
 	"login_rejected": {
 		Severity:  Problem,
 		Unhealthy: true,

@@ -252,6 +252,11 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"instance_unvisited", "master m", "r3:6379", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Unvisited: true}
 		}},
+		{"instance_distant", "master m", "r3:6379 has a round trip of 420ms from node a", func(f *Facts) {
+			g := f.Groups[0]
+			g.Master.Options.DownAfter = 30 * time.Second
+			g.Instances[1].RoundTrip, g.Instances[2].RoundTrip = 402*time.Millisecond, 420*time.Millisecond
+		}},
 		{"login_rejected", "master m", "WRONGPASS", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), AuthError: "WRONGPASS"}
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}

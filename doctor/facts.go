@@ -222,9 +222,10 @@ type Instance struct {
 	// AtMaxClients is set if the instance rejected the connection at maxclients. Only Clients and
 	// ClientHosts are known then.
 	AtMaxClients bool
-	// Symptoms and Stalls come from the probes of the inspecting node.
-	Symptoms *detector.Symptoms
-	Stalls   detector.Stalls
+	// Symptoms, Stalls and RoundTrip come from the probes of the inspecting node.
+	Symptoms  *detector.Symptoms
+	Stalls    detector.Stalls
+	RoundTrip time.Duration
 	// TLSFailed is set if AuthError describes a failed TLS handshake.
 	TLSFailed bool
 	// Sentinel is set if the instance is a Redis Sentinel, which holds no data.

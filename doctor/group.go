@@ -36,6 +36,7 @@ func checkGroup(r *report, f Facts, g Group) {
 		func(rep *reporter) {
 			for _, in := range g.Instances {
 				checkReachable(rep, f, m, in)
+				checkInstanceRoundTrip(rep, f, m, in)
 			}
 		})
 	// No advice may change the settings of an unrelated server.

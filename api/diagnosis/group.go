@@ -68,7 +68,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t groupCh
 	}
 	g := check(Everything)
 	limits := s.fillUnresponsive(&g, last)
-	s.addStalls(&g)
+	s.addProbeResults(&g)
 	holders, slow := carryOverClientHosts(&g, last), carryOverSlowCalls(&g, last, facts.Now)
 	if last.appliesTo(m) {
 		g.Resyncs = last.copies
@@ -114,10 +114,15 @@ func carryOverClientHosts(g *doctor.Group, last examination) []doctor.ClientHost
 	return nil
 }
 
-// addStalls adds the stalls that the probes have seen, also to the instances that did not respond to the check.
-func (s *Service) addStalls(g *doctor.Group) {
+// addProbeResults adds the stalls and round trips that the probes have measured, also to the instances that did not
+// respond to the check.
+func (s *Service) addProbeResults(g *doctor.Group) {
 	for i := range g.Instances {
-		g.Instances[i].Stalls = s.observation(g.Instances[i].Addr).Stalls
+		in := &g.Instances[i]
+		o := s.observation(in.Addr)
+		if in.Stalls = o.Stalls; !o.Down {
+			in.RoundTrip = o.RoundTrip
+		}
 	}
 }
 
