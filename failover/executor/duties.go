@@ -71,7 +71,7 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	overdue := time.NewTicker(overdueInterval)
 	defer overdue.Stop()
 	d.markAllDue(e.o.Cluster.State())
-	for {
+	for ctx.Err() == nil { // select alone may keep choosing other cases that are ready
 		e.loop.Step()
 		state, seen := e.o.Cluster.Changed(), e.o.Fleet.Changed()
 		d.collectWorkers()
@@ -81,8 +81,6 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 		e.loop.Rest()
 		select {
 		case <-ctx.Done():
-			timer.Stop()
-			return context.Cause(ctx)
 		case <-state:
 		case <-seen:
 		case s := <-d.done:
@@ -97,6 +95,7 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 		}
 		timer.Stop()
 	}
+	return context.Cause(ctx)
 }
 
 // dueGroups holds the names of the groups that must be evaluated. Groups without a master go first.

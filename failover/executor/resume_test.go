@@ -378,3 +378,24 @@ func TestNewLeaderDoesNotWaitForAHungInstance(t *testing.T) {
 		})
 	}
 }
+
+// On a busy node, every pass of an ended leadership takes long, and delays the next leadership.
+func TestEndedLeadershipStartsNoStep(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		instances := w.redis(1)
+		var points atomic.Int32
+		o, end := w.newLeadership("a", func(procedure.Point) { points.Add(1) })
+		w.pass(3 * time.Second)
+		end()
+		w.pass(0)
+		instances[0].Crash()
+		w.until("the master is down", 10*time.Second, func() bool { return w.master().IsODown() })
+		points.Store(0)
+		ended, cancel := context.WithCancel(w.ctx)
+		cancel()
+		_ = o.e.Duties(ended, o.term)
+		if n := points.Load(); n != 0 {
+			t.Errorf("the ended leadership passed %d points of a step; want none", n)
+		}
+	})
+}
