@@ -76,6 +76,9 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 		return steps.Measure{Instances: sel.Stale, Reason: "a failover is due", For: period}
 	}
 	if step := awaitExpectedInfo(v, sel); step != nil && v.Now.Sub(due) < observed.FailoverTimeout(v.Master.Options) {
+		if !sel.OK { // The master may return empty during the wait.
+			return firstOf(detachRemoteReplica(v), step)
+		}
 		return step
 	}
 	if why := candidates.HoldObstacle(v, sel); why != "" {

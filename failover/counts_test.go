@@ -136,7 +136,7 @@ func TestEndOfAQuarantineRequestsItsReadings(t *testing.T) {
 		}
 		return o, true
 	}
-	step := topology.MaintainIsolation(v)
+	step := topology.RecheckQuarantines(v)
 	if measure, ok := step.(steps.Measure); !ok || !slices.Contains(measure.Instances, addr(1)) {
 		t.Errorf("got %#v; want a reading of the master", step)
 	}

@@ -82,6 +82,7 @@ func (l *leadership) view(st *raftfsm.State, m *raftfsm.Master, observe procedur
 	v := l.c.v
 	v.State, v.Master, v.Now, v.Observe = st, m, l.c.now, procedure.Memoize(observe, len(m.Instances))
 	v.Self, v.TransferredAt = l.node.id, l.node.transferredAt
+	v.ReadingDelay = observed.ReadingDelay(m, l.Observe)
 	return v
 }
 

@@ -37,6 +37,8 @@ type ledger struct {
 	restores []restoreRecord
 	// interruptedAt is when an event last interrupted a step.
 	interruptedAt time.Time
+	// longestDelay is the most by which readings have been late.
+	longestDelay time.Duration
 	// unsafe is set once an instance has restarted with a role, or an operator has changed a role in Redis. It is
 	// also set if the master has restarted before the nodes have discovered its replicas.
 	unsafe bool

@@ -26,6 +26,8 @@ type node struct {
 	readAt map[raftfsm.Addr]uint64          // the group's revision at the last reading of an instance
 	tracks map[raftfsm.Addr]*detector.Track // for the outages of the instances
 	turned map[raftfsm.Addr]time.Time       // when an instance was last seen to change its role
+	// inFlight has the readings that were requested, and have not arrived yet.
+	inFlight map[raftfsm.Addr]reading
 	// checkpoints stands for the file in which the node keeps its readings across a restart.
 	checkpoints map[raftfsm.Addr]*detector.Checkpoint
 }
@@ -59,6 +61,7 @@ func (n *node) forget(now time.Time) {
 	n.began, n.obs, n.synced = now, map[raftfsm.Addr]detector.Observation{}, map[raftfsm.Addr]string{}
 	n.tracks, n.checkpoints = map[raftfsm.Addr]*detector.Track{}, map[raftfsm.Addr]*detector.Checkpoint{}
 	n.asked, n.readAt, n.turned = map[raftfsm.Addr]bool{}, map[raftfsm.Addr]uint64{}, map[raftfsm.Addr]time.Time{}
+	n.inFlight = map[raftfsm.Addr]reading{}
 }
 
 // infoEvery returns how often an instance of an idle group is read. A new master is read every
@@ -85,6 +88,7 @@ func (n *node) probe(r *redis, c *cluster) {
 	}
 	n.track(r, c)
 	if !c.reaches(n, r) {
+		delete(n.inFlight, r.addr)
 		if o.LastPingSent.IsZero() {
 			o.LastPingSent = c.now
 		}
@@ -133,33 +137,45 @@ func (n *node) probe(r *redis, c *cluster) {
 	if loadsTooLong || r.loads(c.now) && n.crashed(r, c) && n.hasSuccessor(o.Outage.Since, c) {
 		o.Down, o.DownSince, o.Cause = true, o.Outage.Since, raftfsm.CauseReboot
 	}
-	if back || n.asked[r.addr] || o.Info.Loading && o.Info.Role == raftfsm.RoleMaster ||
-		!o.Info.MasterLinkUp && o.Info.Role == raftfsm.RoleReplica || c.now.Sub(o.InfoAt) >= n.infoEvery(r.addr, c) {
-		i := r.info(c.servers, c.now)
-		if o.Info == nil || o.Info.Role != i.Role {
-			o.RoleSince = c.now
-		}
-		if o.Info != nil && o.Info.Role != i.Role {
-			n.turned[r.addr] = c.now
-		}
-		if o.FirstReading.RunID != i.RunID {
-			o.FirstReading = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
-		}
-		if i.InSync() {
-			n.synced[r.addr] = i.ReplID
-		} else if i.SyncInProgress || i.ReplID != n.synced[r.addr] || back {
-			n.synced[r.addr] = ""
-		}
-		o = o.WithInfo(i, c.now)
-		o.Writes = o.Writes.Add(c.now, i, &c.master().Options)
-		n.checkpoints[r.addr] = n.checkpoints[r.addr].Next(&o)
-		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
-			n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
-		}
-		n.readAt[r.addr] = c.master().Revision
+	due := back || n.asked[r.addr] || o.Info.Loading && o.Info.Role == raftfsm.RoleMaster ||
+		!o.Info.MasterLinkUp && o.Info.Role == raftfsm.RoleReplica || c.now.Sub(o.InfoAt) >= n.infoEvery(r.addr, c)
+	x, arrived := n.read(r, c, due)
+	measureRoundTrip(&o, r.latency, c.now, arrived)
+	switch {
+	case arrived:
+		o = n.record(o, x, back, c)
+	case back: // The first probe on a connection is an INFO, so nothing shows yet that the instance is back.
+		o = n.obs[r.addr]
+		o.Connected = false
 	}
-	delete(n.asked, r.addr)
 	n.obs[r.addr] = o
+}
+
+// record returns the observation o with the new reading x. back is set if x is the first reading on its connection.
+func (n *node) record(o detector.Observation, x reading, back bool, c *cluster) detector.Observation {
+	a, i := o.Addr, x.info
+	if o.Info == nil || o.Info.Role != i.Role {
+		o.RoleSince = c.now
+	}
+	if o.Info != nil && o.Info.Role != i.Role {
+		n.turned[a] = c.now
+	}
+	if o.FirstReading.RunID != i.RunID {
+		o.FirstReading = detector.FirstReading{RunID: i.RunID, Changes: i.Changes}
+	}
+	if i.InSync() {
+		n.synced[a] = i.ReplID
+	} else if i.SyncInProgress || i.ReplID != n.synced[a] || back {
+		n.synced[a] = ""
+	}
+	o = o.WithInfo(i, x.at)
+	o.Writes = o.Writes.Add(x.at, i, &c.master().Options)
+	n.checkpoints[a] = n.checkpoints[a].Next(&o)
+	if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && a != c.master().Address {
+		n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
+	}
+	n.readAt[a] = x.revision
+	return o
 }
 
 // track passes the result of a probe to the real tracker, which records since when an instance has
@@ -170,7 +186,8 @@ func (n *node) track(r *redis, c *cluster) {
 		t = &detector.Track{}
 		n.tracks[r.addr] = t
 	}
-	if known := n.obs[r.addr].Info; known != nil && known.RunID != r.runID && !t.Outage().Ongoing &&
+	_, awaitsInfo := n.inFlight[r.addr]
+	if known := n.obs[r.addr].Info; known != nil && known.RunID != r.runID && !t.Outage().Ongoing && !awaitsInfo &&
 		r.started.After(n.obs[r.addr].LastReply.Add(-time.Nanosecond)) {
 		t.RecordBreak(r.started, raftfsm.CauseRefused) // it was restarted between two probes
 	}

@@ -120,7 +120,9 @@ func (c *cluster) checkResync(r *redis, had *data) exception {
 	obstacle := c.obstacleToIsolation(r, c.server(c.master().Address))
 	if obstacle == noException {
 		e, exposed := c.ledger.exposures[r]
-		if exposed && c.now.Sub(e.since) > 2*detector.ProbePeriod(c.master().Options.DownAfter) {
+		// The leader needs a reading of the master, then one of r, and each may wait for an earlier one.
+		reaction := 2*detector.ProbePeriod(c.master().Options.DownAfter) + 4*c.ledger.longestDelay
+		if exposed && c.now.Sub(e.since) > reaction {
 			c.t.Fatalf("%s resyncs from %s, although %s", r.addr, master.addr, v.fault)
 		}
 		obstacle = resyncedFirst

@@ -20,6 +20,7 @@ type redis struct {
 	addr raftfsm.Addr
 	data
 	capacity
+	latency latency
 
 	up, hangs, cut bool // cut means that it is partitioned from everything
 	absent         bool // it is started only later

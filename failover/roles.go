@@ -29,7 +29,8 @@ func compareRoles(v observed.View) steps.Step {
 	if master == nil || master.Loading {
 		return nil
 	}
-	if !fresh && (len(masters) > 0 || v.MasterIsReplica()) {
+	unexplained := slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !topology.IsDemotionDue(v, a) })
+	if !fresh && (unexplained || len(masters) > 0 && master.Role != raftfsm.RoleMaster || v.MasterIsReplica()) {
 		return steps.Measure{
 			Instances: []raftfsm.Addr{m.Address},
 			Reason:    "the instances report roles that differ from the cluster state", For: period,
@@ -345,7 +346,10 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 			fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s",
 				m.Address, at, owner.Name), "")
 	}
-	if stale := v.StaleAddrs(); len(stale) > 0 && v.Now.Sub(v.Memory.Master.ReplicaSince) < 2*m.Options.DownAfter {
+	// A replica whose readings are merely late may have more data than the master.
+	stale, waited := v.StaleAddrs(), v.Now.Sub(v.Memory.Master.ReplicaSince)
+	awaitsLate := slices.ContainsFunc(stale, v.ExpectsInfo) && waited < observed.FailoverTimeout(m.Options)
+	if len(stale) > 0 && waited < 2*m.Options.DownAfter || awaitsLate {
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))

@@ -154,6 +154,8 @@ var rules = []func(observed.View) steps.Step{
 	prepareFailover,
 	// A command from the last failover may still take effect.
 	recheckAfterAbort,
+	// The end of a quarantine is not urgent, and its readings may be late.
+	topology.RecheckQuarantines,
 	// The master moves voluntarily only if nothing else needs to be done.
 	failBack,
 }

@@ -53,6 +53,7 @@ func TestSchedules(t *testing.T) {
 				s = withConfigRewrite(s, *seed+n)
 				s = withRevocations(s, *seed+n)
 				s = withLongPartition(s, *seed+n)
+				s = withLateReadings(s, *seed+n)
 				if name, _, given := strings.Cut(*fixedOption, "="); given {
 					s = s.withoutOptions(name)
 					s.options = append(s.options, *fixedOption)
@@ -159,6 +160,7 @@ func (s schedule) play() (c *cluster, f *violation) {
 			c.perturb(line)
 		}
 	}
+	c.endLatency()
 	if s.lasting {
 		c.checkProgress()
 	}

@@ -116,7 +116,7 @@ var userEvents = []event{
 
 // allEvents are the events that [cluster.play] knows.
 var allEvents = slices.Concat(events, interruptionEvents, restoreEvents, userEvents, userFaultEvents(),
-	revocationEvents)
+	revocationEvents, latencyEvents)
 
 // userOptionValues is like [optionValues], for [withUsers].
 var userOptionValues = map[string][]string{raftfsm.ReplicateUsersOption: {"yes", "no", "no"}}

@@ -42,7 +42,7 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 		return RejectVotedDown, "it is considered down by " + text.Count(votes, "node")
 	case o.Info == nil:
 		return RejectUnseen, "this node has not received INFO from it yet"
-	case age > v.MaxInfoAge():
+	case age > v.MaxInfoAge() && !lineage.IsConfirmedHolder(v, in.Addr):
 		return RejectStale, fmt.Sprintf("its last INFO is %d ms old; the limit is %d ms", age.Milliseconds(),
 			v.MaxInfoAge().Milliseconds())
 	}

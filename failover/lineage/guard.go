@@ -197,13 +197,19 @@ func HasResynced(v observed.View, i *detector.Info) bool {
 	return i.History().Continues(master.Info.ReplID) || committed || unknown
 }
 
-// readSinceRestart reports whether an instance has a fresh INFO that was read after the master's
+// readSinceRestart reports whether an instance has a recent INFO that was read after the master's
 // new process began to serve.
 func readSinceRestart(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	master, _ := v.Observe(v.Master.Address)
-	_, fresh := v.Info(a)
-	return fresh && !o.InfoAt.Before(master.Start.At) && o.InfoAt.After(master.Start.Exited)
+	return v.HasRecentInfo(a) && !o.InfoAt.Before(master.Start.At) && o.InfoAt.After(master.Start.Exited)
+}
+
+// IsConfirmedHolder reports whether a reading from after the master's restart shows that the instance at a has the data
+// which the master lost. That reading need not be fresh. Only a resync can change the data since, and the promotion
+// checks for that.
+func IsConfirmedHolder(v observed.View, a raftfsm.Addr) bool {
+	return slices.Contains(FindRestartLoss(v).Holders, a) && readSinceRestart(v, a)
 }
 
 // unreadSinceRestart returns the replicas that respond and were last read before the master's new
@@ -231,7 +237,7 @@ func replyOverdue(v observed.View, o detector.Observation) bool {
 	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTimeout
 }
 
-// MayHaveDied reports whether the instance at a has no fresh INFO from after the master's start, and is
+// MayHaveDied reports whether the instance at a has no recent INFO from after the master's start, and is
 // disconnected or slow to respond. The protection of other replicas must not wait for it.
 func MayHaveDied(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)

@@ -28,6 +28,19 @@ func (v View) MaxInfoAge() time.Duration {
 	return 2*v.ProbePeriod() + v.ReadingDelay
 }
 
+// maxRecentInfoAge is the age of a fresh INFO with the default down-after.
+const maxRecentInfoAge = 2 * detector.LongestProbePeriod
+
+// HasRecentInfo reports whether the last INFO of an instance is good enough to begin a step that protects data or stops
+// writes. Such a step reads the instance again, and must not wait for a fresh INFO: with a short down-after, every
+// reading of a busy node may be too old by the time it is evaluated.
+func (v View) HasRecentInfo(a raftfsm.Addr) bool {
+	i, fresh := v.Info(a)
+	o, _ := v.Observe(a)
+	responds := i != nil && o.Connected && !o.AuthRejected && !o.IsOverdue(v.Now)
+	return fresh || responds && v.Now.Sub(o.InfoAt) <= maxRecentInfoAge+v.ReadingDelay
+}
+
 // roundTripsPerReading is the number of round trips until a requested INFO arrives, because an
 // earlier probe may still be in flight.
 const roundTripsPerReading = 2

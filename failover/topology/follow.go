@@ -81,9 +81,16 @@ func Reconcile(v observed.View) Plan {
 		r.WaitReason = "the master restarted without data that other instances still have"
 	case len(r.Actions) > 0 && !fresh:
 		r.Stale = append(r.Stale, m.Address)
-		r.Actions = nil
+		r.Actions = slices.DeleteFunc(r.Actions, func(f steps.Follow) bool { return !IsDemotionDue(v, f.Addr) })
 	}
 	return r
+}
+
+// IsDemotionDue reports whether the instance at a is a master that a failover has left behind, and its demotion
+// needs no fresh readings. The step reads both masters again before it changes anything.
+func IsDemotionDue(v observed.View, a raftfsm.Addr) bool {
+	return lineage.IsOtherMaster(v, a) && lineage.LeftByFailover(v, a) && v.HasRecentInfo(a) &&
+		v.HasRecentInfo(v.Master.Address)
 }
 
 // Demotes reports whether the plan demotes a second master. A demotion is urgent, because every
@@ -132,7 +139,7 @@ func (r *Plan) planInstance(
 	r.Done = false
 	repointedLately, syncing := repointedRecently(v, in.Addr), i.SyncInProgress ||
 		(i.Loading && i.Role == raftfsm.RoleReplica)
-	if !fresh || i.Loading { // its data cannot be compared before it is loaded
+	if !fresh && !IsDemotionDue(v, in.Addr) || i.Loading { // its data cannot be compared before it is loaded
 		r.Stale = append(r.Stale, in.Addr)
 		return nil, repointedLately || syncing
 	}

@@ -25,10 +25,10 @@ func MaintainIsolation(v observed.View) steps.Step {
 		if i == nil || i.Loading || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
-		if step := endQuarantine(v, in); step != nil {
-			return step
-		}
-		switch {
+		switch end := endQuarantine(v, in); {
+		case end != nil && steps.OnlyWaits(end): // see [RecheckQuarantines]
+		case end != nil:
+			return end
 		case keysHaveExpired(v, in):
 			return steps.EndQuarantine{Instance: in.Addr, Reason: raftfsm.EndKeysExpired}
 		case in.Isolated() && NeedsIsolation(v, in.Addr):
@@ -51,6 +51,17 @@ func MaintainIsolation(v observed.View) steps.Step {
 	return steps.Repoint{Actions: reattach}
 }
 
+// RecheckQuarantines returns the step that requests the readings which the end of a quarantine needs, or nil. That is
+// not part of [MaintainIsolation], because late readings would then block all later rules.
+func RecheckQuarantines(v observed.View) steps.Step {
+	for _, in := range v.Master.Instances {
+		if step := endQuarantine(v, in); step != nil && steps.OnlyWaits(step) {
+			return step
+		}
+	}
+	return nil
+}
+
 // endQuarantine returns the step that ends a quarantine which protects nothing, or nil. It requests the readings that
 // this needs, because the routine ones of two instances may never be fresh at the same time.
 func endQuarantine(v observed.View, in raftfsm.Instance) steps.Step {
@@ -58,6 +69,9 @@ func endQuarantine(v observed.View, in raftfsm.Instance) steps.Step {
 		return nil
 	}
 	i, fresh := v.Info(in.Addr)
+	if i == nil || i.Loading {
+		return nil
+	}
 	_, masterFresh := v.Info(v.Master.Address)
 	reason, ends := quarantineEndReason(v, in, i)
 	switch {
@@ -94,8 +108,8 @@ func NeedsIsolation(v observed.View, a raftfsm.Addr) bool {
 // group is paused or held.
 func AwaitsFailedMaster(v observed.View, a raftfsm.Addr) bool {
 	m := v.Master
-	i, fresh := v.Info(a)
-	if !m.IsODown() || m.PausedOrHeld() || !fresh {
+	i, _ := v.Info(a)
+	if !m.IsODown() || m.PausedOrHeld() || !v.HasRecentInfo(a) {
 		return false
 	}
 	return isLinkBroken(i) && i.Role == raftfsm.RoleReplica && i.HasData() && !i.Loading && !i.SyncInProgress &&

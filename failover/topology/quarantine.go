@@ -15,7 +15,7 @@ import (
 // [raftfsm.QuarantineAddr] until an operator decides.
 
 // NextQuarantine returns a Repoint, which its procedure turns into a quarantine, for the first
-// instance that needs one and satisfies among. It returns a Measure first if an INFO is stale. It
+// instance that needs one and satisfies among. It returns a Measure first if an INFO is not recent. It
 // returns nil if no instance qualifies, quarantine is disabled, the group is suspended or the
 // master serves neither clients nor empty resyncs.
 //
@@ -47,12 +47,12 @@ func QuarantineBeforeAppointment(v observed.View) steps.Step {
 
 func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) bool) steps.Step {
 	m := v.Master
-	master, masterFresh := v.Info(m.Address)
+	master, _ := v.Info(m.Address)
 	if !v.Master.Options.Quarantine || IsSuspended(m) || master == nil {
 		return nil
 	}
 	for _, in := range reachableFirst(v) {
-		i, fresh := v.Info(in.Addr)
+		i, _ := v.Info(in.Addr)
 		if i == nil || !among(in.Addr, i) || !canQuarantine(v, in.Addr) {
 			continue
 		}
@@ -66,7 +66,7 @@ func firstQuarantine(v observed.View, among func(raftfsm.Addr, *detector.Info) b
 				Instances: copies, Reason: "a quarantined instance may have the data of another instance",
 				For: lineage.ReplyTimeout, Urgent: true,
 			}
-		case fresh && masterFresh:
+		case v.HasRecentInfo(in.Addr) && v.HasRecentInfo(m.Address):
 			return steps.Repoint{
 				Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}},
 			}
