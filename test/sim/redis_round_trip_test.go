@@ -42,9 +42,9 @@ func TestRedisRoundTrip(t *testing.T) {
 			t.Run(fmt.Sprint(g.roundTrip, " ", k.name), func(t *testing.T) {
 				simulate(t, 3, func(t *testing.T, w *harness) {
 					w.monitorDistantGroup(g)
-					w.wantServed()
+					w.wantLinkFindings()
 					w.replaceMasterInEveryWay(g)
-					w.wantServed()
+					w.wantLinkFindings()
 				})
 			})
 		}
@@ -56,7 +56,7 @@ func TestRedisRoundTripWithAShortDownAfter(t *testing.T) {
 	simulate(t, 3, func(t *testing.T, w *harness) {
 		g := distantGroup{roundTrip: detector.MaxRoundTrip, downAfter: downAfter}
 		w.monitorDistantGroup(g)
-		w.wantServed("instance_distant")
+		w.wantLinkFindings("instance_distant")
 		w.instances[0].Crash()
 		w.awaitNewMaster(w.groups[0], w.instances[0], 1, time.Minute)
 	})
@@ -158,9 +158,9 @@ func (w *harness) awaitCompletedFailover() *raftfsm.Failover {
 	return f
 }
 
-// wantServed checks that every node reports the clients of "m" as served. Of the findings that a slow link could
+// wantLinkFindings checks that every node reports the clients of "m" as served. Of the findings that a slow link could
 // cause, the node must report exactly the wanted ones.
-func (w *harness) wantServed(want ...string) {
+func (w *harness) wantLinkFindings(want ...string) {
 	w.t.Helper()
 	linkFindings := []string{
 		"instance_distant", "instance_silent", "master_silent", "master_stalls", "misses_instance", "sync_slow_member",
