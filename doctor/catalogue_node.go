@@ -378,14 +378,14 @@ var nodeEntries = map[string]Entry{
 		Advice:    "move the data directory (dir) to a dedicated or faster disk",
 	},
 	"fsync_too_slow": {
-		Severity:  Problem,
-		Effect:    effectNone,
+		Severity: Problem,
+		Effect:   effectNone,
 		Condition: "The median write of a node's Raft log takes 1 second or more. Each write needs two fsyncs, so " +
 			"the disk has reached the longest supported fsync time.",
-		Why:       "a slower disk can cause Raft leader elections, and can keep them from finishing. Each failover " +
+		Why: "a slower disk can cause Raft leader elections, and can keep them from finishing. Each failover " +
 			"already takes many seconds",
-		Advice:    "move the data directory (dir) of node {node} to a dedicated or faster disk",
-		Commands:  run("df -h {value}"),
+		Advice:   "move the data directory (dir) of node {node} to a dedicated or faster disk",
+		Commands: run("df -h {value}"),
 	},
 	"node_too_far": {
 		Severity:  Warning,
