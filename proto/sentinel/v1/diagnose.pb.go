@@ -1853,7 +1853,7 @@ var File_proto_sentinel_v1_diagnose_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\x1a\x1fproto/sentinel/v1/service.proto\x1a\x1eproto/sentinel/v1/master.proto\"\x8a\x01\n" +
+	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\x1a\x1eproto/sentinel/v1/master.proto\x1a\x1fproto/sentinel/v1/service.proto\"\x8a\x01\n" +
 	"\x0fDiagnoseRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12%\n" +
@@ -2118,8 +2118,8 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 	file_proto_sentinel_v1_cluster_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_finding_proto_init()
-	file_proto_sentinel_v1_service_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
+	file_proto_sentinel_v1_service_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
