@@ -216,7 +216,7 @@ func (i *Info) setField(name, value []byte) {
 		i.Loading = string(value) == "1"
 	case "loading_loaded_perc":
 		percent, _, _ := bytes.Cut(value, []byte("."))
-		i.LoadedPercent = int(min(parseNumber(percent, 0), 100))
+		i.LoadedPercent = uint8(min(max(parseNumber(percent, 0), 0), 100))
 	case "loading_eta_seconds":
 		i.LoadingLeft = max(0, parseSeconds(value, 0))
 	case "async_loading":

@@ -215,6 +215,8 @@ const (
 
 // Info holds the INFO sections server, replication, persistence, keyspace, memory, clients, stats
 // and errorstats. A missing field has its zero value, or -1 for offsets and times.
+//
+// A node keeps one Info per instance, so the small fields are adjacent, which avoids padding.
 type Info struct {
 	// Version is the redis_version. Valkey always reports 7.2.4 there; its real version is in the
 	// field Valkey.
@@ -223,8 +225,8 @@ type Info struct {
 	// Zone is Valkey's availability_zone. It is empty if that is not a valid name for a zone.
 	Zone   string
 	RunID  string
-	Role   raftfsm.Role
 	Uptime time.Duration
+	Role   raftfsm.Role
 	// NoConfigFile is true if the server runs without a configuration file, so CONFIG REWRITE
 	// fails.
 	NoConfigFile bool
@@ -233,14 +235,8 @@ type Info struct {
 
 	Loading      bool
 	AsyncLoading bool
-	// LoadedPercent and LoadingLeft are Redis's estimates while it is loading.
-	LoadedPercent int
-	LoadingLeft   time.Duration
-	Clients       Clients
-	// LimitsWrites is true if the instance, as a master, rejects writes while it has fewer than
-	// min-replicas-to-write replicas in sync. GoodReplicas is then the number of such replicas.
-	GoodReplicas int
-	LimitsWrites bool
+	// LoadedPercent is Redis's estimate while it is loading.
+	LoadedPercent uint8
 	// Saving is true during a background RDB save. Rewriting is true if an AOF rewrite is running
 	// or scheduled.
 	Saving    bool
@@ -255,6 +251,13 @@ type Info struct {
 	// Untouched is true if this reading alone shows that the process has received no write since it
 	// started. See [Observation.Untouched].
 	Untouched bool
+	// LimitsWrites is true if the instance, as a master, rejects writes while it has fewer than
+	// min-replicas-to-write replicas in sync. GoodReplicas is then the number of such replicas.
+	LimitsWrites bool
+	GoodReplicas int
+	Clients      Clients
+	// LoadingLeft is Redis's estimate while it is loading.
+	LoadingLeft time.Duration
 	// AOFSize is the size of a complete AOF in bytes, and otherwise 0. It only shrinks in a rewrite.
 	AOFSize int64
 	// AOFBaseSize is the part of AOFSize that the last rewrite has written. It is 0 before Redis 7.0, which does
@@ -273,13 +276,13 @@ type Info struct {
 	// LoadedNothing is true if the process has no AOF and loaded no key from an RDB file, so all of
 	// its data was written since it started. Redis reports this since 7.0.
 	LoadedNothing bool
-	// LoadedKeys counts the keys that the process loaded from its last RDB file. It is 0 before Redis 7.0.
-	LoadedKeys int64
 	// HasRDB is true if the process has saved an RDB file or loaded keys from one.
 	HasRDB bool
 	// Saved is true if the process may have saved an RDB file, which resets Written. Unlike HasRDB, it
 	// also relies on the time of the last save.
 	Saved bool
+	// LoadedKeys counts the keys that the process loaded from its last RDB file. It is 0 before Redis 7.0.
+	LoadedKeys int64
 	// LastSave is the Unix time of the last RDB save, or of the start of the process. It comes from
 	// the instance's clock, so only a change in its value is meaningful.
 	LastSave int64
@@ -324,11 +327,11 @@ type Info struct {
 	// Only a replica reports the fields from MasterHost to Unannounced.
 	MasterHost     string
 	MasterPort     int
-	MasterLinkUp   bool
 	MasterLinkDown time.Duration // Link downtime; -1 if the link was never up.
 	MasterLastIO   time.Duration // Time since the last byte from the master; -1 if unknown.
-	SyncInProgress bool
 	Priority       int
+	MasterLinkUp   bool
+	SyncInProgress bool
 	// Writable is true if clients may write to the replica. Such writes do not change its offset.
 	Writable bool
 	// Unannounced is true if the replica is hidden from clients (replica-announced no).

@@ -19,15 +19,15 @@ type plan struct {
 	limits detector.Limits
 	// record is the instance's record in the state. It must not be modified.
 	record *raftfsm.Instance
-	// isMaster is true if the instance is the recorded master, and masterRecord is that master's
-	// record.
-	isMaster     bool
+	// masterRecord is the record of the group's master.
 	masterRecord *raftfsm.Instance
-	// failoverLikely is true if the group's master has a down vote, or a failover or a data restore is in progress.
-	failoverLikely bool
 	// removals counts the removals from the group, so that an older replica list cannot add a
 	// removed instance again. It is set only for the master.
 	removals uint64
+	// isMaster is true if the instance is the recorded master.
+	isMaster bool
+	// failoverLikely is true if the group's master has a down vote, or a failover or a data restore is in progress.
+	failoverLikely bool
 	// restartGuarded is true if the instance is the master and the restart guard would replace it
 	// after a restart without data.
 	restartGuarded bool

@@ -53,10 +53,10 @@ type Conn struct {
 	// skipMemoryInfo is true if the next INFO omits the memory section, and skipStatistics if it omits
 	// the section commandstats.
 	skipMemoryInfo, skipStatistics bool
-	failed                         error   // Why the connection is unusable, or nil.
-	name                           string  // The name set with CLIENT SETNAME, or "".
 	formerLogin                    bool    // The previous credentials are in use.
 	noConfigRewrite                bool    // See [Conn.AllowConfigRewrite].
+	failed                         error   // Why the connection is unusable, or nil.
+	name                           string  // The name set with CLIENT SETNAME, or "".
 	refused                        Refused // Nil unless [Conn.CacheRefusals] was called.
 }
 
