@@ -16,6 +16,8 @@ var cacheRefills = []string{
 	"sync.(*Pool).",
 	// Raft adds a connection with a 256 KiB buffer to its pool if two calls happen to overlap.
 	"github.com/hashicorp/raft.(*NetworkTransport).getConn",
+	// protobuf builds the tables of a message type once per process, and the timing decides which types are used.
+	"google.golang.org/protobuf/internal/impl.(*MessageInfo).initOnce",
 }
 
 // Memory is the heap usage of product code. It excludes the allocations of tests, of the packages in
