@@ -121,7 +121,7 @@ var packageMutants = []mutant{
 
 	{
 		"a replica is promoted based on an INFO reply that is ten times too old", "failover/candidates/eligibility.go",
-		"case age > v.MaxInfoAge():", "case age > 10*v.MaxInfoAge():",
+		"case age > v.MaxInfoAge() &&", "case age > 10*v.MaxInfoAge() &&",
 	},
 	{
 		"offsets from different replication histories are compared", "failover/candidates/select.go",
