@@ -102,7 +102,7 @@ func (o *Observation) NextMasterInfo(i *Info) *Info {
 func (o *Observation) NextStart(i *Info, at time.Time) *Start {
 	s := o.Start
 	if s == nil || s.RunID != i.RunID {
-		s = o.startOfNewProcess(i)
+		s = o.startOfNewProcess(i, at)
 	}
 	switch {
 	case i.Loading:
@@ -122,7 +122,7 @@ func (o *Observation) NextStart(i *Info, at time.Time) *Start {
 
 // startOfNewProcess returns the [Start] of a process that this node has not read before. Only the
 // run ID and the facts about the previous process are set; [Start.withFirstReading] adds the rest.
-func (o *Observation) startOfNewProcess(i *Info) *Start {
+func (o *Observation) startOfNewProcess(i *Info, at time.Time) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
 	case o.Start != nil && (o.Start.At.IsZero() || o.Start.hasOnlyWaited(o.Info)):
@@ -140,7 +140,10 @@ func (o *Observation) startOfNewProcess(i *Info) *Start {
 		}
 		if o.Outage.Since.After(s.Exited) {
 			s.Exited, s.Crashed = o.Outage.Since, o.Outage.Crash
-			s.TimedOut = !o.Outage.Crash && !o.Outage.Closed
+			// A process that dies with an unread probe resets the connection, and its successor may be listening before
+			// this node dials again. A host cannot reboot that quickly.
+			isBackAtOnce := at.Sub(o.Outage.Since) <= OverdueAfter
+			s.TimedOut = !o.Outage.Crash && !o.Outage.Closed && !isBackAtOnce
 		}
 	}
 	return s

@@ -109,3 +109,18 @@ func TestStartOfMasterWhoseAOFIsNewSinceTheLastReading(t *testing.T) {
 		})
 	}
 }
+
+func TestResetConnectionSuggestsAHostResetOnlyIfTheRestartTookTime(t *testing.T) {
+	read := time.Unix(1000, 0)
+	reset := read.Add(time.Second)
+	o := Observation{
+		Info: &Info{RunID: "old", Role: raftfsm.RoleMaster, AOF: true}, InfoAt: read,
+		Outage: Outage{Since: reset, Last: reset, Ongoing: true},
+	}
+	restarted := &Info{RunID: "new", Role: raftfsm.RoleMaster, AOF: true}
+	for took, want := range map[time.Duration]bool{20 * time.Millisecond: false, time.Second: true} {
+		if got := o.NextStart(restarted, reset.Add(took)).TimedOut; got != want {
+			t.Errorf("back after %v: got TimedOut %v; want %v", took, got, want)
+		}
+	}
+}
