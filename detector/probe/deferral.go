@@ -26,6 +26,16 @@ func (pr *prober) isRoutine(now time.Time) bool {
 	return pr.info != nil && pr.nextInfoAfter(now) >= InfoEvery // Decisions rely on the frequent readings.
 }
 
+// routineDelay returns how long the probe that is due at the given time may wait in the routine queue. The result is
+// not positive if the probe is urgent. The caller holds mu.
+func (pr *prober) routineDelay(now, due time.Time) time.Duration {
+	if !pr.isRoutine(now) {
+		return 0
+	}
+	limit := queueDelayLimit(pr.f.budgetedPeriod(pr.plan), pr.plan.limits.DownAfter)
+	return min(limit, pr.infoAt.Add(maxQueuedInfoAge).Sub(due)).Truncate(gridStep)
+}
+
 // deferral returns how long a mass failure postpones the routine probe that is due at the given time. The
 // caller holds mu.
 func (pr *prober) deferral(due time.Time) time.Duration {
@@ -43,8 +53,5 @@ func probeDeferral(period, downAfter time.Duration) time.Duration {
 // queueDelayLimit returns how long a probe may wait in the routine queue. The leader prepares a failover
 // after half of down-after without a reply.
 func queueDelayLimit(period, downAfter time.Duration) time.Duration {
-	if period < gridStep { // The probes are due between the steps at which the queue is served.
-		return 0
-	}
 	return max(0, min(downAfter*45/100-roundUpToGrid(period), maxQueueDelay))
 }

@@ -70,7 +70,8 @@ type Fleet struct {
 	// overdue counts the probers that are waiting for an overdue reply.
 	overdue     atomic.Int64
 	downMasters downMasters
-	routine     routineQueue
+	// routine and urgent wake the idle probers. A routine probe is in both, and is urgent once it has waited too long.
+	routine, urgent probeQueue
 	// checkpoints are those of this node's previous process. They do not change after the start of Run.
 	checkpoints checkpoints
 
@@ -134,6 +135,7 @@ func (f *Fleet) Run(ctx context.Context) error {
 	}
 	duties.Go(func() { f.detectPauses(ctx) })
 	duties.Go(func() { f.runRoutineProbes(ctx) })
+	duties.Go(func() { f.runUrgentProbes(ctx) })
 	duties.Go(func() { f.voteReporter.run(ctx) })
 	duties.Go(func() { f.factReporter.run(ctx) })
 	duties.Go(func() { f.runInspections(ctx) })

@@ -40,6 +40,8 @@ type prober struct {
 	loop            watchdog.Loop // loop rests during waits for a timer or the network.
 	tried           atomic.Bool   // tried is set once a connection attempt has finished.
 	redialRequested atomic.Bool   // Set while a refresh is waiting for a connection.
+	// isQueued lets the queues skip a busy prober without waiting for its lock.
+	isQueued atomic.Bool
 	// memoryReadingsLeft counts the coming INFO readings that include the memory: see [Fleet.ReadMemory].
 	memoryReadingsLeft atomic.Int32
 
@@ -223,6 +225,7 @@ func (pr *prober) waitIdle(conn *redisconn.Conn, until time.Time) error {
 	pr.loop.Step()
 	pr.mu.Lock()
 	pr.idling = false
+	pr.leaveQueues()
 	return err
 }
 
