@@ -206,11 +206,9 @@ func (t *factReporter) delayAsFollower(s *raftfsm.State) time.Duration {
 	return followerDelay + time.Duration(rank)*voterStagger
 }
 
-// propose submits a group's changed facts to the Raft log, and waits up to proposeTimeout for the
-// result. If that fails or changes nothing, it delays the group's next attempt by factsRetryDelay.
+// propose submits a group's changed facts to the Raft log, and waits for the result. If that fails or
+// changes nothing, it delays the group's next attempt by factsRetryDelay.
 func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
 	c := &raftlogv1.Command{Header: newHeader(t.f.opts.Cluster), Op: &raftlogv1.Command_StateFacts{StateFacts: facts}}
 	res, err := t.f.opts.Cluster.Propose(ctx, c)
 	if err == nil {

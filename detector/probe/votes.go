@@ -53,11 +53,10 @@ type voteReporter struct {
 	lastCensusAt time.Time
 }
 
-// The timeout of one proposal, and the range of the backoff between failed proposals.
+// The range of the backoff between failed proposals.
 const (
-	proposeTimeout = time.Second
-	minRetryDelay  = 20 * time.Millisecond
-	maxRetryDelay  = 250 * time.Millisecond
+	minRetryDelay = 20 * time.Millisecond
+	maxRetryDelay = 250 * time.Millisecond
 )
 
 func newVoteReporter(f *Fleet) *voteReporter {
@@ -98,12 +97,9 @@ func (r *voteReporter) run(ctx context.Context) {
 	}
 }
 
-// propose submits this node's vote changes to the Raft log, waits up to proposeTimeout, and returns
-// true if they were committed and accepted. Otherwise it logs the failure at debug level, and the
-// caller should back off.
+// propose submits this node's vote changes to the Raft log, and returns true if they were
+// committed and accepted. Otherwise it logs the failure at debug level, and the caller should back off.
 func (r *voteReporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
 	c := &raftlogv1.Command{Header: newHeader(r.f.opts.Cluster), Op: &raftlogv1.Command_Report{Report: report}}
 	res, err := r.f.opts.Cluster.Propose(ctx, c)
 	switch {

@@ -84,8 +84,8 @@ type Options struct {
 	SyncUsers func(ctx context.Context, master string, instance raftfsm.Addr) error
 	// Parallel is the maximum number of concurrent steps of each [failover.Urgency]. The default is 256.
 	Parallel int
-	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The
-	// default is [detector.ExchangeTimeout]. It is extended for a distant instance: see [Executor.timeoutFor].
+	// Deadline limits each dial and each exchange with Redis. The default is [detector.ExchangeTimeout].
+	// It is extended for a distant instance: see [Executor.timeoutFor].
 	Deadline time.Duration
 	// OnPoint, if set, is called synchronously at each [procedure.Point].
 	OnPoint func(procedure.Point)

@@ -189,8 +189,6 @@ func (x *execution) isRecordedProcess(a raftfsm.Addr, info *detector.Info) bool 
 
 // verifyLeadership confirms with a quorum that this node still leads in its term.
 func (x *execution) verifyLeadership(ctx context.Context) error {
-	ctx, cancel := x.clock.WithTimeout(ctx, x.o.Deadline)
-	defer cancel()
 	if err := x.cluster.Verify(ctx, x.o.Term); err != nil {
 		return fmt.Errorf("%w in term %d: %w", errNotConfirmed, x.o.Term, err)
 	}

@@ -121,7 +121,7 @@ type Options struct {
 	VotersReaching func(ctx context.Context, instance raftfsm.Addr, among []string) []string
 	// SyncUsers brings the latest changes to the ACL users of a master to the candidate of a switchover.
 	SyncUsers func(ctx context.Context, m *raftfsm.Master, candidate raftfsm.Addr) error
-	// Deadline limits a confirmation of leadership, or an exchange with an instance in a LAN.
+	// Deadline limits an exchange with an instance in a LAN.
 	Deadline time.Duration
 	// OnPoint is called synchronously at each [Point].
 	OnPoint func(Point)
@@ -153,8 +153,6 @@ func (l *Leader) allowance(a raftfsm.Addr) time.Duration {
 // Propose commits a command in this leadership's term. If the state machine refuses the command,
 // the error wraps errChanged, because the group has changed since the decision.
 func (l *Leader) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	ctx, cancel := l.clock.WithTimeout(ctx, proposeDeadline)
-	defer cancel()
 	res, err := l.cluster.ProposeIn(ctx, l.o.Term, c)
 	if err != nil {
 		return res, fmt.Errorf("proposal: %w", err)

@@ -33,15 +33,9 @@ var (
 	errOtherProcess = errors.New("the instance has a different run ID on record")
 )
 
-const (
-	// StepTimeout limits a whole step. It is only a safeguard: each dial, exchange and proposal has
-	// its own deadline, and most steps take milliseconds. Disconnecting 10,000 clients takes
-	// seconds.
-	StepTimeout = 30 * time.Second
-	// proposeDeadline limits a proposal. It is only a safeguard: while this node leads, a commit
-	// takes milliseconds.
-	proposeDeadline = 5 * time.Second
-)
+// StepTimeout limits a whole step. It is only a safeguard: each dial and exchange has its own deadline, a proposal ends
+// with the leadership, and most steps take milliseconds. Disconnecting 10,000 clients takes seconds.
+const StepTimeout = 30 * time.Second
 
 // execution is one attempt at one step. The procedures are its methods.
 type execution struct {
@@ -221,8 +215,6 @@ func (x *execution) checkReach(ctx context.Context, a raftfsm.Addr) bool {
 // transfer hands leadership to another voter, and waits for the result.
 func (x *execution) transfer(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, step steps.Transfer) error {
 	x.log.Warn("transferring leadership", "master", m.Name, "to", st.NodeName(step.To), "reason", step.Reason)
-	ctx, cancel := x.clock.WithTimeout(ctx, proposeDeadline)
-	defer cancel()
 	if err := x.cluster.TransferLeadership(ctx, step.To); err != nil {
 		return fmt.Errorf("%s did not take over leadership: %w", st.NodeName(step.To), err)
 	}

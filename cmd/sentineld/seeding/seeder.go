@@ -26,8 +26,6 @@ const (
 	// firstRetryDelay is the initial delay between attempts. It grows to maxRetryDelay while a seed
 	// stays pending.
 	firstRetryDelay, maxRetryDelay = 500 * time.Millisecond, 3 * time.Second
-	// leaderTimeout limits an exchange with the leader.
-	leaderTimeout = 3 * time.Second
 	// maxConcurrentAttempts is how many seeds are tried at a time.
 	maxConcurrentAttempts = 64
 )
@@ -96,8 +94,6 @@ func sleep(ctx context.Context, pause time.Duration) bool {
 // proposed value wins. Once all settings have a value, it warns about those that differ from the
 // file and returns true. Until then, the caller must call it again.
 func (s *Seeder) seedSettings(ctx context.Context, settings map[string]string) (done bool) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
 	state, err := s.node.Read(ctx)
 	if err != nil {
 		return false
@@ -147,10 +143,7 @@ func (s *Seeder) AwaitInvalidSeed(ctx context.Context, seeds []config.Seed) erro
 // awaitState returns the state as confirmed by the leader, or nil if ctx is done first.
 func (s *Seeder) awaitState(ctx context.Context) *raftfsm.State {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, leaderTimeout)
-		state, err := s.node.Read(attempt)
-		cancel()
-		if err == nil {
+		if state, err := s.node.Read(ctx); err == nil {
 			return state
 		}
 		if !sleep(ctx, firstRetryDelay) {
@@ -269,8 +262,6 @@ func (s *Seeder) Pending() []string {
 // added as unverified, and the leader checks its instance afterwards. An existing master may be
 // paused instead; see [Seeder.pauseIfConflicting].
 func (s *Seeder) trySeed(ctx context.Context, seed config.Seed) (reason string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 4*leaderTimeout)
-	defer cancel()
 	state, err := s.node.Read(ctx)
 	if err != nil {
 		return "", err

@@ -13,9 +13,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// proposeTimeout is only a safeguard. While this node leads, a commit takes milliseconds.
-const proposeTimeout = 5 * time.Second
-
 // termLog implements [round.Log] for one term of a Raft node.
 type termLog struct {
 	cluster Cluster
@@ -27,8 +24,6 @@ func (l termLog) State() *raftfsm.State { return l.cluster.State() }
 func (l termLog) Verify(ctx context.Context) error { return l.cluster.Verify(ctx, l.term) }
 
 func (l termLog) Commit(ctx context.Context, c *raftlogv1.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
 	res, err := l.cluster.ProposeIn(ctx, l.term, c)
 	return cmp.Or(err, res.Err())
 }
