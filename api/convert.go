@@ -118,7 +118,7 @@ func (v view) unsuitability(m *raftfsm.Master, a raftfsm.Addr) raftfsm.Unsuitabi
 func (v view) observed(m *raftfsm.Master) observed.View {
 	return observed.View{
 		State: v.st, Master: m, Now: v.now,
-		Observe: func(a raftfsm.Addr) (Observation, bool) { return v.observe(a), true },
+		Observe: func(a raftfsm.Addr) (*Observation, bool) { return new(v.observe(a)), true },
 	}
 }
 

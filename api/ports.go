@@ -105,7 +105,7 @@ const MaxLagAge = 20 * time.Second
 // Lag returns the replication lag of the replica a in bytes, according to the latest observations
 // of the replica and its master. It returns -1 if the lag is unknown.
 func Lag(a raftfsm.Addr, master, replica Observation, now time.Time) int64 {
-	return candidates.LagBytes(a, master, replica, now, MaxLagAge)
+	return candidates.LagBytes(a, &master, &replica, now, MaxLagAge)
 }
 
 // Fleet provides this node's observations of the instances. It is nil on a node that does not

@@ -156,7 +156,7 @@ func (fs *failoverStarter) expectedPauseMs(f *sentinelv1.Failover) *int64 {
 	if !ok || err != nil {
 		return nil
 	}
-	route := candidates.RouteOf(m, fs.reader.observe(m.Address), fs.reader.observe(to))
+	route := candidates.RouteOf(m, new(fs.reader.observe(m.Address)), new(fs.reader.observe(to)))
 	return new(route.ExpectedPause().Milliseconds())
 }
 

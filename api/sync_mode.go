@@ -122,7 +122,7 @@ func (s *adminService) countPromotable(m *raftfsm.Master, wanted raftfsm.Options
 	after := *m
 	after.Options = wanted
 	return candidates.PossibleMembers(&after, m.Address, func(in raftfsm.Instance) bool {
-		return candidates.MayJoinSyncSet(m, in, s.reader.observe(in.Addr))
+		return candidates.MayJoinSyncSet(m, in, new(s.reader.observe(in.Addr)))
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 //
 // The state alone cannot show a duplicate, because it records a run ID only some time after the first INFO,
 // and not at all for an unconfirmed instance.
-func Duplicates(m *raftfsm.Master, observe func(raftfsm.Addr) (Observation, bool)) map[raftfsm.Addr]raftfsm.Addr {
+func Duplicates(m *raftfsm.Master, processAt func(raftfsm.Addr) Process) map[raftfsm.Addr]raftfsm.Addr {
 	var duplicates map[raftfsm.Addr]raftfsm.Addr
 	add := func(duplicate, original raftfsm.Addr) {
 		if duplicates == nil {
@@ -20,13 +20,13 @@ func Duplicates(m *raftfsm.Master, observe func(raftfsm.Addr) (Observation, bool
 		}
 		duplicates[duplicate] = original
 	}
-	master := identify(m.InstanceRef(m.Address), observe)
+	master := identify(m.InstanceRef(m.Address), processAt)
 	replicas := make([]identity, 0, 8) // A group of the usual size needs no allocation.
 	for n := range m.Instances {
 		if m.Instances[n].Addr == m.Address {
 			continue
 		}
-		switch id := identify(&m.Instances[n], observe); {
+		switch id := identify(&m.Instances[n], processAt); {
 		case id.runID == "":
 		case id.runID == master.runID || id.runID == master.record.RunID:
 			add(id.record.Addr, m.Address)
@@ -60,13 +60,24 @@ type identity struct {
 	mayHaveMoved bool
 }
 
-func identify(in *raftfsm.Instance, observe func(raftfsm.Addr) (Observation, bool)) identity {
-	o, _ := observe(in.Addr)
-	id := identity{record: in, runID: in.RunID, mayHaveMoved: o.Down || o.AuthRejected}
+func identify(in *raftfsm.Instance, processAt func(raftfsm.Addr) Process) identity {
+	p := processAt(in.Addr)
+	return identity{record: in, runID: cmp.Or(p.runID, in.RunID), mayHaveMoved: p.isUnreadable}
+}
+
+// Process is the part of an observation that [Duplicates] needs.
+type Process struct {
+	runID        string
+	isUnreadable bool
+}
+
+// Process returns the process that this node last read at the instance's address.
+func (o *Observation) Process() Process {
+	p := Process{isUnreadable: o.Down || o.AuthRejected}
 	if o.Info != nil {
-		id.runID = o.Info.RunID
+		p.runID = o.Info.RunID
 	}
-	return id
+	return p
 }
 
 // rank orders the addresses of one replica by how much depends on their records. The lowest represents it.

@@ -66,7 +66,7 @@ func checkRejectedCommands(rep *reporter, w MasterView) {
 	for _, in := range m.Instances {
 		o := w.Seen(in.Addr)
 		inService := in.Addr != m.Address && in.Maintenance == nil && in.Quarantine == nil && !o.Down
-		if !inService || o.Info == nil || !o.Info.InSync() || !candidates.HasRejectedCommands(w.observed(), o) {
+		if !inService || o.Info == nil || !o.Info.InSync() || !candidates.HasRejectedCommands(w.observed(), &o) {
 			continue
 		}
 		f := rep.addVerbatim(in.Addr, "replica_rejected_commands",

@@ -117,7 +117,7 @@ func joinMembers(all []raftfsm.SyncReplica) string {
 }
 
 func (w MasterView) mayJoinSyncSet(in raftfsm.Instance) bool {
-	return candidates.MayJoinSyncSet(w.Master, in, w.Seen(in.Addr)) && !w.Master.NeedsManualFailover(in.Addr)
+	return candidates.MayJoinSyncSet(w.Master, in, new(w.Seen(in.Addr))) && !w.Master.NeedsManualFailover(in.Addr)
 }
 
 // reportSyncRestart reports a master whose replies are held because it has restarted. causes are the

@@ -16,7 +16,7 @@ import (
 func (w MasterView) observed() observed.View {
 	return observed.View{
 		State: w.State, Master: w.Master, Now: w.Now,
-		Observe: func(a raftfsm.Addr) (detector.Observation, bool) { return w.Seen(a), true },
+		Observe: func(a raftfsm.Addr) (*detector.Observation, bool) { return new(w.Seen(a)), true },
 	}
 }
 

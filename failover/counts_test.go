@@ -65,12 +65,12 @@ func decideOnCount(t *testing.T, change func(*countCase)) (ends bool, limit int6
 	m.Instances = slices.Clone(m.Instances)
 	m.Instances[1].Quarantine = &x.quarantine
 	v.Master, v.Now, v.Memory.Counts = &m, x.now, map[raftfsm.Addr]observed.Count{a: x.count}
-	v.Observe = func(of raftfsm.Addr) (detector.Observation, bool) {
+	v.Observe = func(of raftfsm.Addr) (*detector.Observation, bool) {
 		o := c.obs[of]
 		if o.Info, o.InfoAt, o.LastReply = &x.master, x.now, x.now; of == a {
 			o.Info = &x.replica
 		}
-		return o, true
+		return &o, true
 	}
 	end, _ := topology.MaintainIsolation(v).(steps.EndQuarantine)
 	v.Memory.Counts, limit = nil, -1
@@ -125,7 +125,7 @@ func TestEndOfAQuarantineRequestsItsReadings(t *testing.T) {
 		c.play(event)
 	}
 	v := c.view()
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+	v.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o := c.obs[a]
 		if a == addr(2) {
 			resynced := *o.Info
@@ -134,7 +134,7 @@ func TestEndOfAQuarantineRequestsItsReadings(t *testing.T) {
 		} else {
 			o.InfoAt = v.Now.Add(-5 * time.Second)
 		}
-		return o, true
+		return &o, true
 	}
 	step := topology.RecheckQuarantines(v)
 	if measure, ok := step.(steps.Measure); !ok || !slices.Contains(measure.Instances, addr(1)) {
@@ -149,12 +149,12 @@ func TestStaleReadingOfAQuarantinedCopyCausesNoSecondQuarantine(t *testing.T) {
 	}
 	c.measure()
 	v := c.view()
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+	v.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o := c.obs[a]
 		if v.Master.Quarantined(a) {
 			o.InfoAt = v.Now.Add(-5 * time.Second)
 		}
-		return o, true
+		return &o, true
 	}
 	step := topology.NextQuarantine(v, func(raftfsm.Addr) bool { return true })
 	if measure, ok := step.(steps.Measure); !ok || !v.Master.Quarantined(measure.Instances[0]) {

@@ -22,12 +22,12 @@ func TestOldMasterIsDemotedBeforeItsOwnReplica(t *testing.T) {
 	replica.Keys, replica.Offset = 2001, old.Offset+1
 
 	v := c.view()
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+	v.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o := c.obs[a]
 		if o.InfoAt = v.Now; a == addr(3) {
 			o.Info = &replica
 		}
-		return o, true
+		return &o, true
 	}
 	if action := topology.ActionFor(v, addr(1), &old, c.obs[addr(2)].Info); action.Quarantine == nil {
 		t.Errorf("got %+v, want the old master to be stopped, and its data to be kept", action)

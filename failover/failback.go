@@ -50,7 +50,7 @@ func failBack(v observed.View) steps.Step {
 		return nil
 	}
 	sel := candidates.SelectWith(v, raftfsm.Addr{},
-		func(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+		func(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 			if !isDue(in) {
 				return candidates.RejectZone, "it has not been in sync in the home zone for failback-after-milliseconds"
 			}

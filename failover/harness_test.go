@@ -213,9 +213,9 @@ func (s *scene) up(a raftfsm.Addr, nodes ...string) {
 func (s *scene) view() observed.View {
 	v := s.v
 	v.State, v.Master, v.Now = s.st, s.master(), s.now
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+	v.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o, ok := s.obs[a]
-		return o, ok
+		return &o, ok
 	}
 	v.Memory = failover.Remember(v)
 	s.v.Memory = v.Memory

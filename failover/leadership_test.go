@@ -80,7 +80,7 @@ func (l *leadership) perform(step steps.Step, v observed.View) error {
 
 func (l *leadership) view(st *raftfsm.State, m *raftfsm.Master, observe procedure.Observer) observed.View {
 	v := l.c.v
-	v.State, v.Master, v.Now, v.Observe = st, m, l.c.now, procedure.Memoize(observe, len(m.Instances))
+	v.State, v.Master, v.Now, v.Observe = st, m, l.c.now, observed.Memoize(observe, len(m.Instances))
 	v.Self, v.TransferredAt = l.node.id, l.node.transferredAt
 	v.ReadingDelay = observed.ReadingDelay(m, l.Observe)
 	return v

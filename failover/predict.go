@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
@@ -24,7 +23,8 @@ func viewWithMasterDown(v observed.View) observed.View {
 	down := time.UnixMilli(m.ODownAtMs)
 	if !m.IsODown() {
 		m.ODown, m.ODownAtMs = v.State.Index(), v.Now.UnixMilli()
-		v.Observe, v.Predicted = withInstanceDown(v.Observe, m.Address), true
+		v = withInstanceDown(v, m.Address)
+		v.Predicted = true
 		// assume that the wait for fresh INFO from the replicas is over
 		down = v.Now.Add(-v.ProbePeriod())
 	}
@@ -47,18 +47,15 @@ func viewWithMasterDown(v observed.View) observed.View {
 	return v
 }
 
-// withInstanceDown wraps observe so that it reports one instance as down.
-func withInstanceDown(
-	observe func(raftfsm.Addr) (detector.Observation, bool),
-	instance raftfsm.Addr,
-) func(raftfsm.Addr) (detector.Observation, bool) {
-	return func(a raftfsm.Addr) (detector.Observation, bool) {
-		o, ok := observe(a)
-		if a == instance && !o.Down {
-			o.Down, o.Cause = true, raftfsm.CauseTimeout
-		}
-		return o, ok
+// withInstanceDown returns a view in which this node considers the instance at a down.
+func withInstanceDown(v observed.View, a raftfsm.Addr) observed.View {
+	o, probed := v.Observe(a)
+	if !probed || o.Down {
+		return v
 	}
+	down := *o
+	down.Down, down.Cause = true, raftfsm.CauseTimeout
+	return v.WithObservation(a, down)
 }
 
 // replacesMaster reports whether a step is a Begin or an Adopt, which give the group another

@@ -384,7 +384,7 @@ func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 
 // replicaFault returns the problem of a replica that an operator must fix, if any. Such a replica
 // may still be promoted if there is no better one.
-func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, bool) {
+func replicaFault(v observed.View, a raftfsm.Addr, o *detector.Observation) (Blocker, bool) {
 	switch cut := disconnectedFor(v, a, o); {
 	case o.Down:
 		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.DownReason())}, true
@@ -484,7 +484,7 @@ const linkTimeout = 10 * time.Second
 // disconnectedFor returns how long a replica has been disconnected from a master that serves. It
 // returns 0 if the replica is connected or resyncing, or if nothing is known. An outage of the
 // master does not count, because no replica can connect to an unresponsive or loading master.
-func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
+func disconnectedFor(v observed.View, a raftfsm.Addr, o *detector.Observation) time.Duration {
 	i := o.Info
 	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || o.AuthRejected {
 		return 0

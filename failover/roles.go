@@ -219,7 +219,7 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 // masterUnusedSinceRestart reports whether the master has accepted no write since its restart, and
 // loaded no more data than a manually promoted replica that is in use. This needs no memory of the
 // outage, so it also works if the nodes start after the master.
-func masterUnusedSinceRestart(v observed.View, master detector.Observation, successor raftfsm.Addr) bool {
+func masterUnusedSinceRestart(v observed.View, master *detector.Observation, successor raftfsm.Addr) bool {
 	in, _ := v.Master.Instance(successor)
 	promoted, _ := v.Info(successor)
 	restarted := !master.Start.Promoted && promoted.ReplID2 != master.Info.ReplID

@@ -537,9 +537,9 @@ func (c *cluster) queryView(d *datadriven.TestData) observed.View {
 	if !c.hasLeader() {
 		v.Leader = ""
 	}
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+	v.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o, ok := c.node(id).obs[a]
-		return o, ok
+		return &o, ok
 	}
 	return v
 }

@@ -34,7 +34,7 @@ func WithoutZone(v observed.View, zone string) ZoneLoss {
 	v.Reachable = NodesOutside(v.State, v.Reachable, zone)
 	for _, in := range m.Replicas() {
 		if in.Zone == zone {
-			v.Observe = withInstanceDown(v.Observe, in.Addr)
+			v = withInstanceDown(v, in.Addr)
 		}
 	}
 	loss, master := ZoneLoss{Quorum: quorumCheckOf(v, m.Options.Quorum)}, m.Address

@@ -93,10 +93,10 @@ func TestReadyNamesTheRejectionOfAFailback(t *testing.T) {
 	}
 	c.play("B is set to priority 100")
 	distant := c.view()
-	distant.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
+	distant.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o, ok := c.leader.obs[a]
 		o.RoundTrip = 2 * time.Second
-		return o, ok
+		return &o, ok
 	}
 	c.measure()
 	if got := failover.Ready(distant).FailbackRejection; !strings.Contains(got, "writes would pause") {

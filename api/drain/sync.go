@@ -46,7 +46,7 @@ func (d *Drain) needsJoiningReplica(m *raftfsm.Master, promotable []raftfsm.Addr
 	for _, in := range m.Replicas() {
 		switch {
 		case !slices.Contains(promotable, in.Addr):
-			joining = joining || candidates.MayJoinSyncSet(m, in, d.Cluster.Observe(in.Addr)) &&
+			joining = joining || candidates.MayJoinSyncSet(m, in, new(d.Cluster.Observe(in.Addr))) &&
 				!m.NeedsManualFailover(in.Addr) && !m.RecordedUnsuitability(in.Addr).NeedsOperator()
 		case !d.Scope.Has(in):
 			remaining++
@@ -65,7 +65,7 @@ func (d *Drain) strictRefusal(m *raftfsm.Master, a raftfsm.Addr, promotable []ra
 		return !m.RecordedUnsuitability(r.Addr).IsZero()
 	})
 	if m.Options.SyncReplication != raftfsm.SyncStrict || len(promotable) > 0 || hasUnsuitableMember ||
-		!candidates.MayJoinSyncSet(m, in, d.Cluster.Observe(a)) {
+		!candidates.MayJoinSyncSet(m, in, new(d.Cluster.Observe(a))) {
 		return ""
 	}
 	if m.NeedsManualFailover(a) {

@@ -238,7 +238,10 @@ func (t *factReporter) changedFacts(s *raftfsm.State, name string) *raftlogv1.St
 	listed := t.listedReplicas(m)
 	listIsTrusted := listed != nil && !m.Restored && !m.Unverified
 	out := &raftlogv1.StateFacts{Master: name, Generation: m.Generation}
-	duplicates := detector.Duplicates(m, t.f.Observe)
+	duplicates := detector.Duplicates(m, func(a raftfsm.Addr) detector.Process {
+		o, _ := t.f.Observe(a)
+		return o.Process()
+	})
 	for _, in := range m.Instances {
 		reported, ok := t.f.reportedFacts(m, in)
 		isMember := listed[in.Addr] || !in.Unconfirmed || in.Isolated() || in.Addr == m.Address

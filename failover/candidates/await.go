@@ -63,7 +63,7 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration
 
 // servedUntil returns the last time at which this node knows a master to have accepted writes. After a safe restart, it
 // responds again but accepts none.
-func servedUntil(master detector.Observation) time.Time {
+func servedUntil(master *detector.Observation) time.Time {
 	if at, exited := master.HasExited(); exited {
 		return earlier(at, master.LastPong)
 	}
@@ -72,7 +72,7 @@ func servedUntil(master detector.Observation) time.Time {
 
 // atLeastSince is [MissingWrites] for a replica that is missing the master's write at the time first, and perhaps
 // older ones. first is zero if no such write is known.
-func atLeastSince(master detector.Observation, first time.Time) (missing time.Duration, ok bool) {
+func atLeastSince(master *detector.Observation, first time.Time) (missing time.Duration, ok bool) {
 	if first.IsZero() {
 		return 0, false
 	}
@@ -82,7 +82,7 @@ func atLeastSince(master detector.Observation, first time.Time) (missing time.Du
 
 // oldestMissingWrite returns when the first write arrived that a replica is missing. A restarted replica is assumed to
 // have received everything until it exited, unless a reading shows that its link had broken or stalled before.
-func oldestMissingWrite(master, replica detector.Observation) (first time.Time, ok bool) {
+func oldestMissingWrite(master, replica *detector.Observation) (first time.Time, ok bool) {
 	h, restarted := replica.LastPosition()
 	first, ok = master.Writes.OldestMissingWrite(h, replica.InfoAt)
 	if !restarted || first.IsZero() {
@@ -111,7 +111,7 @@ func MaxImmediateLoss(o raftfsm.Options) time.Duration {
 // IsLagging reports whether a replica was certainly missing more than [MaxImmediateLoss] when it
 // was read. The replica's INFO must not be nil. [MissingWrites] is no substitute, because its
 // result grows with the age of the reading even if the write was merely in transit.
-func IsLagging(v observed.View, replica detector.Observation) bool {
+func IsLagging(v observed.View, replica *detector.Observation) bool {
 	master, _ := v.Observe(v.Master.Address)
 	first, _ := master.Writes.OldestMissingWrite(replica.Info.History(),
 		replica.InfoAt.Add(-MaxImmediateLoss(v.Master.Options)))
@@ -137,7 +137,7 @@ func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 
 // survivesRestart reports whether, as far as is known, an instance has its data again after an
 // orderly restart. That is trivially true of an empty instance.
-func survivesRestart(o detector.Observation) bool {
+func survivesRestart(o *detector.Observation) bool {
 	return o.Info.AOF || !o.SavesNothing || o.Info.Keys == 0
 }
 

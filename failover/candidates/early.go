@@ -57,7 +57,7 @@ func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 // downSince returns when the master stopped serving, as far as this node knows. It uses the start
 // of the ongoing outage, or else the probe's down time, or else the down time in the leader's
 // memory.
-func downSince(v observed.View, master detector.Observation) time.Time {
+func downSince(v observed.View, master *detector.Observation) time.Time {
 	if master.Outage.Ongoing {
 		return master.Outage.Since
 	}

@@ -12,7 +12,7 @@ import (
 
 // checkReplica returns the rejection code and the explanation if a replica cannot be promoted. The
 // code is "" if it can. Automatic failovers and switchovers add further checks to these.
-func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func checkReplica(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	provenMember := v.State.MayPromoteQuarantined(v.Master, in.Addr) &&
 		lineage.HasAcknowledgedWrites(v, in.Addr, o.Info)
 	if in.Quarantine != nil && !provenMember {
@@ -26,7 +26,7 @@ func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) 
 
 // checkReachable is the part of [checkReplica] that rejects a replica that is in maintenance mode,
 // is a duplicate address, cannot receive commands, or has no fresh INFO.
-func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func checkReachable(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	votes, age := v.State.DownVotes(v.Master, in.Addr), v.Now.Sub(o.InfoAt)
 	original, isDuplicate := v.DuplicateOf(in.Addr)
 	switch {

@@ -30,9 +30,9 @@ func harmCodes(change func(p *pair)) string {
 	master, target := raftfsm.Addr{Host: "m", Port: 1}, raftfsm.Addr{Host: "t", Port: 1}
 	v := observed.View{
 		Master: &raftfsm.Master{Address: master, Options: p.options}, Now: now,
-		Observe: func(a raftfsm.Addr) (detector.Observation, bool) {
+		Observe: func(a raftfsm.Addr) (*detector.Observation, bool) {
 			profile := map[raftfsm.Addr]*detector.Profile{master: p.m, target: p.t}[a]
-			return detector.Observation{Info: &detector.Info{RunID: "current"}, Profile: profile}, true
+			return &detector.Observation{Info: &detector.Info{RunID: "current"}, Profile: profile}, true
 		},
 	}
 	var codes []string

@@ -17,7 +17,7 @@ import (
 // current offset is unknown. The result then comes from the master's INFO alone, provided that the
 // master is not down and the INFO is no older than maxAge. A master lists a newly connected replica
 // at offset 0 until its first acknowledgement, so that value is ignored.
-func LagBytes(a raftfsm.Addr, master, replica detector.Observation, now time.Time, maxAge time.Duration) int64 {
+func LagBytes(a raftfsm.Addr, master, replica *detector.Observation, now time.Time, maxAge time.Duration) int64 {
 	m, r := master.Info, replica.Info
 	haveOffsets := m != nil && r != nil && m.Offset >= 0 && r.Offset >= 0
 	if !haveOffsets || !r.History().SameHistory(m.History()) {
@@ -41,7 +41,7 @@ func LagBytes(a raftfsm.Addr, master, replica detector.Observation, now time.Tim
 }
 
 // behindBytes returns [LagBytes] for a replica of the group, or -1 if the lag is unknown.
-func behindBytes(v observed.View, in raftfsm.Instance, o detector.Observation) int64 {
+func behindBytes(v observed.View, in raftfsm.Instance, o *detector.Observation) int64 {
 	master, _ := v.Observe(v.Master.Address)
 	return LagBytes(in.Addr, master, o, v.Now, v.MaxInfoAge())
 }
@@ -49,7 +49,7 @@ func behindBytes(v observed.View, in raftfsm.Instance, o detector.Observation) i
 // behindMs returns how long a replica has received nothing from the master, in milliseconds, or -1
 // if that is unknown. An idle master only sends a PING every 10 s, so a lower value does not
 // indicate lag.
-func behindMs(v observed.View, o detector.Observation) int64 {
+func behindMs(v observed.View, o *detector.Observation) int64 {
 	var silent time.Duration
 	switch {
 	case o.Info == nil:

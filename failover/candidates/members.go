@@ -11,7 +11,7 @@ const CrossZoneAdvice = "Add replicas in that zone, or set " + raftfsm.CrossZone
 
 // MayJoinSyncSet reports whether a replica of m with the observation o can join the in-sync set without an
 // operator's help. It ignores zones.
-func MayJoinSyncSet(m *raftfsm.Master, in raftfsm.Instance, o detector.Observation) bool {
+func MayJoinSyncSet(m *raftfsm.Master, in raftfsm.Instance, o *detector.Observation) bool {
 	return !o.Down && in.Maintenance == nil && in.Quarantine == nil &&
 		m.MayEverPromote(in.Addr, o.Info.ReplicaPriority())
 }

@@ -17,7 +17,7 @@ func SelectNamed(v observed.View, to raftfsm.Addr) Selection {
 // checkNamed returns the rejection code and the explanation if a forced failover cannot promote a
 // replica. It replaces [checkReplica] in [SelectNamed]. A replica that is down, in maintenance mode
 // or without a fresh INFO is still rejected. A detail without a code is a warning.
-func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func checkNamed(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	if code, detail = checkReachable(v, in, o); code != "" {
 		return code, detail
 	}

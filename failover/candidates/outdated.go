@@ -77,14 +77,14 @@ func longDisconnection(v observed.View, replica raftfsm.Addr) time.Duration {
 }
 
 // hasExited reports whether the process of a failed instance is known to be gone, and not only unresponsive.
-func hasExited(o detector.Observation) bool {
+func hasExited(o *detector.Observation) bool {
 	return o.Cause == raftfsm.CauseRefused || o.LatestCause == raftfsm.CauseRefused ||
 		o.Outage.Ongoing && o.Outage.Crash
 }
 
 // disconnectedAtFailure returns for how long a replica had been disconnected at the master's last reply to this node.
 // The result is a lower limit, which leaves out any outage of the master. missing is the result of [MissingWrites].
-func disconnectedAtFailure(master, replica detector.Observation, missing time.Duration) time.Duration {
+func disconnectedAtFailure(master, replica *detector.Observation, missing time.Duration) time.Duration {
 	missing -= maxLagOverestimate
 	if master.Start == nil || master.Start.At.IsZero() || master.LastPong.IsZero() {
 		return missing

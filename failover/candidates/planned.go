@@ -19,7 +19,7 @@ const maxSwitchoverLag = 64 << 20
 // switchover. The code is "" if it can. In addition to the checks of every failover, the replica
 // must be connected to the master, have little lag, be close enough for [MaxPause], and be able to keep a
 // member of its in-sync set in strict mode.
-func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func CheckPlanned(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	code, detail = checkHandover(v, in, o)
 	if why := noMemberReason(v, in.Addr); why != "" && code == "" {
 		return RejectNoMember, why
@@ -29,7 +29,7 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 
 // CheckHarmless is [CheckPlanned] for a switchover that no operator watches, such as a failback. It also
 // rejects a replica that has [Harms].
-func CheckHarmless(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func CheckHarmless(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	if code, detail = CheckPlanned(v, in, o); code != "" {
 		return code, detail
 	}
@@ -41,7 +41,7 @@ func CheckHarmless(v observed.View, in raftfsm.Instance, o detector.Observation)
 
 // checkPlannedForced is [CheckPlanned] for a forced switchover. If the replica could keep no member of
 // its in-sync set, that is only a warning: a detail without a code.
-func checkPlannedForced(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func checkPlannedForced(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	if code, detail = checkHandover(v, in, o); code != "" {
 		return code, detail
 	}
@@ -49,7 +49,7 @@ func checkPlannedForced(v observed.View, in raftfsm.Instance, o detector.Observa
 }
 
 // checkHandover is the part of [CheckPlanned] that an operator cannot override.
-func checkHandover(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func checkHandover(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	if code, detail = checkReplica(v, in, o); code != "" {
 		return code, detail
 	}

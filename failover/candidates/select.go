@@ -109,7 +109,7 @@ func Select(v observed.View, to raftfsm.Addr) Selection {
 // promote a replica. The code is "" if it can. In addition to the checks of every failover, the
 // fence and the in-sync set must count the replica, and the restart guard must not have skipped it.
 // cross-zone-failover must allow its zone.
-func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func CheckAutomatic(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	code, detail = checkReplica(v, in, o)
 	if (code == "" || code == RejectStale) && slices.Contains(lineage.FindRestartLoss(v).Skipped, in.Addr) {
 		return RejectDown, "it has not responded since the master restarted without its data"
@@ -142,7 +142,7 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
 // Check decides whether a replica is eligible. It returns a rejection code, or "" if it is.
-type Check func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)
+type Check func(observed.View, raftfsm.Instance, *detector.Observation) (code, detail string)
 
 // SelectWith is [Select] with a custom eligibility check.
 func SelectWith(v observed.View, to raftfsm.Addr, check Check) Selection {
@@ -246,7 +246,7 @@ func newContender(v observed.View, in raftfsm.Instance, c raftfsm.Candidate, pla
 }
 
 // newCandidate returns the measurements of a replica, in the form that a failover records.
-func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) raftfsm.Candidate {
+func newCandidate(v observed.View, in raftfsm.Instance, o *detector.Observation) raftfsm.Candidate {
 	c := raftfsm.Candidate{
 		Addr: in.Addr, RunID: in.RunID, Offset: -1, AgeMs: -1, BehindBytes: behindBytes(v, in, o),
 		BehindMs: behindMs(v, o),
@@ -262,7 +262,7 @@ func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) 
 
 // linkDownTime returns how long the replica's link to its master has been down. It returns 0 if the
 // link is up, and the maximum duration if it has never been up.
-func linkDownTime(v observed.View, o detector.Observation) time.Duration {
+func linkDownTime(v observed.View, o *detector.Observation) time.Duration {
 	switch {
 	case o.Info.MasterLinkUp:
 		return 0

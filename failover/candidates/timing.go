@@ -60,7 +60,7 @@ type Route struct {
 }
 
 // RouteOf returns the route of a handover in the group m, from the leader's observations.
-func RouteOf(m *raftfsm.Master, master, candidate detector.Observation) Route {
+func RouteOf(m *raftfsm.Master, master, candidate *detector.Observation) Route {
 	return Route{Master: master.RoundTrip, Candidate: candidate.RoundTrip, Fenced: m.Options.Fence}
 }
 

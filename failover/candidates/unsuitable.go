@@ -44,7 +44,7 @@ func OnlyUnsuitableAfter(v observed.View, to raftfsm.Addr) string {
 
 // CheckFailback is [CheckHarmless] for a failback. It also rejects a replica that would have only unsuitable
 // replicas, because no operator is there to upgrade them. A failback is not urgent, so it waits for a save.
-func CheckFailback(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func CheckFailback(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	if code, detail = CheckHarmless(v, in, o); code != "" {
 		return code, detail
 	}

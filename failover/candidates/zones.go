@@ -85,7 +85,7 @@ func usesZones(m *raftfsm.Master) bool { return m.Zone() != "" || m.Options.Home
 
 // checkZone returns the rejection code and the explanation if cross-zone-failover manual forbids an
 // automatic failover to a replica. The code is "" if it does not.
-func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+func checkZone(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 	const manual = ", and cross-zone-failover is manual"
 	switch m := v.Master; {
 	case m.Options.CrossZoneFailover != raftfsm.CrossZoneManual:
@@ -108,7 +108,7 @@ func checkZone(v observed.View, in raftfsm.Instance, o detector.Observation) (co
 
 // promotionLosesDataOf reports whether, after a promotion of the replica in with the observation o, the replica
 // other would have data that must be kept, and would have been the better choice.
-func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o detector.Observation, other raftfsm.Instance) bool {
+func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o *detector.Observation, other raftfsm.Instance) bool {
 	seen, _ := v.Observe(other.Addr) // Its data still exists while it is unreachable.
 	masterServes := v.Predicted || !v.Master.IsODown() && v.RespondedRecently(v.Master.Address)
 	stillReplicating := masterServes && o.Info.MasterLinkUp && !IsLagging(v, o)
@@ -128,7 +128,7 @@ func promotionLosesDataOf(v observed.View, in raftfsm.Instance, o detector.Obser
 // SelectRemote chooses among the replicas that cross-zone-failover manual leaves to an operator.
 func SelectRemote(v observed.View) Selection {
 	return SelectWith(v, raftfsm.Addr{},
-		func(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+		func(v observed.View, in raftfsm.Instance, o *detector.Observation) (code, detail string) {
 			if !v.Master.NeedsManualFailover(in.Addr) {
 				return RejectZone, "it is in the master's zone"
 			}

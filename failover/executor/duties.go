@@ -140,7 +140,11 @@ func (d *duties) scan() {
 // only when the master is down, but the leader must also remember a shorter absence.
 func (d *duties) masterUnresponsive(st *raftfsm.State, name string) bool {
 	m, ok := st.Master(name)
-	return ok && observed.View{Master: m, Observe: d.e.o.Fleet.Observe, Now: time.Now()}.Unresponsive(m.Address)
+	if !ok {
+		return false
+	}
+	v := observed.View{Master: m, Observe: observed.Memoize(d.e.o.Fleet.Observe, 1), Now: time.Now()}
+	return v.Unresponsive(m.Address)
 }
 
 // markOverdue queues the settled groups whose master's reply is overdue. The leader's own link may have broken, and

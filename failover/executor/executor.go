@@ -272,7 +272,7 @@ func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 // baseView returns the view of a group without the leader's memory.
 func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master, observe procedure.Observer) observed.View {
 	v := observed.View{
-		State: s, Master: m, Observe: procedure.Memoize(observe, len(m.Instances)), Now: time.Now(),
+		State: s, Master: m, Observe: observed.Memoize(observe, len(m.Instances)), Now: time.Now(),
 		Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
 		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(),
 		BrakeReason: e.o.Fleet.Braked(), ReadingDelay: e.readingDelay(m),

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/failover/procedure"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 )
 
 // Each decision sees the observations of one moment, and the next decision sees newer ones. That
@@ -19,7 +19,7 @@ func TestEachDecisionUsesOneSnapshotOfObservations(t *testing.T) {
 		duty := s.View(o.State(), m)
 		bare := o.e.baseView(o.State(), m, o.e.o.Fleet.Observe)
 		explained := o.e.explainView(o.State(), m)
-		for source, observe := range map[string]procedure.Observer{
+		for source, observe := range map[string]observed.Observer{
 			"duties": duty.Observe, "view": bare.Observe, "explanation": explained.Observe,
 		} {
 			before, ok := observe(addr(1))

@@ -60,7 +60,7 @@ func TestSwitchoverOverSlowLinks(t *testing.T) {
 					}
 					master, _ := w.orders("a").o.Fleet.Observe(w.master().Address)
 					candidate, _ := w.orders("a").o.Fleet.Observe(to)
-					want := candidates.RouteOf(w.master(), master, candidate).ExpectedPause()
+					want := candidates.RouteOf(w.master(), &master, &candidate).ExpectedPause()
 					w.mustOrder("a", to)
 					w.until("converged", 40*time.Second, w.converged)
 					f := w.last()

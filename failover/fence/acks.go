@@ -57,7 +57,7 @@ func RememberAcks(v observed.View) observed.Sync {
 //
 // Reaching a target is timely only if the same process has been online since it got that target. A
 // full resync reaches earlier targets too, but the master may then send nothing for up to a second.
-func nextAck(v observed.View, master detector.Observation, in raftfsm.Instance, last observed.Ack) observed.Ack {
+func nextAck(v observed.View, master *detector.Observation, in raftfsm.Instance, last observed.Ack) observed.Ack {
 	offset := acknowledgedOffset(v, master.Info, in)
 	next := observed.Ack{Target: master.Info.Offset, Since: master.InfoAt, Timely: offset >= master.Info.Offset}
 	if i, _ := v.Info(in.Addr); i != nil && offset >= 0 {

@@ -20,8 +20,8 @@ func TestAReplicaKeepsUpOnlyIfItReceivesWrites(t *testing.T) {
 			Address: master, Instances: []raftfsm.Instance{{Addr: master}, {Addr: replica}}, Sync: &raftfsm.SyncSet{},
 		},
 	}
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
-		return detector.Observation{Info: seen[a], InfoAt: v.Now}, true
+	v.Observe = func(a raftfsm.Addr) (*detector.Observation, bool) {
+		return &detector.Observation{Info: seen[a], InfoAt: v.Now}, true
 	}
 	for _, reading := range []struct {
 		what, runID, state   string

@@ -42,7 +42,7 @@ func (c stallCase) play() (first, last time.Duration) {
 			Address: master, Instances: []raftfsm.Instance{{Addr: master}, {Addr: member}},
 			Sync: &raftfsm.SyncSet{Replicas: []raftfsm.SyncReplica{{Addr: member, Listed: member}}},
 		},
-		Observe: func(a raftfsm.Addr) (detector.Observation, bool) { return seen[a], true },
+		Observe: func(a raftfsm.Addr) (*detector.Observation, bool) { return new(seen[a]), true },
 	}
 	v.Memory.Master.Addr = master
 	var offset, acknowledged int64

@@ -145,7 +145,7 @@ func RegainedWritesOf(m *raftfsm.Master, f *raftfsm.Failover) bool {
 // committed master. It returns false if there is none.
 func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(v.Master.Address)
-	o = o.WithInfo(master, v.Now)
+	o = new(o.WithInfo(master, v.Now))
 	return o.Branch(v.Master.Lineage)
 }
 
@@ -153,7 +153,7 @@ func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool)
 // the state does not record lineages yet.
 func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(f.To)
-	o = o.WithInfo(promoted, v.Now)
+	o = new(o.WithInfo(promoted, v.Now))
 	b, ok := o.Branch(v.Master.Lineage)
 	b.Master, b.Dropped, b.Failover = f.To, f.Dropped, true
 	if !IsChosenProcess(f, promoted) && discard.IsShortTail(b.Dropped) { // It may have lost data in the restart.

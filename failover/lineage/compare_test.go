@@ -34,9 +34,9 @@ func (s *resyncScene) compare() Comparison {
 			{ReplID: newID, Master: promoted, Parent: raftfsm.Position{ReplID: oldID, Offset: 900}},
 		},
 	}
-	v := observed.View{Master: m, Observe: func(a raftfsm.Addr) (detector.Observation, bool) {
+	v := observed.View{Master: m, Observe: func(a raftfsm.Addr) (*detector.Observation, bool) {
 		o, ok := observations[a]
-		return o, ok
+		return &o, ok
 	}}
 	return Compare(v, m.Instances[2], &s.replica)
 }

@@ -97,7 +97,7 @@ func WaiverOf(v observed.View, in raftfsm.Instance, master *detector.Info) raftf
 
 // loadedOnlyExpiredKeys reports whether nine tenths of the keys in the master's AOF have expired just after its start.
 // Their number then does not show that the file was current.
-func loadedOnlyExpiredKeys(master detector.Observation) bool {
+func loadedOnlyExpiredKeys(master *detector.Observation) bool {
 	i, s := master.Info, master.Start
 	return i.AOF && master.InfoAt.Sub(s.At) <= GuardWindow && 10*i.Expired >= 9*s.Keys.Total &&
 		s.Loaded.HasSignificantlyMore(raftfsm.KeyCount{Total: i.Keys})
@@ -151,7 +151,7 @@ func AfterPromotion(v observed.View, a raftfsm.Addr, dropped raftfsm.Dropped) ob
 	i := *o.Info
 	i.Role, i.ReplID, i.ReplID2, i.SecondOffset = raftfsm.RoleMaster, "promoted", i.ReplID, i.Offset+1
 	i.MasterLinkUp, i.SyncInProgress = false, false
-	o = o.WithInfo(&i, o.InfoAt)
+	o = new(o.WithInfo(&i, o.InfoAt))
 
 	m := *v.Master
 	m.Lineage = raftfsm.Lineage(masterBranches(v))
@@ -161,7 +161,7 @@ func AfterPromotion(v observed.View, a raftfsm.Addr, dropped raftfsm.Dropped) ob
 	}
 	m.Address = a
 	v.Master = &m
-	return withMasterObservation(v, o)
+	return v.WithObservation(a, *o)
 }
 
 // WithMasterInfo returns the view with another reading of the committed master, such as one from a control
@@ -171,16 +171,5 @@ func WithMasterInfo(v observed.View, master *detector.Info) observed.View {
 	if o.Info == master {
 		return v
 	}
-	return withMasterObservation(v, o.WithInfo(master, v.Now))
-}
-
-func withMasterObservation(v observed.View, master detector.Observation) observed.View {
-	at, observe := v.Master.Address, v.Observe
-	v.Observe = func(a raftfsm.Addr) (detector.Observation, bool) {
-		if a == at {
-			return master, true
-		}
-		return observe(a)
-	}
-	return v
+	return v.WithObservation(v.Master.Address, o.WithInfo(master, v.Now))
 }

@@ -233,7 +233,7 @@ func ExpectsReply(v observed.View, a raftfsm.Addr) bool {
 
 // replyOverdue reports whether this node has no connection to an instance, or has waited
 // [ReplyTimeout] for its reply.
-func replyOverdue(v observed.View, o detector.Observation) bool {
+func replyOverdue(v observed.View, o *detector.Observation) bool {
 	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTimeout
 }
 
@@ -260,7 +260,7 @@ func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 }
 
 // describeLoss contrasts what a restarted master loaded with what the replica at address a has.
-func describeLoss(o detector.Observation, a raftfsm.Addr, replica *detector.Info) string {
+func describeLoss(o *detector.Observation, a raftfsm.Addr, replica *detector.Info) string {
 	master := o.Start
 	switch {
 	case loadedOnlyExpiredKeys(o):

@@ -31,8 +31,8 @@ func TestLostWritesStartAtDivergenceOffset(t *testing.T) {
 		{"nothing in common", nil, old, &detector.Info{ReplID: "x", SecondOffset: -1}, 0, -1, false},
 	} {
 		m.Failover = c.f
-		v := observed.View{Master: m, Observe: func(raftfsm.Addr) (detector.Observation, bool) {
-			return detector.Observation{Info: c.master}, true
+		v := observed.View{Master: m, Observe: func(raftfsm.Addr) (*detector.Observation, bool) {
+			return &detector.Observation{Info: c.master}, true
 		}}
 		if w, ok := FindLostWrites(v, raftfsm.Instance{Addr: from}, c.old); ok != c.ok ||
 			ok && (w.Offset != c.offset || w.Earlier != c.earlier) {

@@ -26,7 +26,7 @@ func TestOffsetOfRDBFileCountsAfterAOFIsTurnedOn(t *testing.T) {
 		}, at.Add(time.Second))
 		v := observed.View{
 			Master:  &raftfsm.Master{Sync: &raftfsm.SyncSet{MasterRunID: "old"}},
-			Observe: func(raftfsm.Addr) (detector.Observation, bool) { return o, true },
+			Observe: func(raftfsm.Addr) (*detector.Observation, bool) { return &o, true },
 		}
 		if got := SyncMasterReloadedItsData(v); got != complete {
 			t.Errorf("a file at offset %d counts as complete: got %t, want %t", fileOffset, got, complete)

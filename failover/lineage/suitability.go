@@ -38,7 +38,7 @@ func CurrentCompatibility(v observed.View, a raftfsm.Addr, i *detector.Info) raf
 	in, _ := v.Master.Instance(a)
 	o, _ := v.Observe(a)
 	if i != nil && i != o.Info {
-		o = o.WithInfo(i, v.Now)
+		o = new(o.WithInfo(i, v.Now))
 	}
 	if a == v.Master.Address {
 		return masterCompatibility(v, in.Compatibility, o)
@@ -65,14 +65,14 @@ func CurrentCompatibility(v observed.View, a raftfsm.Addr, i *detector.Info) raf
 
 // mayHaveUncountedErrors reports whether a process that does not count all errors has had a reason to skip writes
 // since its last full resync. was is its record. Only a resync from the current master is known to be later.
-func mayHaveUncountedErrors(v observed.View, was raftfsm.Compatibility, o detector.Observation) bool {
+func mayHaveUncountedErrors(v observed.View, was raftfsm.Compatibility, o *detector.Observation) bool {
 	suspect := was.RunID == o.Info.RunID && (was.Exposed || was.Skipped == raftfsm.SkippedByProcess)
 	return suspect && !o.FullResync.At.After(v.Memory.Master.Since)
 }
 
 // masterCompatibility returns the updated record of the master, whose data is complete by definition. The
 // record keeps describing the process that has acknowledged the writes until a new one is accepted.
-func masterCompatibility(v observed.View, was raftfsm.Compatibility, o detector.Observation) raftfsm.Compatibility {
+func masterCompatibility(v observed.View, was raftfsm.Compatibility, o *detector.Observation) raftfsm.Compatibility {
 	if o.Info == nil || o.Info.RunID != v.Master.Sync.MasterRunID || o.Info.Role != raftfsm.RoleMaster {
 		return was
 	}
@@ -83,7 +83,7 @@ func masterCompatibility(v observed.View, was raftfsm.Compatibility, o detector.
 
 // withProcess returns a record with the run ID, the release and the modules that o shows. Unless the
 // process is new, the other fields stay, and so do modules that this node has not read.
-func withProcess(c raftfsm.Compatibility, o detector.Observation) raftfsm.Compatibility {
+func withProcess(c raftfsm.Compatibility, o *detector.Observation) raftfsm.Compatibility {
 	if c.RunID != o.Info.RunID {
 		c = raftfsm.Compatibility{RunID: o.Info.RunID}
 	}
@@ -95,7 +95,7 @@ func withProcess(c raftfsm.Compatibility, o detector.Observation) raftfsm.Compat
 
 // skippedWrites returns whether a replica with the record was needs a full resync, and the count of its
 // error replies that the answer covers.
-func skippedWrites(v observed.View, was raftfsm.Compatibility, o detector.Observation) (raftfsm.SkippedWrites, int64) {
+func skippedWrites(v observed.View, was raftfsm.Compatibility, o *detector.Observation) (raftfsm.SkippedWrites, int64) {
 	skipped, counted, count := was.Skipped, was.ErrorReplies, o.Info.ErrorReplies
 	switch {
 	case was.RunID != o.Info.RunID:
@@ -130,7 +130,7 @@ func skippedWrites(v observed.View, was raftfsm.Compatibility, o detector.Observ
 
 // resyncedFromReplica returns the other replica from which an instance has received the master's current history
 // in a full resync, or nil. A partial resync would have left a second replication ID.
-func resyncedFromReplica(v observed.View, o detector.Observation) *raftfsm.Instance {
+func resyncedFromReplica(v observed.View, o *detector.Observation) *raftfsm.Instance {
 	source := o.FullResync.Source
 	if source == v.Master.Address || o.Info.SecondOffset > 0 || o.Info.ReplID != v.MasterRecord().ReplID {
 		return nil
@@ -140,7 +140,7 @@ func resyncedFromReplica(v observed.View, o detector.Observation) *raftfsm.Insta
 
 // forcedResync describes the full resync that this leader has forced on a replica's process, in case the probes
 // have missed it.
-func forcedResync(v observed.View, o detector.Observation) detector.FullResync {
+func forcedResync(v observed.View, o *detector.Observation) detector.FullResync {
 	forced := v.Memory.Sync.Resyncs[o.Addr]
 	if forced.RunID != o.Info.RunID || !o.InfoAt.After(forced.At) || !o.Info.InSync() {
 		return detector.FullResync{}

@@ -35,8 +35,8 @@ func TestMayHaveUnobservedWrites(t *testing.T) {
 					Options: raftfsm.Options{DownAfter: 30 * time.Second, CrashAfter: 2 * time.Second},
 					Votes:   []raftfsm.Vote{{Instance: master, Node: "other", Cause: c.others}},
 				},
-				Observe: func(raftfsm.Addr) (detector.Observation, bool) {
-					return detector.Observation{Down: true, Cause: c.own, LastReply: odownAt.Add(-c.silence)}, true
+				Observe: func(raftfsm.Addr) (*detector.Observation, bool) {
+					return &detector.Observation{Down: true, Cause: c.own, LastReply: odownAt.Add(-c.silence)}, true
 				},
 			}
 			if got := lineage.MayHaveUnobservedWrites(v); got != c.want {

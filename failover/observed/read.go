@@ -111,8 +111,9 @@ const VoteGracePeriod = 2 * time.Second
 // it started.
 func (v View) NoWritesSinceStart(a raftfsm.Addr, i *detector.Info) bool {
 	o, _ := v.Observe(a)
-	o.Info = i
-	return o.Untouched()
+	withReading := *o
+	withReading.Info = i
+	return withReading.Untouched()
 }
 
 // ReplicaLine returns the line for a replica in the master's INFO. It returns false if the master

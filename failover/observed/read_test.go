@@ -20,8 +20,8 @@ func TestRespondedRecentlyAllowsForLongerProbePeriods(t *testing.T) {
 		{6 * time.Second, 5 * time.Second, true},
 		{6 * time.Second, 13 * time.Second, false},
 	} {
-		v := View{Master: master, Now: now, Observe: func(raftfsm.Addr) (detector.Observation, bool) {
-			return detector.Observation{ProbePeriod: c.period, LastReply: now.Add(-c.replyAge)}, true
+		v := View{Master: master, Now: now, Observe: func(raftfsm.Addr) (*detector.Observation, bool) {
+			return &detector.Observation{ProbePeriod: c.period, LastReply: now.Add(-c.replyAge)}, true
 		}}
 		if got := v.RespondedRecently(raftfsm.Addr{}); got != c.want {
 			t.Errorf("period %v, last reply %v ago: got %t, want %t", c.period, c.replyAge, got, c.want)

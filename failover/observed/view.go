@@ -13,7 +13,7 @@ type View struct {
 	State  *raftfsm.State
 	Master *raftfsm.Master
 	// Observe returns this node's latest observation of an instance.
-	Observe func(raftfsm.Addr) (detector.Observation, bool)
+	Observe Observer
 	Now     time.Time
 	// Self is the Raft server ID of the node that decides.
 	Self string
@@ -51,15 +51,53 @@ type View struct {
 	Memory          Memory
 }
 
-// WithInstanceUp returns a view in which this node does not consider the instance at a down.
-func (v View) WithInstanceUp(a raftfsm.Addr) View {
+// Observer returns an observation that is never nil, and must not be modified. The rules call it hundreds of times per
+// decision, and an observation is too large to copy that often.
+type Observer func(raftfsm.Addr) (*detector.Observation, bool)
+
+// Memoize returns an Observer that calls observe only once per instance. Otherwise a reading that arrives
+// during a decision would make the decision mix two moments. The result is not safe for concurrent use.
+func Memoize(observe func(raftfsm.Addr) (detector.Observation, bool), instances int) Observer {
+	type seen struct {
+		of raftfsm.Addr
+		o  detector.Observation
+		ok bool
+	}
+	all := make([]seen, 0, instances)
+	return func(a raftfsm.Addr) (*detector.Observation, bool) {
+		for i := range all {
+			if all[i].of == a {
+				return &all[i].o, all[i].ok
+			}
+		}
+		all = append(all, seen{of: a})
+		last := &all[len(all)-1]
+		last.o, last.ok = observe(a)
+		return &last.o, last.ok
+	}
+}
+
+// WithObservation returns a view in which this node has the observation o of the instance at a.
+func (v View) WithObservation(a raftfsm.Addr, o detector.Observation) View {
 	observe := v.Observe
-	v.Observe = func(of raftfsm.Addr) (detector.Observation, bool) {
-		o, ok := observe(of)
-		o.Down = o.Down && of != a
-		return o, ok
+	v.Observe = func(of raftfsm.Addr) (*detector.Observation, bool) {
+		if of == a {
+			return &o, true
+		}
+		return observe(of)
 	}
 	return v
+}
+
+// WithInstanceUp returns a view in which this node does not consider the instance at a down.
+func (v View) WithInstanceUp(a raftfsm.Addr) View {
+	o, _ := v.Observe(a)
+	if !o.Down {
+		return v
+	}
+	up := *o
+	up.Down = false
+	return v.WithObservation(a, up)
 }
 
 // MasterRecord returns the state's record of the committed master.
@@ -78,8 +116,15 @@ func (v View) MasterIsReplica() bool {
 // DuplicateOf returns the address that represents the server at a, if a is only a second address of that server.
 // See [detector.Duplicates].
 func (v View) DuplicateOf(a raftfsm.Addr) (original raftfsm.Addr, isDuplicate bool) {
-	original, isDuplicate = detector.Duplicates(v.Master, v.Observe)[a]
+	original, isDuplicate = v.duplicates()[a]
 	return original, isDuplicate
+}
+
+func (v View) duplicates() map[raftfsm.Addr]raftfsm.Addr {
+	return detector.Duplicates(v.Master, func(a raftfsm.Addr) detector.Process {
+		o, _ := v.Observe(a)
+		return o.Process()
+	})
 }
 
 // Instances returns the instances that take part in replication and in automatic decisions: all but
@@ -92,7 +137,7 @@ func (v View) Replicas() []raftfsm.Instance { return v.participants(v.Master.Rep
 // participants returns the instances that are neither quarantined nor duplicates. It copies the slice only if it
 // must drop an instance.
 func (v View) participants(all []raftfsm.Instance) []raftfsm.Instance {
-	duplicates := detector.Duplicates(v.Master, v.Observe)
+	duplicates := v.duplicates()
 	omitted := func(in raftfsm.Instance) bool {
 		_, isDuplicate := duplicates[in.Addr]
 		return in.Quarantine != nil || isDuplicate

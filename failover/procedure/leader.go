@@ -162,25 +162,3 @@ func (l *Leader) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Res
 	}
 	return res, nil
 }
-
-// Memoize wraps observe so that it always returns the same observation for an instance. Otherwise a
-// reading that arrives during a decision would make the decision mix two moments. The result is not
-// safe for concurrent use.
-func Memoize(observe Observer, instances int) Observer {
-	type seen struct {
-		of raftfsm.Addr
-		o  detector.Observation
-		ok bool
-	}
-	all := make([]seen, 0, instances)
-	return func(a raftfsm.Addr) (detector.Observation, bool) {
-		for i := range all {
-			if all[i].of == a {
-				return all[i].o, all[i].ok
-			}
-		}
-		o, ok := observe(a)
-		all = append(all, seen{a, o, ok})
-		return o, ok
-	}
-}

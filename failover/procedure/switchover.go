@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -61,7 +62,7 @@ func (x *execution) switchOver(ctx context.Context, m *raftfsm.Master, f *raftfs
 		x.log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
 		x.lockOutAll(ctx, m)
 	}
-	limits := routeTo(x.instances.Observe, m, f.To).SwitchoverLimits()
+	limits := routeTo(observed.Memoize(x.instances.Observe, 2), m, f.To).SwitchoverLimits()
 	h := &handover{execution: x, m: m, f: f, t: &stepLog{x: x, f: f}, limits: limits}
 	defer h.keepConns()
 	both, err := h.connect(ctx)
@@ -494,7 +495,7 @@ func (h *handover) unpause(ctx context.Context) {
 }
 
 // routeTo returns the route of a switchover to the given replica, as this node measures it.
-func routeTo(observe Observer, m *raftfsm.Master, to raftfsm.Addr) candidates.Route {
+func routeTo(observe observed.Observer, m *raftfsm.Master, to raftfsm.Addr) candidates.Route {
 	master, _ := observe(m.Address)
 	candidate, _ := observe(to)
 	return candidates.RouteOf(m, master, candidate)

@@ -97,7 +97,8 @@ func (in *instance) timeout() time.Duration {
 // read lists the users of the process that this node's probes have identified as a member of the group.
 func (in *instance) read(ctx context.Context, m *raftfsm.Master) error {
 	v := observed.View{
-		State: in.env.Log.State(), Master: m, Observe: in.env.Instances.Observe, Now: in.env.Scheduler.Now(),
+		State: in.env.Log.State(), Master: m, Now: in.env.Scheduler.Now(),
+		Observe: observed.Memoize(in.env.Instances.Observe, len(m.Instances)),
 	}
 	o, _ := v.Observe(in.addr)
 	if !v.Responds(in.addr) || o.Info == nil || o.ReplyDelay(v.Now) > maxSilence ||
