@@ -29,6 +29,10 @@ const (
 	// than minPollPause after the previous one.
 	pollInterval = time.Second
 	minPollPause = 100 * time.Millisecond
+	// After a slow query, the next periodic one waits for pollBackoffFactor times its duration, so that a page cannot
+	// keep a large cluster busy. maxPollBackoff is well below the time after which a page reports a lost connection.
+	pollBackoffFactor = 10
+	maxPollBackoff    = 3 * time.Second
 	// leaderTimeout is how long to wait for the leader before falling back to this node's own data.
 	leaderTimeout = 1500 * time.Millisecond
 	// sendTimeout is how long a browser may take to receive a message.
@@ -276,7 +280,7 @@ func (w *pageStream) poll(
 			return err
 		}
 		took := time.Since(began)
-		next := time.Now().Truncate(pollInterval).Add(pollInterval)
+		next := time.Now().Add(min(pollBackoffFactor*took, maxPollBackoff)).Truncate(pollInterval).Add(pollInterval)
 		for _, wait := range []struct {
 			d     time.Duration
 			early <-chan struct{}

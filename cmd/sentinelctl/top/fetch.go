@@ -19,7 +19,7 @@ const (
 	batchDelay = 50 * time.Millisecond
 	// pollInterval is the minimum pause between two polls. After a slow poll, the pause is
 	// [pollBackoffFactor] times its duration, so that a terminal cannot keep a large cluster busy.
-	pollInterval      = 500 * time.Millisecond
+	pollInterval      = time.Second
 	pollBackoffFactor = 10
 	// shownFailovers is how many failovers of a master are shown.
 	shownFailovers = 5
