@@ -187,6 +187,23 @@ func (x *execution) keepPause(a raftfsm.Addr) time.Duration {
 	return keepTimeout + x.instances.Deadline(a) + candidates.PauseSlack
 }
 
+// commitPause is the length of a write pause that covers a commit with the slowest supported disks and links.
+const commitPause = 15 * time.Second
+
+// pauseForCommit stops the writes of a master whose demotion must wait for a commit, or extends the pause of the task k,
+// which may be nil. The caller must call allowWrites afterwards. A failure only lets the writes continue until the
+// demotion, and the quarantine preserves them.
+func (x *execution) pauseForCommit(ctx context.Context, a raftfsm.Addr, c Conn, k *keepTask) {
+	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
+	defer cancel()
+	sent := x.clock.Now()
+	if err := c.PauseWrites(ctx, commitPause); err != nil {
+		x.log.Debug("not paused", "master", x.group.name, "instance", a.String(), "error", err)
+	} else if k != nil && x.clock.Now().Before(k.pausedUntil) { // Otherwise, there has been a gap without a pause.
+		k.pausedUntil = sent.Add(commitPause)
+	}
+}
+
 // allowWrites lifts the write pause on an instance, even if ctx is canceled, and only logs
 // a failure. It does not restore min-replicas-to-write. Call it after a demotion too, because a
 // paused replica does not apply its master's writes.

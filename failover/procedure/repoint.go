@@ -171,6 +171,12 @@ func (x *execution) repointOnConn(
 		to, o.isolated = raftfsm.QuarantineAddr, true
 	default:
 		to, o.isolated, o.detail = raftfsm.QuarantineAddr, true, o.detail+"; it is quarantined"
+		if demote {
+			x.pauseForCommit(ctx, act.Addr, c, task)
+			if task == nil {
+				defer x.allowWrites(ctx, m, act.Addr, c)
+			}
+		}
 		if err := x.quarantine(ctx, m, act.Addr, order.Quarantine); err != nil {
 			task.wait(x.clock)
 			return repointResult{limited: o.limited, err: err}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -102,5 +103,41 @@ func TestElectionWithSlowDisks(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// The leader commits a quarantine before it demotes an old master. The writes must stop first, and must not resume.
+func TestSlowCommitDoesNotDelayStoppingAnOldMaster(t *testing.T) {
+	for _, keep := range []string{"off", "on"} {
+		t.Run("keep-lost-writes "+keep, func(t *testing.T) {
+			simulate(t, 3, func(t *testing.T, w *harness) {
+				w.start()
+				w.addRedis(2)
+				w.monitorDefaultGroup(2, "keep-lost-writes", keep)
+				leader, old := w.leader(), w.instances[0]
+				slowDownDisks(timing.Fsync, w.nodes...)
+				old.Drop()
+				w.awaitNewMaster(w.groups[0], old, 1, healLimit)
+				w.advanceCoarsely(time.Minute)
+				old.Write(10 << 20)
+				old.Deny("psync") // The writes cannot be saved to a file.
+				old.Heal()
+
+				w.until("the old master stops its writes", healLimit, func() bool { return !old.State().TakesWrites })
+				if w.master(leader).Quarantined(old.Addr()) {
+					t.Error("the writes stopped only after the commit of the quarantine")
+				}
+				w.until("the old master is demoted", healLimit, func() bool {
+					if old.State().TakesWrites {
+						t.Fatal("the old master accepts writes again")
+					}
+					return !old.State().Master
+				})
+				w.until("the pause is lifted", time.Second, func() bool { return !old.State().Paused })
+				if !w.master(leader).Quarantined(old.Addr()) {
+					t.Error("the old master is not quarantined")
+				}
+			})
+		})
 	}
 }
