@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// promiseWait limits how long a change waits until synchronous mode is in effect, and
+	// promiseWait limits how long a change waits in a LAN until synchronous mode is in effect, and
 	// promisePollInterval is the interval between two checks.
 	promiseWait         = 4 * time.Second
 	promisePollInterval = 25 * time.Millisecond
@@ -129,7 +129,12 @@ func (s *adminService) countPromotable(m *raftfsm.Master, wanted raftfsm.Options
 // awaitPromise waits until synchronous mode is in effect for the named master. If that takes too
 // long, it returns an error with the last obstacle.
 func (s *adminService) awaitPromise(ctx context.Context, name string) *apierror.Error {
-	ctx, cancel := context.WithTimeout(ctx, promiseWait)
+	limit := s.node.Status().Delays.ForChange(promiseWait)
+	if m, ok := s.node.State().Master(name); ok {
+		master := s.reader.observe(m.Address)
+		limit = master.Timeout(limit)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	obstacle := s.promiseObstacle(ctx, name)
 	for obstacle != nil {

@@ -123,7 +123,7 @@ func (b *barrier) knowsNewerThan(group Group) bool {
 
 // run opens the barrier connection, and runs rounds until the connection fails or ctx is done.
 func (b *barrier) run(ctx context.Context) error {
-	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+	dialCtx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	conn, err := b.gate.proxy.options.DialBarrier(dialCtx, b.gate.name, b.master, b.latestSet().Version)
 	cancel()
 	if err != nil {

@@ -92,7 +92,7 @@ func (s *service) verdictOn(ctx context.Context, at Backend, usable func(verdict
 	if v := s.verdicts.last(at.Addr); usable(v) {
 		return v
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	localOnly, err := s.proxy.options.IsLocalOnly(ctx, s.Name, at)
 	previous, current := s.verdicts.store(at.Addr, localOnly, err)

@@ -20,6 +20,9 @@ const (
 	acceptRetryDelay = 10 * time.Millisecond
 	// dialTimeout limits one attempt to connect to an instance.
 	dialTimeout = 2 * time.Second
+	// sessionTimeout limits a connection attempt together with the proxy's own first commands. That takes up to eight
+	// round trips, and the longest supported one is 400 ms.
+	sessionTimeout = 5 * time.Second
 	// handshakeTimeout limits a client's TLS handshake.
 	handshakeTimeout = 3 * time.Second
 	// warnInterval is the minimum time between two warnings about unserved clients.
