@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// contactQueryTimeout is how long the leader may take to report which members are reachable.
+	// contactQueryTimeout is how long a client waits for the leader to report which members are reachable.
 	contactQueryTimeout = 200 * time.Millisecond
 	// contactCacheTTL is how long the result of that query is used, even if the query failed.
 	contactCacheTTL = time.Second
@@ -77,7 +77,7 @@ func sentinelReply(st *raftfsm.State, m *raftfsm.Master, n *raftfsm.Node, h memb
 // contactCache holds the latest report of which members are reachable.
 type contactCache struct {
 	mu sync.Mutex
-	// queriedAt is when the last query of the leader finished.
+	// queriedAt is when the running query of the leader began, or else when the last one finished.
 	queriedAt time.Time
 	members   map[string]memberContact
 	// queryDone is closed when the running query finishes. It is nil if no query is running.
@@ -96,30 +96,41 @@ type memberContact struct {
 // get returns the contact state of the members, by Raft ID, in a shared map that the caller must
 // not modify. The leader and a node without a leader use their own contacts. Any other node waits
 // for a query of the leader, made at most once per contactCacheTTL for all callers. If the leader
-// does not respond, the last report stays in use.
+// does not respond within contactQueryTimeout, the last report stays in use.
 func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberContact {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for h.queryDone != nil {
-		asking := h.queryDone
+	if contacts := s.o.Node.Contacts(); contacts != nil {
+		h.store(time.Now(), contacts, s.o.ContactTimeout)
+		return h.members
+	}
+	if h.queryDone == nil && time.Since(h.queriedAt) >= contactCacheTTL {
+		h.queryDone, h.queriedAt = make(chan struct{}), time.Now()
+		// The response of a distant leader arrives too late for this caller, but serves the next ones.
+		go h.query(context.WithoutCancel(ctx), s)
+	}
+	if done := h.queryDone; done != nil {
+		giveUp := time.After(contactQueryTimeout - time.Since(h.queriedAt))
 		h.mu.Unlock()
-		<-asking // The wait is limited by contactQueryTimeout.
+		select {
+		case <-done:
+		case <-giveUp:
+		}
 		h.mu.Lock()
 	}
-	contacts := s.o.Node.Contacts()
-	if contacts == nil && (h.queriedAt.IsZero() || time.Since(h.queriedAt) >= contactCacheTTL) {
-		h.queryDone = make(chan struct{})
-		h.mu.Unlock()
-		contacts = s.queryLeaderContacts(ctx)
-		h.mu.Lock()
-		h.queriedAt = time.Now()
-		close(h.queryDone)
-		h.queryDone = nil
-	}
+	return h.members
+}
+
+// query stores the leader's report, if there is one, and wakes the waiting callers.
+func (h *contactCache) query(ctx context.Context, s *Server) {
+	contacts := s.queryLeaderContacts(ctx)
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if contacts != nil {
 		h.store(time.Now(), contacts, s.o.ContactTimeout)
 	}
-	return h.members
+	close(h.queryDone)
+	h.queryDone, h.queriedAt = nil, time.Now()
 }
 
 // store records a report. A member that became unreachable counts as down since its last contact
@@ -148,7 +159,7 @@ func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, wit
 
 // queryLeaderContacts returns the leader's contacts with the members, or nil if no leader responds.
 func (s *Server) queryLeaderContacts(ctx context.Context) map[string]api.Contact {
-	ctx, cancel := context.WithTimeout(ctx, contactQueryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.o.Node.Status().Delays.ForQuery(contactQueryTimeout))
 	defer cancel()
 	resp, err := s.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 	if err != nil {

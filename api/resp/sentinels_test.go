@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
@@ -135,6 +136,13 @@ func TestSentinelsOnAFollowerCachesTheLeadersReport(t *testing.T) {
 		if took := time.Since(began); took != contactQueryTimeout {
 			t.Errorf("an unresponsive leader delayed the reply by %v, want %v", took, contactQueryTimeout)
 		}
+		// A distant leader delays no reply either, and its report serves the next caller.
+		time.Sleep(time.Second)
+		r.node.Set(func(b *fakenode.Behavior) { b.Status.Delays = timing.NewDelays(400*time.Millisecond, 0) })
+		heard, contact, fail, wait = true, new(int64(0)), nil, 800*time.Millisecond
+		c.converse(step{"SENTINEL SENTINELS m", entry(downFlags, "4950", "4950", "3950")})
+		time.Sleep(700 * time.Millisecond)
+		c.converse(step{"SENTINEL SENTINELS m", entry(upFlags, "0", "100", "")})
 		// Without a leader, this node's own contacts count, and no node is asked.
 		asked = 0
 		r.node.SetContacts(map[string]api.Contact{
