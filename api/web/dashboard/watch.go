@@ -280,13 +280,13 @@ func (w *pageStream) poll(
 			return err
 		}
 		took := time.Since(began)
-		next := time.Now().Add(min(pollBackoffFactor*took, maxPollBackoff)).Truncate(pollInterval).Add(pollInterval)
+		next := began.Add(min(pollBackoffFactor*took, maxPollBackoff)).Truncate(pollInterval).Add(pollInterval)
 		for _, wait := range []struct {
-			d     time.Duration
+			until time.Time
 			early <-chan struct{}
-		}{{max(minPollPause, took), nil}, {time.Until(next), changed}} {
+		}{{time.Now().Add(max(minPollPause, took)), nil}, {next, changed}} {
 			select {
-			case <-time.After(wait.d):
+			case <-time.After(time.Until(wait.until)):
 			case <-wait.early:
 			case <-ctx.Done():
 				return context.Cause(ctx)
