@@ -380,8 +380,8 @@ var nodeEntries = map[string]Entry{
 	"fsync_too_slow": {
 		Severity: Problem,
 		Effect:   effectNone,
-		Condition: "The median write of a node's Raft log takes 1 second or more. Each write needs two fsyncs, so " +
-			"the disk has reached the longest supported fsync time.",
+		Condition: "The median write of a node's Raft log takes 1.1 seconds or more. Each write needs two fsyncs, so " +
+			"the disk exceeds the longest supported fsync time.",
 		Why: "a slower disk can cause Raft leader elections, and can keep them from finishing. Each failover " +
 			"already takes many seconds",
 		Advice:   "move the data directory (dir) of node {node} to a dedicated or faster disk",

@@ -21,8 +21,9 @@ const (
 	diskWarn, diskProblem = 512 << 20, 64 << 20
 	inodeWarn             = 1000
 	inodeProblem          = 50
-	// These apply to the duration of a log write, which is reported as the fsync time.
-	fsyncWarn, fsyncProblem = 20 * time.Millisecond, timing.Write
+	// These apply to the duration of a log write, which is reported as the fsync time. A write takes a little longer
+	// than its fsyncs.
+	fsyncWarn, fsyncProblem = 20 * time.Millisecond, timing.Write + 100*time.Millisecond
 	// certificateWarn is how long before its expiry a certificate is reported.
 	certificateWarn = 30 * 24 * time.Hour
 )

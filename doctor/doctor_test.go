@@ -207,7 +207,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		{"inodes_low", "node b", "999 inodes", func(f *Facts) { f.Nodes[1].Disk.FreeInodes = 999 }},
 		{"inodes_out", "node b", "0 inodes", func(f *Facts) { f.Nodes[1].Disk.FreeInodes = 0 }},
 		{"fsync_slow", "node b", "50ms", func(f *Facts) { f.Nodes[1].Disk.FsyncP50 = 50 * time.Millisecond }},
-		{"fsync_too_slow", "node b", "1s", func(f *Facts) { f.Nodes[1].Disk.FsyncP50 = time.Second }},
+		{"fsync_too_slow", "node b", "2s", func(f *Facts) { f.Nodes[1].Disk.FsyncP50 = 2 * time.Second }},
 
 		{"quorum_all", "master m", "all voters", func(f *Facts) { f.Groups[0].Master.Options.Quorum = 3 }},
 		{"masterauth_wrong", "master m", "r2:6379 has a masterauth that differs from the requirepass of master r1:6379", func(f *Facts) {

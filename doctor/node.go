@@ -223,11 +223,12 @@ func checkDisk(rep *reporter, d Disk) {
 	} else {
 		checkDiskSpace(rep, d)
 	}
-	switch {
+	const slow = "a write of the Raft log in %s takes %v (median), including two fsyncs"
+	switch took := d.FsyncP50.Round(time.Millisecond); {
 	case d.FsyncP50 >= fsyncProblem:
-		rep.add("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
+		rep.add("fsync_too_slow", slow, d.Dir, took)
 	case d.FsyncP50 >= fsyncWarn && d.FsyncSamples >= minFsyncSamples:
-		rep.add("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
+		rep.add("fsync_slow", slow, d.Dir, took)
 	}
 }
 

@@ -19,7 +19,7 @@ func TestSlowFsyncWarningNeedsEnoughWrites(t *testing.T) {
 	}{
 		{"few slow writes", 23 * time.Millisecond, 31, nil},
 		{"enough slow writes", 23 * time.Millisecond, 32, []string{"fsync_slow"}},
-		{"few writes that endanger elections", time.Second, 3, []string{"fsync_too_slow"}},
+		{"few writes that endanger elections", 2 * time.Second, 3, []string{"fsync_too_slow"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newHarness(t, nil)
