@@ -79,7 +79,7 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 			kept.UnknownDatabase = 1
 			<-ctx.Done()
 			return kept, ctx.Err()
-		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, time.Second},
+		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 5 * time.Second},
 		{"none", "7.0.15", nil, func(context.Context, redisconn.StreamPosition, io.Writer, io.Writer) (redisconn.Writes, error) {
 			return redisconn.Writes{}, errors.New("NOPERM")
 		}, nil, "none: NOPERM", false, 0},

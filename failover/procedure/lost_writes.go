@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// keepTimeout is the longest that the demotion of a master waits for the file with its lost writes.
+	// keepTimeout is the longest that the demotion of a master waits for the file, if its lost writes have been read.
 	keepTimeout = time.Second
 	// roundTripsPerSave covers stopping the writes, and reading them on a new connection.
 	roundTripsPerSave = 15
@@ -46,7 +46,7 @@ type lostWrites struct {
 	err error
 }
 
-// keepTask is the background task that saves lost writes. With a slow disk or link, it can outlast
+// keepTask is the background task that saves lost writes. With a slow disk, it can outlast
 // keepTimeout. Its methods accept a nil receiver.
 type keepTask struct {
 	limited bool // the instance's min-replicas-to-write was changed
@@ -63,7 +63,7 @@ type keepTask struct {
 
 // keepWrites stops writes on a master that is about to be demoted, and starts to save the writes
 // that the committed master never had. It does neither if the point of divergence is unknown. It
-// returns when the task is done, or after keepTimeout. The caller must then call allowWrites.
+// returns when the task is done, or after keepTimeout and the end of the reading. The caller must then call allowWrites.
 func (x *execution) keepWrites(
 	ctx context.Context,
 	v observed.View,
@@ -72,9 +72,11 @@ func (x *execution) keepWrites(
 	old *detector.Info,
 ) *keepTask {
 	m := v.Master
-	saving, endSaving := x.clock.WithTimeout(ctx, diskTimeout+roundTripsPerSave*x.allowance(a))
+	saving, endSaving := x.clock.WithTimeout(ctx, x.saveTimeout(a))
 	waiting, endWaiting := x.clock.WithTimeout(saving, keepTimeout)
 	defer endWaiting()
+	reading, endReading := context.WithCancel(saving)
+	defer endReading()
 	// A timeout would make c unusable for the demotion, so keepTimeout must not apply to its commands.
 	ctx, cancel := x.clock.WithTimeout(ctx, x.instances.Deadline(a))
 	defer cancel()
@@ -105,7 +107,7 @@ func (x *execution) keepWrites(
 			l = x.saveWrites(saving, m, a, redisconn.StreamPosition{
 				ReplID: old.ReplID, Offset: offset, Earlier: lost.Earlier, Database: old.Database,
 				Removed: lost.Removed,
-			})
+			}, endReading)
 		case f == nil || f.LostRunID != old.RunID:
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
@@ -122,6 +124,8 @@ func (x *execution) keepWrites(
 		}
 	})
 	<-waiting.Done()
+	// The demotion would close the connection that reads the writes. The instance accepts no writes meanwhile.
+	<-reading.Done()
 	return k
 }
 
@@ -182,9 +186,14 @@ func (k *keepTask) withoutMarker(offset int64) int64 {
 // blockedWritesAt reports whether the instance was still unable to accept writes at the time t.
 func (k *keepTask) blockedWritesAt(t time.Time) bool { return k.limited || t.Before(k.pausedUntil) }
 
+// saveTimeout limits the saving of an instance's lost writes.
+func (x *execution) saveTimeout(a raftfsm.Addr) time.Duration {
+	return diskTimeout + roundTripsPerSave*x.allowance(a)
+}
+
 // keepPause returns the length of the write pause, which covers the wait for the file and the demotion.
 func (x *execution) keepPause(a raftfsm.Addr) time.Duration {
-	return keepTimeout + x.instances.Deadline(a) + candidates.PauseSlack
+	return x.saveTimeout(a) + x.instances.Deadline(a) + candidates.PauseSlack
 }
 
 // commitPause is the length of a write pause that covers a commit with the slowest supported disks and links.
@@ -252,12 +261,13 @@ func (x *execution) stopWrites(
 // saveWrites reads the lost writes of an instance from position p, on a new connection, and saves
 // them to files. After an error, which is in the result, the files may hold some of the writes. The
 // file name identifies the loss, so a second attempt to demote the instance, which finds the same
-// writes and possibly more, uses the same name.
+// writes and possibly more, uses the same name. It calls onRead when it no longer needs the instance.
 func (x *execution) saveWrites(
 	ctx context.Context,
 	m *raftfsm.Master,
 	a raftfsm.Addr,
 	p redisconn.StreamPosition,
+	onRead func(),
 ) (l lostWrites) {
 	epoch := m.Epoch
 	if f := m.LastSwitchFrom(a); f != nil {
@@ -272,6 +282,7 @@ func (x *execution) saveWrites(
 	var deletions bytes.Buffer
 	l.file, err = x.o.Keep(fileName(name), func(out io.Writer) error {
 		l.Writes, l.err = c.ReadWrites(ctx, p, out, &deletions)
+		onRead()
 		if l.Commands == 0 {
 			return errNoWrites
 		}

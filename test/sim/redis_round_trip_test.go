@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -113,7 +114,10 @@ func (w *harness) replaceMasterInEveryWay(g distantGroup) {
 	old.Write(10)
 	old.Heal()
 	w.until("the old master is demoted", 3*time.Second+30*g.roundTrip, func() bool { return !old.State().Master })
-	w.awaitCompletedFailover() // The old master's writes may cause a quarantine.
+	// The simulated server has no backlog, and rejects PSYNC. A demotion that came too early would cause another error.
+	if f := w.awaitCompletedFailover(); !strings.Contains(f.Kept, "psync: ERR") {
+		w.t.Errorf("the reading of the old master's writes was interrupted: %q", f.Kept)
+	}
 }
 
 func (w *harness) requestSwitchover() {
