@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/failover/lineage"
@@ -25,7 +26,14 @@ func continueFailover(v observed.View) steps.Step {
 	if f.Kind == raftfsm.KindPlanned {
 		return continueSwitchover(v, f)
 	}
-	return quarantineIfDelayed(v, continueUnplanned(v, f))
+	step := continueUnplanned(v, f)
+	// After a slow commit of the failover, a resync may be about to begin. The promotion needs only the new readings,
+	// whereas a quarantine would need another commit, and would not protect the candidate.
+	justBegun := v.Now.Sub(v.Memory.Open.Since) < detector.OverdueAfter+v.ReadingDelay
+	if _, reads := step.(steps.Measure); reads && justBegun && v.ExpectsInfo(f.To) {
+		return step
+	}
+	return quarantineIfDelayed(v, step)
 }
 
 // continueUnplanned returns the next step of an automatic or forced failover that has not switched yet.

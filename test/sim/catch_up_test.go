@@ -3,10 +3,12 @@ package sim
 import (
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm/timing"
+	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -137,6 +139,31 @@ func TestSlowCommitDoesNotDelayStoppingAnOldMaster(t *testing.T) {
 				if !w.master(leader).Quarantined(old.Addr()) {
 					t.Error("the old master is not quarantined")
 				}
+			})
+		})
+	}
+}
+
+// Redis 7 begins a resync 5 s after its master has restarted. That leaves no time for a second slow commit.
+func TestRestartGuardWinsWithSlowDisks(t *testing.T) {
+	for _, phase := range []time.Duration{0, 300 * time.Millisecond, 700 * time.Millisecond} {
+		t.Run(phase.String(), func(t *testing.T) {
+			threeNodes(t, func(t *testing.T, w *harness) {
+				slowDownDisks(timing.Fsync, w.nodes...)
+				w.fillLog(2) // The nodes measure their disks.
+				w.advanceCoarsely(15*time.Second + phase)
+				for _, in := range w.instances {
+					in.SetLinkDelay(0, 5*time.Second)
+				}
+				old := w.instances[0]
+				old.SetWriteRate(0)
+				old.Restart(true)
+				w.until("a replica is promoted", 4500*time.Millisecond, func() bool {
+					return slices.ContainsFunc(w.instances[1:], func(in *fakeredis.Instance) bool {
+						return in.State().Master
+					})
+				})
+				w.awaitNewMaster(w.groups[0], old, 1, healLimit)
 			})
 		})
 	}
