@@ -33,6 +33,21 @@ func (i Inspector) CheckUp(
 	a raftfsm.Addr,
 	v diagnosis.CheckOptions,
 ) doctor.Instance {
+	out, err := i.checkUpOnce(ctx, m, a, v)
+	if err != nil && redisconn.CauseOf(err) == raftfsm.CauseReset && !out.AtMaxClients {
+		// A failover disconnects all clients of an instance, including this check.
+		out, _ = i.checkUpOnce(ctx, m, a, v)
+	}
+	return out
+}
+
+// checkUpOnce is one attempt of [Inspector.CheckUp]. It also returns the error that the result records.
+func (i Inspector) checkUpOnce(
+	ctx context.Context,
+	m *raftfsm.Master,
+	a raftfsm.Addr,
+	v diagnosis.CheckOptions,
+) (doctor.Instance, error) {
 	c := checkUp{
 		visit: v, managed: !m.PausedOrHeld(), syncMaster: m.Sync != nil && a == m.Address,
 		out: doctor.Instance{Addr: a, Priority: raftfsm.UnknownPriority, Symptoms: v.Observation.Symptoms},
@@ -68,7 +83,7 @@ func (i Inspector) CheckUp(
 			Addr: raftfsm.Addr{Host: s.Host, Port: s.Port}, MasterAddr: s.MasterAddr,
 		})
 	}
-	return c.out
+	return c.out, err
 }
 
 // rejectsPSYNC reports whether an instance is known to reject the command that reads lost writes. The check

@@ -26,6 +26,19 @@ func TestDistantInstanceIsInspected(t *testing.T) {
 	})
 }
 
+func TestCheckContinuesIfItsConnectionIsClosed(t *testing.T) {
+	simulate(t, func(t *testing.T, network *fakeredis.Net) {
+		network.SetDelay(func(string, string) time.Duration { return detector.MaxRoundTrip / 2 })
+		i := New(&redisconn.Dialer{DialContext: network.DialContext})
+		redis := network.Add("10.0.0.1:6379")
+		m := &raftfsm.Master{Address: redis.Addr(), Options: raftfsm.DefaultOptions()}
+		time.AfterFunc(2*detector.MaxRoundTrip, func() { redis.Restart(false) })
+		if got := i.CheckUp(t.Context(), m, m.Address, diagnosis.CheckOptions{}); got.ConnectError != "" {
+			t.Errorf("got the error %q; want none", got.ConnectError)
+		}
+	})
+}
+
 func TestHungInstanceCostsOneTimeout(t *testing.T) {
 	simulate(t, func(t *testing.T, network *fakeredis.Net) {
 		i := New(&redisconn.Dialer{DialContext: network.DialContext})
