@@ -26,6 +26,9 @@ const DefaultPort = 26479
 const (
 	// connectTimeout is how long to wait for an unresponsive node before trying the next one.
 	connectTimeout = time.Second
+	// onlyNodeTimeout applies instead if the client has a single endpoint. With TLS, a connection to a distant node
+	// takes more than a second.
+	onlyNodeTimeout = 2 * time.Second
 	// slowConnectThreshold is how long a connection may take before the other nodes are dialed too.
 	// It is also the interval at which those connections are checked.
 	slowConnectThreshold = 100 * time.Millisecond
@@ -58,7 +61,7 @@ func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 			Backoff: backoff.Config{
 				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second,
 			},
-			MinConnectTimeout: 2 * connectTimeout,
+			MinConnectTimeout: onlyNodeTimeout + slowConnectThreshold*2,
 		}),
 	}, opts...)
 	c := &Client{}
@@ -167,7 +170,11 @@ func (c *Client) attempt(
 	ctx context.Context, i int, alternatives []*grpc.ClientConn,
 	call func(ctx context.Context, i int, track grpc.CallOption) error,
 ) (reached bool, err error) {
-	if reached, err = connect(ctx, c.conns[i], alternatives); err != nil {
+	limit := connectTimeout
+	if len(c.conns) == 1 {
+		limit = onlyNodeTimeout
+	}
+	if reached, err = connect(ctx, limit, c.conns[i], alternatives); err != nil {
 		return false, err
 	}
 	var node peer.Peer // gRPC sets it only if the request got a connection.
@@ -215,12 +222,14 @@ func (c *Client) attemptOrder() []int {
 	return order
 }
 
-// connect waits up to connectTimeout until the connection is ready or has failed. If connecting is
+// connect waits up to limit until the connection is ready or has failed. If connecting is
 // slow, it also dials the alternatives and gives up on this node as soon as one of them is ready.
 // reached reports whether the connection is ready. If the connection failed, err is nil, because
 // the call that follows returns the reason.
-func connect(ctx context.Context, conn *grpc.ClientConn, alternatives []*grpc.ClientConn) (reached bool, err error) {
-	end := time.Now().Add(connectTimeout)
+func connect(
+	ctx context.Context, limit time.Duration, conn *grpc.ClientConn, alternatives []*grpc.ClientConn,
+) (reached bool, err error) {
+	end := time.Now().Add(limit)
 	for {
 		s := conn.GetState()
 		switch s {
@@ -241,7 +250,7 @@ func connect(ctx context.Context, conn *grpc.ClientConn, alternatives []*grpc.Cl
 		case ctx.Err() != nil:
 			return false, status.Error(codes.Unavailable, "no response before the timeout")
 		case !time.Now().Before(end):
-			return false, status.Errorf(codes.Unavailable, "no response within %v", connectTimeout)
+			return false, status.Errorf(codes.Unavailable, "no response within %v", limit)
 		case connectAny(alternatives):
 			return false, status.Error(codes.Unavailable, "no response yet; skipped because another node responded")
 		}

@@ -93,6 +93,15 @@ func TestErrorWhenNoNodeCanServeTheCall(t *testing.T) {
 	})
 }
 
+func TestOnlyNodeGetsMoreTimeToConnect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := fakeNodes{"a:1": {frozen: true}}.dial(t, "a:1").Master(t.Context(), "m")
+		if want := "no node reachable: a:1: no response within 2s"; err == nil || err.Error() != want {
+			t.Errorf("got %v; want %q", err, want)
+		}
+	})
+}
+
 // TestTimeoutErrorListsEveryNode checks that the error lists every node, including those that were
 // not tried before the timeout.
 func TestTimeoutErrorListsEveryNode(t *testing.T) {
