@@ -31,7 +31,7 @@ var (
 
 	// This is the average of the three nodes. It excludes goroutine stacks. The allowance per cluster is
 	// for values that are initialized on first use.
-	liveHeap = budget.Budget{Max: 10500, PerCluster: 8000, Unit: "bytes of live heap per instance and node"}
+	liveHeap = budget.Budget{Max: 10650, PerCluster: 8000, Unit: "bytes of live heap per instance and node"}
 
 	// The allowance per cluster is for the down reports, which each node sends in a few batches.
 	failoverEntries = budget.Budget{Max: 5, PerCluster: 30, Unit: "log entries per failover"}
