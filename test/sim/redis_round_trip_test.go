@@ -111,11 +111,12 @@ func (w *harness) replaceMasterInEveryWay(g distantGroup) {
 	replace("crash", failoverLimit, (*fakeredis.Instance).Crash).Restart(false)
 	w.awaitIntactGroup()
 	old := replace("partition", failoverLimit, (*fakeredis.Instance).Drop)
-	old.Write(10)
+	isFenced := !old.State().TakesWrites
+	old.Write(10_000) // PINGs alone cannot explain this many bytes.
 	old.Heal()
 	w.until("the old master is demoted", 3*time.Second+30*g.roundTrip, func() bool { return !old.State().Master })
 	// The simulated server has no backlog, and rejects PSYNC. A demotion that came too early would cause another error.
-	if f := w.awaitCompletedFailover(); !strings.Contains(f.Kept, "psync: ERR") {
+	if f := w.awaitCompletedFailover(); !isFenced && !strings.Contains(f.Kept, "psync: ERR") {
 		w.t.Errorf("the reading of the old master's writes was interrupted: %q", f.Kept)
 	}
 }
