@@ -177,7 +177,7 @@ func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
 	}
 }
 
-// The demotion does not wait for a slow disk or link, so the old master is quarantined at first.
+// The demotion waits for a slow link. It does not wait for a slow disk, so the old master is then quarantined at first.
 func TestQuarantineEndsOnceLostWritesAreSaved(t *testing.T) {
 	const slow = 2500 * time.Millisecond
 	for name, delay := range map[string]struct{ link, disk time.Duration }{
@@ -200,10 +200,15 @@ func TestQuarantineEndsOnceLostWritesAreSaved(t *testing.T) {
 				w.lead("a", nil)
 				w.diverge(all)
 				all[0].Heal()
-				w.until("quarantined", 30*time.Second, func() bool { return w.master().Quarantined(addr(1)) })
+				wasQuarantined := false
 				w.until("converged", 30*time.Second, func() bool {
-					return !w.master().Quarantined(addr(1)) && w.converged()
+					quarantined := w.master().Quarantined(addr(1))
+					wasQuarantined = wasQuarantined || quarantined
+					return !quarantined && w.converged()
 				})
+				if want := delay.disk > 0; wasQuarantined != want {
+					t.Errorf("the old master was quarantined: %t; want %t", wasQuarantined, want)
+				}
 			})
 		})
 	}
