@@ -99,18 +99,27 @@ func WaiverOf(v observed.View, in raftfsm.Instance, master *detector.Info) raftf
 // Their number then does not show that the file was current.
 func loadedOnlyExpiredKeys(master *detector.Observation) bool {
 	i, s := master.Info, master.Start
-	return i.AOF && master.InfoAt.Sub(s.At) <= GuardWindow && 10*i.Expired >= 9*s.Keys.Total &&
+	return i.AOF && master.InfoAt.Sub(s.At) <= GuardWindow && isNearlyAll(i.Expired, s.Keys.Total) &&
 		s.Loaded.HasSignificantlyMore(raftfsm.KeyCount{Total: i.Keys})
 }
 
-// MayStillExpireAllKeys reports whether the master has just loaded an AOF in which nearly all keys have a TTL. It needs
-// a moment to delete the expired ones, and its key count is no evidence until then.
+// MayStillExpireAllKeys reports whether the master has just loaded an AOF in which nearly all keys have a TTL, and
+// [loadedOnlyExpiredKeys] may soon become true. Its key count is no evidence until then.
 func MayStillExpireAllKeys(v observed.View) bool {
 	master, _ := v.Observe(v.Master.Address)
 	s := master.Start
-	return s != nil && s.Loaded.AOF && !s.Loaded.Backlog && master.InfoAt.Sub(s.At) < ExpiryDelay &&
-		s.Keys.Expiring > 0 && 10*s.Keys.Expiring >= 9*s.Keys.Total
+	if s == nil || !s.Loaded.AOF || s.Loaded.Backlog || s.Keys.Expiring == 0 ||
+		!isNearlyAll(s.Keys.Expiring, s.Keys.Total) {
+		return false
+	}
+	age := master.InfoAt.Sub(s.At)
+	// If half of the keys have expired, the others may follow within the window.
+	isClose := 2*master.Info.Expired >= s.Keys.Total && !isNearlyAll(master.Info.Expired, s.Keys.Total)
+	return age < ExpiryDelay || isClose && age <= GuardWindow
 }
+
+// isNearlyAll reports whether part is at least nine tenths of total.
+func isNearlyAll(part, total int64) bool { return 10*part >= 9*total }
 
 // ExpiryDelay is how long a master needs to delete the expired keys that it has loaded from an AOF.
 const ExpiryDelay = time.Second
