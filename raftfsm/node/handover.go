@@ -180,15 +180,7 @@ func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target ra
 			return fmt.Errorf("it did not replicate the latest log entries in time")
 		}
 	}
-	trans := *ho.server.trans.Load()
-	req := &raft.TimeoutNowRequest{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self),
-		Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
-	}
-	err := ho.server.awaitCall(ctx, func() error {
-		return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{})
-	})
-	if err != nil {
+	if err := ho.server.awaitCall(ctx, func() error { return ho.sendTimeoutNow(target) }); err != nil {
 		return fmt.Errorf("it could not be reached: %w", err)
 	}
 	for ho.server.raftState(r) == raft.Leader && r.CurrentTerm() == term {
@@ -199,4 +191,23 @@ func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target ra
 		}
 	}
 	return nil
+}
+
+// hastenElection makes the best successor start an election without waiting for its heartbeat timeout. It is for a
+// leader that has ended all other contact. If the request is lost, the followers time out as usual.
+func (ho *handover) hastenElection() {
+	if r := ho.server.raft.Load(); r != nil {
+		if next, err := ho.bestSuccessor(r); err == nil {
+			_ = ho.sendTimeoutNow(next)
+		}
+	}
+}
+
+func (ho *handover) sendTimeoutNow(target raft.Server) error {
+	trans := *ho.server.trans.Load()
+	req := &raft.TimeoutNowRequest{
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self),
+		Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
+	}
+	return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{})
 }

@@ -93,6 +93,28 @@ func TestDutiesThatFailRunAgain(t *testing.T) {
 	})
 }
 
+func TestLateTimeoutNowOfAFormerLeaderIsIgnored(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		former := h.leader()
+		next := h.others(former)[0]
+		if err := former.TransferLeadership(t.Context(), string(next.server.self)); err != nil {
+			t.Fatal(err)
+		}
+		h.mustPropose(h.leader(), monitor("m", 100))
+		time.Sleep(time.Second)
+		term := next.Status().Term
+		for _, member := range former.server.servers() {
+			if member.ID != former.server.self && former.handover.sendTimeoutNow(member) == nil {
+				t.Errorf("%s has accepted the request", member.ID)
+			}
+		}
+		time.Sleep(time.Second)
+		if got := h.leader().Status().Term; got != term {
+			t.Errorf("the term went from %d to %d; want no election", term, got)
+		}
+	})
+}
+
 func TestTransferLeadership(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

@@ -239,7 +239,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	trans = integrityTransport{raftTransport: trans, integrity: n.server.integrity}
 	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
 	trans = stallTransport{trans, n.storage.disk.stalled}
-	trans = &silenceTransport{raftTransport: trans, server: n.server}
+	trans = &silenceTransport{raftTransport: trans, server: n.server, onGiveUp: n.handover.hastenElection}
 	trans = ackTransport{raftTransport: trans, tracker: n.server.acks}
 	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
 	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo},

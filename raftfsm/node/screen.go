@@ -21,6 +21,10 @@ func (rs *raftServer) screen(boundary *snapshotBoundary, request any) error {
 		if !rs.integrity.isTrusted() {
 			return ErrUntrusted
 		}
+		// The request has no term. If a lossy link has delayed it, it must not depose the sender's successor.
+		if leader := rs.leaderID(); leader != "" && leader != string(req.ID) {
+			return ErrNotLeader
+		}
 	case *raft.RequestPreVoteRequest:
 		rs.admitCandidate(&req.RPCHeader)
 	case *raft.RequestVoteRequest:

@@ -38,6 +38,8 @@ const (
 type silenceTransport struct {
 	raftTransport
 	server *raftServer
+	// onGiveUp is called in a new goroutine, once for each abandoned term.
+	onGiveUp func()
 
 	mu sync.Mutex
 	// majoritySilentAt is when a majority was last silent. overdueAt is when a voter was last silent for longer than
@@ -71,6 +73,9 @@ func (t *silenceTransport) givesUp(id raft.ServerID, term uint64) bool {
 		t.recordSilences(term)
 	}
 	if time.Since(t.majoritySilentAt) < t.server.o.Timing.Heartbeat && t.areLinksLossy() {
+		if term > t.abandonedTerm {
+			t.server.goTracked(t.onGiveUp)
+		}
 		t.abandonedTerm, t.majoritySilentAt = max(t.abandonedTerm, term), time.Time{}
 	}
 	return t.abandonedTerm == term

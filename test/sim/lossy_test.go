@@ -53,6 +53,19 @@ func runLossyLeader(t *testing.T, size, seed int, brief bool) {
 	})
 }
 
+// Responses to the leader are as late as if they had been lost. The followers need not wait for their heartbeat timeout.
+func TestLeaderThatGivesUpStartsTheElection(t *testing.T) {
+	threeNodes(t, func(t *testing.T, w *harness) {
+		leader, toLeader := w.leader(), map[direction]bool{}
+		for _, n := range w.others(leader) {
+			toLeader[direction{n.host, leader.host}] = true
+		}
+		term := leader.Status().Term
+		w.breakLinks(&linkFault{directions: toLeader, latency: 340 * time.Millisecond})
+		w.until("an election", 490*time.Millisecond, func() bool { return w.others(leader)[0].Status().Term > term })
+	})
+}
+
 // If all links between the nodes lose packets, every leader soon loses its lease. The cluster must
 // keep electing leaders, and complete a failover.
 func TestFailoverCompletesIfAllNodeLinksAreLossy(t *testing.T) {
