@@ -168,7 +168,8 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	}
 	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
 		o, _ := v.Observe(in.Addr)
-		return hasLongOwnHistory(v, l, i, o.WithInfo(i, o.InfoAt).Start.At)
+		return !isShortByUptime(l, i, o.NextMasterInfo(i)) &&
+			hasLongOwnHistory(v, l, i, o.WithInfo(i, o.InfoAt).Start.At)
 	}
 	switch {
 	case !wasMaster:
@@ -253,6 +254,17 @@ func (l branches) withLongestTail(n int) raftfsm.Branch {
 		}
 	}
 	return b
+}
+
+// isShortByUptime reports whether a process has begun its own history with only data that the group kept, and is too
+// young to have a long tail. asMaster is its last reading as a master, or nil. This applies to a failover without a
+// recorded tail, as one from before an upgrade, after which any write would count as a long tail.
+func isShortByUptime(l branches, i, asMaster *detector.Info) bool {
+	n := l.departure(i.ReplID2)
+	if n < 0 || l.withLongestTail(n).Tail.Bytes > 0 || asMaster == nil || asMaster.ReplID != i.ReplID {
+		return false
+	}
+	return i.SecondOffset-1 <= l[n].Parent.Offset && i.Uptime < detector.LongestTail
 }
 
 // hasLongOwnHistory is [exceedsShortTail] for an instance that has left a history of the group, in a promotion or in a
