@@ -261,7 +261,7 @@ func (l branches) withLongestTail(n int) raftfsm.Branch {
 // recorded tail, as one from before an upgrade, after which any write would count as a long tail.
 func isShortByUptime(l branches, i, asMaster *detector.Info) bool {
 	n := l.departure(i.ReplID2)
-	if n < 0 || l.withLongestTail(n).Tail.Bytes > 0 || asMaster == nil || asMaster.ReplID != i.ReplID {
+	if n < 0 || l.withLongestTail(n).Tail != (raftfsm.Tail{}) || asMaster == nil || asMaster.ReplID != i.ReplID {
 		return false
 	}
 	return i.SecondOffset-1 <= l[n].Parent.Offset && i.Uptime < detector.LongestTail
