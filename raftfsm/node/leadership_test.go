@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -100,15 +101,18 @@ func TestLateTimeoutNowOfAFormerLeaderIsIgnored(t *testing.T) {
 		if err := former.TransferLeadership(t.Context(), string(next.server.self)); err != nil {
 			t.Fatal(err)
 		}
-		h.mustPropose(h.leader(), monitor("m", 100))
-		time.Sleep(time.Second)
+		h.eventually("all nodes know the new leader", func() bool {
+			return !slices.ContainsFunc(h.others(next), func(m *member) bool {
+				return m.server.leaderID() != string(next.server.self)
+			})
+		})
 		term := next.Status().Term
 		for _, member := range former.server.servers() {
 			if member.ID != former.server.self && former.handover.sendTimeoutNow(member) == nil {
 				t.Errorf("%s has accepted the request", member.ID)
 			}
 		}
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // This gives an unwanted election time to occur, in virtual time.
 		if got := h.leader().Status().Term; got != term {
 			t.Errorf("the term went from %d to %d; want no election", term, got)
 		}

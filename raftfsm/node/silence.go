@@ -28,7 +28,7 @@ const (
 
 // silenceTransport lets the lease of a leader with lossy links expire. Enough heartbeats get through such links to
 // renew the lease, but failovers take many times as long. If a majority has been silent, the layer therefore ends all
-// contact for the rest of the term.
+// contact for the rest of the term, apart from a request that starts the next election.
 //
 // A silence can also mean that the route has just become longer, so the layer waits for evidence of a loss. A silence
 // during which this process was stalled or short of CPU time shows nothing about the links, and an election would only
