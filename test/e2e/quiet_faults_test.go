@@ -76,16 +76,9 @@ func TestVanishedKeysAreReportedUntilARestore(t *testing.T) {
 	}
 
 	// A restore needs a replica that the contacted node has seen in sync, and a follower may not have read it yet.
-	for _, n := range s.Nodes {
-		s.eventually(n.Name()+" sees the old master in sync", waitLimit, func(ctx context.Context) error {
-			m, err := n.Master(ctx, s.Name)
-			if old := master.In(m); !old.GetObservation().GetLinkUp() ||
-				old.GetReplId() != s.Servers[1].In(m).GetReplId() {
-				return fmt.Errorf("got %v, %w", old, err)
-			}
-			return nil
-		})
-	}
+	s.waitSeenLinked(master)
+	s.waitReplIDKnown(s.Servers[1])
+	s.waitReplIDKnown(master)
 	s.startRestore(backup.Path).expectExit(exit.OK)
 	s.waitFindingGone(code)
 }

@@ -111,7 +111,7 @@ func (w *harness) replaceMasterInEveryWay(g distantGroup) {
 	replace("crash", failoverLimit, (*fakeredis.Instance).Crash).Restart(false)
 	w.awaitIntactGroup()
 	old := replace("partition", failoverLimit, (*fakeredis.Instance).Drop)
-	isFenced := !old.State().TakesWrites
+	isFenced := g.fence != nil && !old.State().TakesWrites
 	old.Write(10_000) // PINGs alone cannot explain this many bytes.
 	old.Heal()
 	w.until("the old master is demoted", 3*time.Second+30*g.roundTrip, func() bool { return !old.State().Master })
