@@ -63,7 +63,7 @@ type keepTask struct {
 
 // keepWrites stops writes on a master that is about to be demoted, and starts to save the writes
 // that the committed master never had. It does neither if the point of divergence is unknown. It
-// returns when the task is done, or after keepTimeout and the end of the reading. The caller must then call allowWrites.
+// returns when the task is done, or keepTimeout after the end of the reading. The caller must then call allowWrites.
 func (x *execution) keepWrites(
 	ctx context.Context,
 	v observed.View,
@@ -73,8 +73,6 @@ func (x *execution) keepWrites(
 ) *keepTask {
 	m := v.Master
 	saving, endSaving := x.clock.WithTimeout(ctx, x.saveTimeout(a))
-	waiting, endWaiting := x.clock.WithTimeout(saving, keepTimeout)
-	defer endWaiting()
 	reading, endReading := context.WithCancel(saving)
 	defer endReading()
 	// A timeout would make c unusable for the demotion, so keepTimeout must not apply to its commands.
@@ -123,9 +121,11 @@ func (x *execution) keepWrites(
 			x.log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
 		}
 	})
-	<-waiting.Done()
 	// The demotion would close the connection that reads the writes. The instance accepts no writes meanwhile.
 	<-reading.Done()
+	writing, endWriting := x.clock.WithTimeout(saving, keepTimeout)
+	defer endWriting()
+	<-writing.Done()
 	return k
 }
 
