@@ -28,6 +28,8 @@ type Config struct {
 	ClusterName string
 	// NodeID is the node's name as shown to operators.
 	NodeID string
+	// HostRenamed is set if NodeID comes from the data directory and differs from the host name.
+	HostRenamed bool
 	// Bind lists the local addresses that all ports listen on. It is never empty.
 	Bind []Bind
 	// AnnounceIP is the address that is announced to nodes and clients. If it is empty, the node
@@ -194,12 +196,23 @@ func Parse(in Input) (*Config, []Warning, error) {
 	p.applyDirectives()
 	p.parseSeeds()
 	p.applyDefaults(in)
+	p.applyStoredNodeID(in)
 	p.loadUsers(in)
 	p.check(in)
 	p.finishNodeTLS(in)
 	p.resolveTolerable(in.HasCluster != nil && in.HasCluster(p.config.Dir))
 	p.finish()
 	return p.result()
+}
+
+// applyStoredNodeID replaces the host name with the name in the data directory, unless node-id is set.
+func (p *parser) applyStoredNodeID(in Input) {
+	if _, given := p.applied["node-id"]; given || in.StoredNodeID == nil {
+		return
+	}
+	if name := in.StoredNodeID(p.config.Dir); name != "" && name != p.config.NodeID {
+		p.config.NodeID, p.config.HostRenamed = name, true
+	}
 }
 
 // ParseProxy reads and validates the configuration of a standalone proxy. In the result, Peers

@@ -301,3 +301,23 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestStoredNodeIDReplacesOnlyTheHostName(t *testing.T) {
+	for _, c := range []struct {
+		text, host, stored, want string
+		renamed                  bool
+	}{
+		{"", "new.example.org", "", "new", false},
+		{"", "old.example.org", "old", "old", false},
+		{"", "new.example.org", "old", "old", true},
+		{"", "not valid", "old", "old", true},
+		{"node-id given", "new", "old", "given", false},
+	} {
+		in := input(c.text)
+		in.HostName, in.StoredNodeID = c.host, func(string) string { return c.stored }
+		got, _, err := Parse(in)
+		if err != nil || got.NodeID != c.want || got.HostRenamed != c.renamed {
+			t.Errorf("%+v: got %+v, %v", c, got, err)
+		}
+	}
+}

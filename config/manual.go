@@ -100,6 +100,7 @@ var manual = []Chapter{
 				"node-id",
 				"redis-1",
 				"Name of this node, as shown to operators. It must be unique in the cluster, and defaults to the host name up to the first dot. "+
+					"Once the node has joined a cluster, the default is the name in its data directory, so the host can be renamed. "+
 					"A node that has lost its disk rejoins under the same name.",
 			),
 			entryWithDefault(

@@ -42,6 +42,9 @@ type Input struct {
 	// HasCluster reports whether the node with the data directory dir already has a cluster. Such a node
 	// must start after an upgrade, so some faults are only warnings. If it is nil, the node is new.
 	HasCluster func(dir string) bool
+	// StoredNodeID returns the name under which the node with the data directory dir belongs to a cluster, or "".
+	// That name takes precedence over HostName. If StoredNodeID is nil, the node is new.
+	StoredNodeID func(dir string) string
 	// DeferOptionFaults turns the fault of a master's option into a warning, and records it in [Seed.Faults].
 	DeferOptionFaults bool
 }

@@ -139,7 +139,7 @@ func parseConfig(args []string, hasCluster func(dir string) bool) (*config.Confi
 	return config.Parse(config.Input{
 		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open,
 		CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
-		CheckCertificateUses: setup.CheckCertificateUses, HasCluster: hasCluster,
+		CheckCertificateUses: setup.CheckCertificateUses, HasCluster: hasCluster, StoredNodeID: identity.StoredNodeID,
 		// Kubernetes changes the file of all pods without a check, so a typo would otherwise cost the majority.
 		DeferOptionFaults: kubernetes.ReleaseFile() != "",
 	})

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -49,7 +50,9 @@ type Node struct {
 	clocks     *clockMonitor
 	foreign    *foreignNodeMonitor
 
-	running atomic.Bool
+	// processID distinguishes this node from a clone with the same Raft ID.
+	processID string
+	running   atomic.Bool
 	// loaded is closed once the state from before a restart has been loaded, as far as that is
 	// possible without a leader.
 	loaded   chan struct{}
@@ -86,6 +89,7 @@ func newNode(o Options, h hooks) (*Node, error) {
 		h.now = time.Now
 	}
 	n := &Node{o: o, log: o.Log.With("component", "node"), hooks: h, loaded: make(chan struct{})}
+	n.processID = rand.Text()
 	file, err := openIntegrityFile(o.Dir, id.Get().RaftID, n.log)
 	if err != nil {
 		return nil, errors.Join(err, id.Close())

@@ -49,7 +49,7 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 		BootstrapExpect: uint32(n.o.BootstrapExpect), Raft: n.o.Raft.Proto(), Grpc: n.o.GRPC.Proto(),
 		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Removed: rec.Removed ||
 			n.server.isRemoved(), Observer: n.o.Observer,
-		NowMs: n.hooks.now().UnixMilli(),
+		NowMs: n.hooks.now().UnixMilli(), ProcessId: n.processID,
 	}
 	if r := n.server.raft.Load(); r != nil {
 		_, id := n.server.leader(r)

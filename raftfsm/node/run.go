@@ -40,7 +40,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 
 	if n.server.id.Get().Removed {
 		n.server.markRemoved()
-	} else {
+	} else if err = n.checkForOriginal(ctx, n.o.GRPC); err == nil {
 		err = n.runRaft(ctx)
 	}
 	if n.server.integrity.reportDamage(err) {
@@ -166,6 +166,9 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 		if err := n.checkStoredCluster(ctx, st, state); err != nil {
 			return false, err
 		}
+	}
+	if err := n.checkFormerAddress(ctx, state); err != nil {
+		return false, err
 	}
 	n.reader.minIndex.Store(minIndex) // first, because setState wakes callers of canServe
 	n.server.fsm.setState(state)
@@ -307,9 +310,12 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})
+	cloned := make(chan error, 1)
+	wg.Go(func() { n.watchForOriginal(life, cloned) })
 	var err error
 	select {
 	case <-ctx.Done():
+	case err = <-cloned:
 	case <-n.server.removed:
 	case <-n.server.integrity.damaged:
 		err = n.server.integrity.damage.Load()

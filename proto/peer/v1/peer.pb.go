@@ -159,7 +159,9 @@ type DescribeResponse struct {
 	// The node means never to vote.
 	Observer bool `protobuf:"varint,14,opt,name=observer,proto3" json:"observer,omitempty"`
 	// Its wall clock when it answered, Unix milliseconds; 0: it does not tell, as a version before feature level 4.
-	NowMs         int64 `protobuf:"varint,15,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
+	NowMs int64 `protobuf:"varint,15,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
+	// A random value that distinguishes this process from a clone with the same Raft ID. Empty before v0.17.0.
+	ProcessId     string `protobuf:"bytes,16,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,6 +299,13 @@ func (x *DescribeResponse) GetNowMs() int64 {
 		return x.NowMs
 	}
 	return 0
+}
+
+func (x *DescribeResponse) GetProcessId() string {
+	if x != nil {
+		return x.ProcessId
+	}
+	return ""
 }
 
 // PromiseRequest asks a node without state to follow a founder.
@@ -1683,7 +1692,7 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x0fDescribeRequest\x12!\n" +
 	"\fcluster_name\x18\x01 \x01(\tR\vclusterName\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
-	"\araft_id\x18\x03 \x01(\tR\x06raftId\"\xfb\x03\n" +
+	"\araft_id\x18\x03 \x01(\tR\x06raftId\"\x9a\x04\n" +
 	"\x10DescribeResponse\x12!\n" +
 	"\fcluster_name\x18\x01 \x01(\tR\vclusterName\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
@@ -1703,7 +1712,9 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\tmax_level\x18\f \x01(\rR\bmaxLevel\x12\x18\n" +
 	"\aremoved\x18\r \x01(\bR\aremoved\x12\x1a\n" +
 	"\bobserver\x18\x0e \x01(\bR\bobserver\x12\x15\n" +
-	"\x06now_ms\x18\x0f \x01(\x03R\x05nowMs\"\xc5\x01\n" +
+	"\x06now_ms\x18\x0f \x01(\x03R\x05nowMs\x12\x1d\n" +
+	"\n" +
+	"process_id\x18\x10 \x01(\tR\tprocessId\"\xc5\x01\n" +
 	"\x0ePromiseRequest\x12!\n" +
 	"\fcluster_name\x18\x01 \x01(\tR\vclusterName\x12&\n" +
 	"\x0ffounder_node_id\x18\x02 \x01(\tR\rfounderNodeId\x12&\n" +

@@ -21,7 +21,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
-	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 const (
@@ -106,15 +105,33 @@ func Open(dir, nodeID, clusterName string) (*Identity, error) {
 // HasCluster reports whether the node in dir has joined a cluster or has promised to. It needs no lock.
 // An identity that exists but cannot be read counts as such a node.
 func HasCluster(dir string) bool {
+	rec, err := peek(dir)
+	return err != nil || rec.isBound()
+}
+
+// StoredNodeID returns the node ID under which the node in dir has joined a cluster or has promised to. It
+// needs no lock. It returns "" for any other node, so that hosts from one image get their own names, and
+// for an identity that cannot be read, which [Open] reports.
+func StoredNodeID(dir string) string {
+	if rec, err := peek(dir); err == nil && rec.isBound() {
+		return NodeID(rec.RaftID)
+	}
+	return ""
+}
+
+// peek reads the record in dir without the lock. It returns the zero Record if there is none.
+func peek(dir string) (Record, error) {
 	if dir == "" {
-		return false
+		return Record{}, nil
 	}
 	data, err := os.ReadFile(filepath.Join(dir, File))
-	if err != nil {
-		return !errors.Is(err, os.ErrNotExist)
+	if errors.Is(err, os.ErrNotExist) {
+		return Record{}, nil
 	}
-	rec, err := parseRecord(data)
-	return err != nil || rec.isBound()
+	if err != nil {
+		return Record{}, err
+	}
+	return parseRecord(data)
 }
 
 // newRecord returns the record of a new node, with a fresh Raft ID.
@@ -194,12 +211,11 @@ func (i *Identity) load(nodeID, clusterName string) error {
 		if bound {
 			return fmt.Errorf(
 				"data directory %s belongs to the node %s (Raft ID %s), but the configuration has node-id %s; "+
-					"correct the name, or run: sentinelctl node remove %[5]s, empty %[1]s and let %[4]s join as a new node",
+					"set node-id %[2]s, or correct dir",
 				i.dir,
 				name,
 				rec.RaftID,
 				nodeID,
-				text.Args(name),
 			)
 		}
 		return i.store(newRecord(nodeID, clusterName))
@@ -210,7 +226,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	}
 	if bound {
 		return fmt.Errorf(
-			"data directory %s belongs to the cluster named %q, but the configuration has cluster-name %q; correct the name, or empty %[1]s and let the node join as a new one",
+			"data directory %s belongs to the cluster named %q, but the configuration has cluster-name %q; set cluster-name %[2]s, or correct dir",
 			i.dir,
 			rec.ClusterName,
 			clusterName,

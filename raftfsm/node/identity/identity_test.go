@@ -214,7 +214,7 @@ func TestNodeIDCannotChangeAfterJoining(t *testing.T) {
 	}
 	_, err = Open(i.dir, "a", "prod")
 	for _, want := range []string{
-		i.dir, "the node a-b ", string(i.Get().RaftID), "node-id a;", "sentinelctl node remove a-b", "let a join",
+		i.dir, "the node a-b ", string(i.Get().RaftID), "node-id a;", "set node-id a-b",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("another name: %v, want %q", err, want)
@@ -249,5 +249,22 @@ func TestNewIdentityIsWrittenOnceTheDiskHasSpace(t *testing.T) {
 	}
 	if got := reopen(t, i).Get(); got.RaftID != self || got.PromisedTo != "" {
 		t.Errorf("after a restart: %+v, was %s", got, self)
+	}
+}
+
+func TestNameIsStoredOnlyForANodeWithACluster(t *testing.T) {
+	dir := t.TempDir()
+	if got := StoredNodeID(dir); got != "" {
+		t.Errorf("empty directory: got %q; want no name", got)
+	}
+	i := mustOpen(t, dir)
+	if got := StoredNodeID(dir); got != "" {
+		t.Errorf("before joining: got %q; want no name", got)
+	}
+	if err := i.Join("c1"); err != nil {
+		t.Fatal(err)
+	}
+	if got := StoredNodeID(dir); got != "n1" {
+		t.Errorf("after joining: got %q; want n1", got)
 	}
 }
