@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Provides the programs for the client tests in bin/clients: redis-cli, redis-benchmark, python3
-# with redis-py and Celery, node with ioredis, node-redis and BullMQ, ruby with Sidekiq, haproxy,
-# redis_exporter, prometheus, promtool, and php with phpredis. Programs that the machine has are reused.
+# with redis-py and Celery, node with ioredis, node-redis and BullMQ, ruby with redis-rb and Sidekiq, haproxy,
+# redis_exporter, prometheus, promtool, and php with phpredis and Predis. Programs that the machine has are reused.
 # HAProxy, Prometheus and PHP are unpacked instead of installed, because their packages add services
 # or many dependencies.
 set -euo pipefail
@@ -31,11 +31,11 @@ python_with_clients() {
 	return 1
 }
 
-# ruby_with_sidekiq prints the path of a Ruby that has Sidekiq.
+# ruby_with_sidekiq prints the path of a Ruby that has Sidekiq and redis-rb.
 ruby_with_sidekiq() {
 	local ruby
 	for ruby in /usr/bin/ruby ruby; do
-		if "$ruby" -e 'gem "sidekiq"' >/dev/null 2>&1; then
+		if "$ruby" -e 'gem "sidekiq"; gem "redis"' >/dev/null 2>&1; then
 			type -P "$ruby"
 			return
 		fi
@@ -48,7 +48,7 @@ look() {
 	need=()
 	{ cli=$(program redis-cli) && benchmark=$(program redis-benchmark); } || need+=(redis-tools)
 	python=$(python_with_clients) || need+=(python3-redis python3-celery)
-	ruby=$(ruby_with_sidekiq) || need+=(ruby-sidekiq)
+	ruby=$(ruby_with_sidekiq) || need+=(ruby-redis ruby-sidekiq)
 }
 
 # get COMMAND... runs an apt-get command, and retries with updated package lists if it fails.
@@ -84,10 +84,12 @@ if [ ${#need[@]} -gt 0 ]; then
 	fi
 fi
 
-# php_with_redis prints the path of a PHP that has phpredis.
+# php_with_redis prints the path of a PHP that has phpredis and Predis.
 php_with_redis() {
 	local php
-	php=$(program php) && "$php" -r 'exit(extension_loaded("redis") ? 0 : 1);' && echo "$php"
+	php=$(program php) &&
+		"$php" -r 'exit(extension_loaded("redis") && stream_resolve_include_path("Predis/Autoloader.php") ? 0 : 1);' &&
+		echo "$php"
 }
 
 unpacked=$room/unpacked
@@ -98,7 +100,7 @@ exporter=$(program redis_exporter prometheus-redis-exporter) ||
 	{ exporter=$run/bin/prometheus-redis-exporter && packages+=(prometheus-redis-exporter); }
 { prometheus=$(program prometheus) && promtool=$(program promtool); } ||
 	{ prometheus=$run/bin/prometheus && promtool=$run/bin/promtool && packages+=(prometheus); }
-php=$(php_with_redis) || packages+=(php-cli php-redis)
+php=$(php_with_redis) || packages+=(php-cli php-predis php-redis)
 if [ ${#packages[@]} -gt 0 ] && [ "$(cat "$unpacked/complete" 2>/dev/null)" != "${packages[*]}" ]; then
 	if ! type -P apt-get >/dev/null; then
 		echo "More clients are missing here. Install what Debian calls ${packages[*]}." >&2
@@ -127,6 +129,7 @@ provide promtool "$promtool"
 if [ -z "$php" ]; then
 	php="$run/bin/$(cd "$unpacked/usr/bin" && echo php[0-9]*) -n -d extension=igbinary -d extension=redis"
 	php+=" -d 'extension_dir=$(dirname "$(find "$unpacked" -name redis.so)")'"
+	php+=" -d 'include_path=$unpacked/usr/share/php'"
 fi
 provide php "$php"
 

@@ -14,7 +14,9 @@ apt-get install --download-only -y --no-install-recommends "$@" \
 for deb in "$dir"/archives/*.deb; do
 	dpkg-deb -x "$deb" "$dir"
 done
-rm -rf "$dir"/archives "$dir"/usr/share # usr/share contains Go examples that must not become packages of this module
+rm -rf "$dir"/archives
+# usr/share contains Go examples that must not become packages of this module. Only the PHP libraries are needed.
+find "$dir"/usr/share -mindepth 1 -maxdepth 1 ! -name php -exec rm -rf {} +
 loader=$(find "$dir" -type f -name 'ld-*.so*' -printf '%P\n')
 machine=$(basename "$(dirname "$loader")") # such as x86_64-linux-gnu
 cat >"$dir/run" <<-RUN

@@ -220,7 +220,7 @@ func (s *Server) aclUsers(context.Context, *conn, []string) reply {
 func (s *Server) aclWhoAmI(_ context.Context, c *conn, _ []string) reply { return bulk(c.user) }
 
 // errUsersUnknown is returned while the node has not loaded the state of its cluster.
-const errUsersUnknown = errorReply("LOADING this node has not loaded the cluster's users yet")
+const errUsersUnknown = unavailableReply("LOADING this node has not loaded the cluster's users yet")
 
 const errNoAuth = errorReply("NOAUTH Authentication required.")
 

@@ -34,7 +34,7 @@ func (s *Server) announcedAddrs(st *raftfsm.State, m *raftfsm.Master) (master, r
 }
 
 // usableMasterAddr returns the address that a lookup of m returns. If clients could not reach the
-// master through this node's proxy, it returns an error, which makes them try the next node.
+// master through this node's proxy, it returns an [unavailableReply].
 func (s *Server) usableMasterAddr(st *raftfsm.State, m *raftfsm.Master) (raftfsm.Addr, reply) {
 	if !m.AnnouncesProxy() {
 		return st.Announced(m.Address), nil
@@ -44,7 +44,7 @@ func (s *Server) usableMasterAddr(st *raftfsm.State, m *raftfsm.Master) (raftfsm
 		return addr, nil
 	}
 	if addr.IsZero() {
-		return addr, errorReply("NOPROXY master " + m.Name + " has announce-proxy yes, but this node has no open " +
+		return addr, unavailableReply("NOPROXY master " + m.Name + " has announce-proxy yes, but this node has no open " +
 			"proxy port for it. Try another node, or add a proxy: sentinelctl proxy add " + text.Args(m.Name) + " 6400")
 	}
 	// If the master is objectively down, no other node is a better choice, and the proxy holds new
@@ -52,7 +52,7 @@ func (s *Server) usableMasterAddr(st *raftfsm.State, m *raftfsm.Master) (raftfsm
 	observed := s.viewMaster(st, m).observed
 	unreachable := observed.Down && raftfsm.CountsAsDown(observed.Cause) && !m.IsODown()
 	if unreachable || m.Options.Synchronous() && s.o.Proxies.Isolated(m.Name) {
-		return addr, errorReply("NOPROXY the proxy on this node cannot serve master " + m.Name +
+		return addr, unavailableReply("NOPROXY the proxy on this node cannot serve master " + m.Name +
 			" now. Try another node")
 	}
 	return addr, nil

@@ -111,9 +111,9 @@ func TestLookupsReturnProxies(t *testing.T) {
 
 func TestUnusableProxyIsNotAnnounced(t *testing.T) {
 	refused := []step{
-		{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "-NOPROXY …"},
 		{"SENTINEL MASTER m", "-NOPROXY …"},
 		{"SENTINEL MASTERS", "[]"},
+		{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "EOF"},
 	}
 	served := step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[10.1.1.1 6400]"}
 	start := func(t *testing.T) (announceHarness, *peer) {
@@ -125,8 +125,8 @@ func TestUnusableProxyIsNotAnnounced(t *testing.T) {
 	t.Run("no master port", func(t *testing.T) {
 		r, c := start(t)
 		r.proxies.open(raftfsm.Addr{}, replicasProxy)
-		c.converse(refused...)
 		c.converse(step{"SENTINEL REPLICAS m", "[]"}, step{"INFO sentinel", "…address=?:0,…"})
+		c.converse(refused...)
 	})
 	t.Run("isolated in synchronous mode", func(t *testing.T) {
 		r, c := start(t)
@@ -146,7 +146,7 @@ func TestUnreachableMasterIsNotAnnounced(t *testing.T) {
 	c := r.client(t)
 	c.converse(step{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"})
 	r.set(t, "announce-proxy", "yes")
-	c.converse(step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "-NOPROXY …cannot serve…"})
+	c.converse(step{"SENTINEL MASTER m", "-NOPROXY …cannot serve…"})
 	r.node.register(t, "a", "10.1.1.1")
 	r.node.register(t, "b", "10.1.1.2")
 	r.node.votesDown(t, "a")

@@ -21,7 +21,7 @@ var clientCommands = map[string]command{
 	"pause":        {arity: -3, handler: (*Server).clientPause},
 	"reply":        {arity: 3, handler: (*Server).clientReply},
 	"setinfo":      {arity: 4, handler: (*Server).clientSetInfo},
-	"setname":      {arity: 3, handler: (*Server).clientSetName},
+	"setname":      {arity: 3, handler: (*Server).clientSetName, discovers: true},
 	"tracking":     {arity: -3, handler: (*Server).clientTracking},
 	"trackinginfo": {arity: 2, handler: (*Server).clientTrackingInfo},
 	"unblock":      {arity: -3, handler: (*Server).clientUnblock},

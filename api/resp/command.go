@@ -25,6 +25,9 @@ type command struct {
 	// readsLocally marks a command that changes nothing and never waits, so that consecutive
 	// commands from one read can be answered from the same state.
 	readsLocally bool
+	// discovers marks a command that a client library sends to find the master, and for which it does not
+	// try the next node after an error. Instead of an [unavailableReply], the connection is closed.
+	discovers bool
 	// unlisted hides the command from COMMAND, because Redis Sentinel does not have it.
 	unlisted bool
 }
@@ -32,11 +35,11 @@ type command struct {
 // commands is the table of all top-level commands.
 var commands = withFullNames("", map[string]command{
 	"acl":          {arity: -2, subcommands: withFullNames("acl|", aclCommands)},
-	"auth":         {arity: -2, handler: (*Server).auth},
+	"auth":         {arity: -2, handler: (*Server).auth, discovers: true},
 	"client":       {arity: -2, subcommands: withFullNames("client|", clientCommands)},
 	"command":      {arity: -1, handler: (*Server).commandAll, subcommands: withFullNames("command|", commandCommands)},
 	"host:":        {arity: -1, handler: (*Server).rejectHTTP, allowedWhileSubscribed: true, unlisted: true},
-	"hello":        {arity: -1, handler: (*Server).hello},
+	"hello":        {arity: -1, handler: (*Server).hello, discovers: true},
 	"info":         {arity: -1, handler: (*Server).info, readsLocally: true},
 	"ping":         {arity: -1, handler: (*Server).ping, allowedWhileSubscribed: true, readsLocally: true},
 	"post":         {arity: -1, handler: (*Server).rejectHTTP, allowedWhileSubscribed: true, unlisted: true},
@@ -53,31 +56,33 @@ var commands = withFullNames("", map[string]command{
 })
 
 var sentinelCommands = map[string]command{
-	"ckquorum":                 {arity: 3, handler: (*Server).ckquorum},
-	"config":                   {arity: -4, handler: (*Server).config},
-	"debug":                    {arity: -2, handler: (*Server).debug},
-	"failover":                 {arity: -3, handler: (*Server).failover},
-	"flushconfig":              {arity: 2, handler: (*Server).flushConfig},
-	"get-master-addr-by-name":  {arity: 3, handler: (*Server).masterAddr, readsLocally: true},
-	"get-primary-addr-by-name": {arity: 3, handler: (*Server).masterAddr, readsLocally: true, unlisted: true},
-	"help":                     {arity: 2, handler: helpHandler("sentinel")},
-	"info-cache":               {arity: -3, handler: (*Server).infoCache, readsLocally: true},
-	"is-master-down-by-addr":   {arity: 6, handler: (*Server).isMasterDown, readsLocally: true},
-	"is-primary-down-by-addr":  {arity: 6, handler: (*Server).isMasterDown, readsLocally: true, unlisted: true},
-	"master":                   {arity: 3, handler: (*Server).master, readsLocally: true},
-	"masters":                  {arity: 2, handler: (*Server).masters, readsLocally: true},
-	"monitor":                  {arity: 6, handler: (*Server).monitor},
-	"myid":                     {arity: 2, handler: (*Server).myid, readsLocally: true},
-	"pending-scripts":          {arity: 2, handler: (*Server).pendingScripts, readsLocally: true},
-	"primaries":                {arity: 2, handler: (*Server).masters, readsLocally: true, unlisted: true},
-	"primary":                  {arity: 3, handler: (*Server).master, readsLocally: true, unlisted: true},
-	"remove":                   {arity: 3, handler: (*Server).remove},
-	"replicas":                 {arity: 3, handler: (*Server).replicas, readsLocally: true},
-	"reset":                    {arity: 3, handler: (*Server).resetMasters},
-	"sentinels":                {arity: 3, handler: (*Server).sentinels},
-	"set":                      {arity: -5, handler: (*Server).set},
-	"simulate-failure":         {arity: -3, handler: (*Server).simulateFailure},
-	"slaves":                   {arity: 3, handler: (*Server).replicas, readsLocally: true},
+	"ckquorum":                {arity: 3, handler: (*Server).ckquorum},
+	"config":                  {arity: -4, handler: (*Server).config},
+	"debug":                   {arity: -2, handler: (*Server).debug},
+	"failover":                {arity: -3, handler: (*Server).failover},
+	"flushconfig":             {arity: 2, handler: (*Server).flushConfig},
+	"get-master-addr-by-name": {arity: 3, handler: (*Server).masterAddr, readsLocally: true, discovers: true},
+	"get-primary-addr-by-name": {
+		arity: 3, handler: (*Server).masterAddr, readsLocally: true, unlisted: true, discovers: true,
+	},
+	"help":                    {arity: 2, handler: helpHandler("sentinel")},
+	"info-cache":              {arity: -3, handler: (*Server).infoCache, readsLocally: true},
+	"is-master-down-by-addr":  {arity: 6, handler: (*Server).isMasterDown, readsLocally: true},
+	"is-primary-down-by-addr": {arity: 6, handler: (*Server).isMasterDown, readsLocally: true, unlisted: true},
+	"master":                  {arity: 3, handler: (*Server).master, readsLocally: true},
+	"masters":                 {arity: 2, handler: (*Server).masters, readsLocally: true},
+	"monitor":                 {arity: 6, handler: (*Server).monitor},
+	"myid":                    {arity: 2, handler: (*Server).myid, readsLocally: true},
+	"pending-scripts":         {arity: 2, handler: (*Server).pendingScripts, readsLocally: true},
+	"primaries":               {arity: 2, handler: (*Server).masters, readsLocally: true, unlisted: true},
+	"primary":                 {arity: 3, handler: (*Server).master, readsLocally: true, unlisted: true},
+	"remove":                  {arity: 3, handler: (*Server).remove},
+	"replicas":                {arity: 3, handler: (*Server).replicas, readsLocally: true, discovers: true},
+	"reset":                   {arity: 3, handler: (*Server).resetMasters},
+	"sentinels":               {arity: 3, handler: (*Server).sentinels, discovers: true},
+	"set":                     {arity: -5, handler: (*Server).set},
+	"simulate-failure":        {arity: -3, handler: (*Server).simulateFailure},
+	"slaves":                  {arity: 3, handler: (*Server).replicas, readsLocally: true, discovers: true},
 }
 
 // withFullNames returns a copy of table in which each command's name is prefix plus its key.
@@ -90,14 +95,26 @@ func withFullNames(prefix string, table map[string]command) map[string]command {
 	return out
 }
 
-// execute resolves, authorizes and runs one command. It returns the reply, or nil if there is none.
-// Unless the command reads locally, execute first flushes the earlier replies and releases the
-// pinned state. It blocks while CLIENT PAUSE is in effect.
+// execute resolves and runs one command. It returns the reply, or nil if there is none.
 func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 	cmd, rest, errReply := s.renamed.resolve(args)
 	if errReply != nil {
 		return errReply
 	}
+	r := s.runCommand(ctx, c, cmd, rest)
+	if reason, unavailable := r.(unavailableReply); unavailable {
+		if cmd.discovers {
+			c.quit = true
+			return nil
+		}
+		return errorReply(reason)
+	}
+	return r
+}
+
+// runCommand authorizes and runs a command. Unless the command reads locally, runCommand first flushes the
+// earlier replies and releases the pinned state. It blocks while CLIENT PAUSE is in effect.
+func (s *Server) runCommand(ctx context.Context, c *conn, cmd command, rest []string) reply {
 	if errReply := s.checkAccess(c, cmd, rest); errReply != nil {
 		return errReply
 	}

@@ -264,7 +264,7 @@ func newHarnessOn(t *testing.T, lis net.Listener, fleet api.Fleet, alter ...func
 		api: &fakeAPI{ClientConnInterface: a.Direct()},
 	}
 	o := Options{
-		Listener: lis, Node: node, API: r.api, Switchover: a.Switchover, Fleet: fleet, Classify: classify,
+		Listener: lis, Node: node, API: r.api, Switchover: a.Switchover, Fleet: fleet,
 		Local: r.local, Access: gate, Version: "0.1.0", Log: log,
 		LookupHost:     lookup,
 		ContactTimeout: time.Second, Scripts: &fakeScripts{time.Minute, 30 * time.Second},

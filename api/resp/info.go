@@ -244,7 +244,10 @@ func (s *Server) infoSentinel(c *conn) string {
 // infoRaft returns the Raft section of INFO, which Redis Sentinel does not have. It describes this
 // node's own view of the cluster, and needs no leader.
 func (s *Server) infoRaft(*conn) string {
-	status := s.o.Node.Status()
+	status, lookupError := s.o.Node.Status(), ""
+	if _, _, err := s.o.Node.Local(); err != nil {
+		lookupError = err.Error()
+	}
 	return infoSection("Raft",
 		infoLine("raft_state", status.Role),
 		infoLine("raft_leader", leaderName(s.o.Node.State(), status)),
@@ -254,6 +257,7 @@ func (s *Server) infoRaft(*conn) string {
 		infoLine("raft_last_contact_ms", contactMs(status.LastContact)),
 		infoLine("raft_peers", status.Peers),
 		infoLine("raft_cluster_id", status.ClusterID),
+		infoLine("raft_lookup_error", lookupError),
 	)
 }
 

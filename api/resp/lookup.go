@@ -19,15 +19,14 @@ func (s *Server) localState(c *conn) (*raftfsm.State, reply) {
 		c.pinnedState = st
 		return st, nil
 	}
-	switch s.o.Classify(err) {
-	case api.FailureLoading:
-		return nil, errorReply("LOADING sentineld has not caught up with its cluster")
-	case api.FailureRemoved:
-		return nil, errorReply("ERR this node was removed from its cluster; try another node")
-	case api.FailureOther, api.FailureNoLeader, api.FailureUnknownOutcome, api.FailureRefused:
-	}
-	return nil, errorReply("ERR " + err.Error())
+	// The code is the same for every reason, because redis-py tries the next node only after LOADING.
+	return nil, unavailableReply("LOADING " + err.Error() + "; try another node")
 }
+
+// unavailableReply is the error of a command that this node cannot serve, but another node may.
+type unavailableReply string
+
+func (r unavailableReply) append(b []byte, proto int) []byte { return errorReply(r).append(b, proto) }
 
 // lookupMaster returns the local state and the named master, or an error reply.
 func (s *Server) lookupMaster(c *conn, name string) (*raftfsm.State, *raftfsm.Master, reply) {

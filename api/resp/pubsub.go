@@ -256,7 +256,7 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 	var cluster, self string
 	var last *raftfsm.State
 	var announcer *proxyAnnouncer
-	portsChanged, portsMoved := s.proxiesChanged(), false
+	portsChanged, portsMoved, removed := s.proxiesChanged(), false, s.o.Removed
 	for {
 		changed := s.o.Node.Changed()
 		st, _, err := s.o.Node.Local()
@@ -276,6 +276,9 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 		case <-changed:
 		case <-portsChanged:
 			portsChanged, portsMoved = s.proxiesChanged(), true
+		case <-removed:
+			s.subscribers.disconnectAll() // They would miss every later failover.
+			removed = nil
 		case <-ctx.Done():
 			return
 		}

@@ -228,7 +228,7 @@ func TestInfoReturnsRequestedSections(t *testing.T) {
 		t.Errorf("got %q; want %v", got, want)
 	}
 	want = "# Raft\r\nraft_state:leader\r\nraft_leader:a-1\r\nraft_term:3\r\nraft_commit_index:9\r\nraft_applied_index:9\r\n" +
-		"raft_last_contact_ms:0\r\nraft_peers:3\r\nraft_cluster_id:c1\r\n"
+		"raft_last_contact_ms:0\r\nraft_peers:3\r\nraft_cluster_id:c1\r\nraft_lookup_error:\r\n"
 	if got := c.do("info", "RAFT"); got != want {
 		t.Errorf("got %q; want %v", got, want)
 	}
@@ -249,27 +249,33 @@ func TestInfoReturnsRequestedSections(t *testing.T) {
 	}
 }
 
-// TestLoadingAndRemovedNodesRejectLookups checks that loading and removed nodes reject lookups with
-// the reason.
+// TestLoadingAndRemovedNodesRejectLookups checks that such nodes close the connection of a client that looks
+// for the master, and give the reason in the other replies.
 func TestLoadingAndRemovedNodesRejectLookups(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
 	c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-	for err, want := range map[error]string{
-		errLoading: "-LOADING ",
-		errRemoved: "-ERR this node was removed from its cluster",
-	} {
+	for _, err := range []error{errLoading, errRemoved} {
 		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = err })
 		for _, command := range []string{
-			"GET-MASTER-ADDR-BY-NAME m", "MASTER m", "MASTERS", "REPLICAS m", "CKQUORUM m", "SET m quorum 1",
+			"GET-MASTER-ADDR-BY-NAME m", "GET-PRIMARY-ADDR-BY-NAME m", "REPLICAS m", "SLAVES m", "SENTINELS m",
 		} {
-			if got := c.do(strings.Fields("SENTINEL " + command)...); !strings.HasPrefix(got, want) {
-				t.Errorf("%v: got %s: %s; want it to start with %q", err, command, got, want)
-			}
+			r.client(t).converse(step{"SENTINEL " + command, "EOF"})
 		}
-		if got := c.do("PING"); got != "+PONG" {
-			t.Errorf("got %v; want +PONG", got)
+		for _, command := range []string{"MASTER m", "MASTERS", "CKQUORUM m", "SET m quorum 1"} {
+			c.converse(step{"SENTINEL " + command, "-LOADING " + err.Error() + "; try another node"})
 		}
+		c.converse(step{"PING", "+PONG"}, step{"INFO raft", "…raft_lookup_error:" + err.Error() + "\r\n"})
+	}
+}
+
+func TestRemovedNodeDisconnectsSubscribers(t *testing.T) {
+	removed := make(chan struct{})
+	c := newHarness(t, nil, func(o *Options) { o.Removed = removed }).client(t)
+	c.converse(step{"SUBSCRIBE +switch-master", "[subscribe +switch-master :1]"})
+	close(removed)
+	if got := c.read(); got != "EOF" {
+		t.Errorf("got %s; want EOF", got)
 	}
 }
 

@@ -39,8 +39,7 @@ type Node interface {
 	Contacts() map[string]api.Contact
 }
 
-// Options configures a server. Listener, Node, API, Switchover, Classify, Local, Scripts and Log
-// are required.
+// Options configures a server. Listener, Node, API, Switchover, Local, Scripts and Log are required.
 type Options struct {
 	// Listener belongs to the Server once New has succeeded. An error from Accept stops the server.
 	Listener net.Listener
@@ -51,8 +50,9 @@ type Options struct {
 	Switchover func(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse,
 		error)
 	// Fleet provides this node's observations. It is nil on a node that probes nothing.
-	Fleet    api.Fleet
-	Classify func(error) api.Failure
+	Fleet api.Fleet
+	// Removed is closed when the node is removed from its cluster. It may be nil.
+	Removed <-chan struct{}
 	// Access authenticates users. If it is nil, there is only the default user, without a password.
 	// Protected rejects non-loopback clients while the default user has no password.
 	Access    *access.Gate
@@ -123,10 +123,9 @@ type Server struct {
 
 // New validates the options and starts nothing.
 func New(o Options) (*Server, error) {
-	if o.Listener == nil || o.Node == nil || o.API == nil || o.Switchover == nil || o.Classify == nil ||
-		o.Local == nil ||
+	if o.Listener == nil || o.Node == nil || o.API == nil || o.Switchover == nil || o.Local == nil ||
 		o.Scripts == nil || o.Log == nil {
-		return nil, errors.New("resp: Listener, Node, API, Switchover, Classify, Local, Scripts and Log are required")
+		return nil, errors.New("resp: Listener, Node, API, Switchover, Local, Scripts and Log are required")
 	}
 	if o.Access == nil {
 		o.Access = access.New(o.Log)

@@ -213,3 +213,13 @@ func TestChangesAndLoginsWaitUntilClusterUsersAreLoaded(t *testing.T) {
 		}
 	})
 }
+
+func TestClientsAreDisconnectedUntilClusterUsersAreLoaded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, nil, func(o *Options) { o.Access.ExpectClusterUsers() })
+		for _, command := range []string{"AUTH shop secret", "HELLO 3 AUTH shop secret", "CLIENT SETNAME shop"} {
+			r.client(t).converse(step{command, "EOF"})
+		}
+		r.client(t).converse(step{"SENTINEL CKQUORUM m", "-LOADING …users…"})
+	})
+}

@@ -77,7 +77,11 @@ func (c *client) outage(from, to time.Time) time.Duration {
 // newClients starts a writer with each Sentinel client library.
 func newClients(t *testing.T, s *lab.Lab, sentinels []string) []*client {
 	t.Helper()
-	return append(startScripts(t, s, sentinels), startGoRedis(t, s, sentinels))
+	return append(startScripts(t, s, sentinels),
+		startScript(t, s, "redis-rb", "ruby", "redis_rb.rb", sentinels),
+		startScript(t, s, "Predis", "php", "predis.php", sentinels),
+		startGoRedis(t, s, sentinels),
+	)
 }
 
 // startScripts starts the Python and Node.js clients with additional environment variables.

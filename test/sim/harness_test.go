@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -304,6 +305,11 @@ func (w *harness) lookup(n *simNode) (raftfsm.Addr, error) { return w.lookupOf(n
 // lookupOf sends SENTINEL GET-MASTER-ADDR-BY-NAME to one node.
 func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
 	r, err := w.sendCommand(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
+	if errors.Is(err, io.EOF) { // A node that serves no lookups gives its reason only for other commands.
+		if _, reason := w.sendCommand(n, "SENTINEL", "MASTER", name); reason != nil {
+			err = reason
+		}
+	}
 	if err != nil {
 		return raftfsm.Addr{}, err
 	}

@@ -410,7 +410,7 @@ func (d *Daemon) observations() api.Fleet {
 func (d *Daemon) newSentinelServer(l net.Listener) (*resp.Server, error) {
 	o := resp.Options{
 		Listener: l, Node: nodeAdapter{d.node}, API: d.api.Direct(), Switchover: d.api.Switchover,
-		Fleet: d.observations(), Classify: classifyNodeError,
+		Fleet: d.observations(), Removed: d.node.Removed(),
 		LookupHost: d.options.LookupHost, Local: localSettings{d}, Scripts: scriptsAdapter{d.scripts},
 		CertificateUsers: d.certificateUsers, Proxies: announcedProxies{d},
 		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.Sentinel,
