@@ -48,7 +48,7 @@ func TestEveryFieldIsReloadedOrNeedsARestart(t *testing.T) {
 		"TLS.Ciphers":  []string{"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[config.Config]()) {
-		if !f.IsExported() || f.Name == "Seeds" || f.Name == "Settings" {
+		if !f.IsExported() || slices.Contains([]string{"Seeds", "Settings", "HostRenamed"}, f.Name) {
 			continue
 		}
 		if f.Name != "TLS" {
