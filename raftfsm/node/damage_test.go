@@ -59,7 +59,7 @@ func TestDamagedNodeIsRecovered(t *testing.T) {
 	}{
 		{"last entry", func(p *process) { p.replaceInFiles(logName, "10.0.0.104", "10.0.0.105") }, 3},
 		{"entry in the snapshot", func(p *process) { p.replaceInFiles(logName, "10.0.0.101", "10.0.0.100") }, 4},
-		{"key of the term", func(p *process) { p.replaceInFiles(logName, "CurrentTerm", "CurrentTern") }, 2},
+		{"key of the term", func(p *process) { p.replaceInFiles(logName, "CurrentTerm", "CurrentTern") }, 4},
 		{"missing log", func(p *process) { _ = os.Remove(filepath.Join(p.dir, logName)) }, 2},
 		{"snapshot", func(p *process) { p.replaceInFiles("snapshots/*/state.bin", "10.0.0.101", "10.0.0.100") }, 4},
 		{"metadata", func(p *process) { p.replaceInFiles("snapshots/*/meta.json", `{"Version`, `["Version`) }, 4},

@@ -48,9 +48,11 @@ type Recovery struct {
 	// endsWithSnapshot is set if no log entry follows the snapshot.
 	endsWithSnapshot bool
 	// damage is the first damage that was found in the files, or nil.
-	damage    error
+	damage error
+	// hasLeftovers is set if the log continues after the snapshot with entries of a deposed leader.
+	hasLeftovers bool
 	integrity *integrityFile
-	// setAside is the directory for the copy of damaged files.
+	// setAside is the directory for the copy of the files, if the recovery drops any data.
 	setAside string
 }
 
@@ -88,6 +90,9 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if r.integrity, err = openIntegrityFile(o.Dir, r.id.Get().RaftID, o.Log); err != nil {
 		return nil, err
 	}
+	if err = r.salvageLog(); err != nil {
+		return nil, err
+	}
 	if err = r.readState(); err != nil {
 		return nil, err
 	}
@@ -100,6 +105,19 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 			r.id.Get().RaftID)
 	}
 	return r, nil
+}
+
+// salvageLog gives the stores the intact entries of a log file that could not be opened.
+func (r *Recovery) salvageLog() error {
+	if r.st.damage == nil || !isDamage(checksum.CheckBoltFile(r.st.logPath)) {
+		return nil
+	}
+	entries, err := checksum.SalvageLog(r.st.logPath, r.st.applied.load().committed)
+	if err != nil {
+		return fmt.Errorf("read the damaged log: %w", err)
+	}
+	r.st.logs = raft.NewInmemStore()
+	return r.st.logs.StoreLogs(entries)
 }
 
 // readState sets r.state by replaying the log on top of the newest snapshot, including entries that may
@@ -117,6 +135,8 @@ func (r *Recovery) readState() error {
 	}
 	r.damage = cmp.Or(r.damage, err)
 	r.endsWithSnapshot = e.last <= e.snapshot.Index
+	var next raft.Log
+	r.hasLeftovers = r.st.logs.GetLog(e.snapshot.Index+1, &next) == nil && next.Term < e.snapshot.Term
 	// The node may have adopted a state that is ahead of its log.
 	r.index = max(e.end(), r.state.Index())
 	if published := r.st.applied.load().published; published != indexUnknown {
@@ -137,9 +157,15 @@ func (r *Recovery) Warning() string {
 			"which contain passwords, in %s", r.damage, r.state.Index(), r.setAside)
 	case r.integrity.get().Diverged:
 		return "this node had another state than the majority. If possible, recover from another node or from a backup"
+	case r.hasLeftovers:
+		return "the log has entries that were never committed. The recovery drops them. It keeps a copy of the files, " +
+			"which contain passwords, in " + r.setAside
 	}
 	return ""
 }
+
+// dropsData reports whether the files have data that the recovered state does not include.
+func (r *Recovery) dropsData() bool { return r.damage != nil || r.hasLeftovers }
 
 // RaftID returns the Raft ID of the node.
 func (r *Recovery) RaftID() string { return string(r.id.Get().RaftID) }
@@ -186,9 +212,9 @@ func (r *Recovery) Run() (changed bool, err error) {
 	self := raftfsm.Server{ID: r.RaftID(), Address: r.o.Raft.String(), Voter: true}
 	index := r.index + 1
 	next := raftfsm.Recover(r.state, index, cluster, []raftfsm.Server{self}, time.Now().UnixMilli())
-	if r.damage != nil {
+	if r.dropsData() {
 		if err := r.copyFiles(); err != nil {
-			return false, fmt.Errorf("copy the damaged files: %w", err)
+			return false, fmt.Errorf("copy the log and the snapshots: %w", err)
 		}
 	}
 	if err := r.id.Recover(cluster); err != nil {
@@ -214,7 +240,7 @@ func (r *Recovery) Run() (changed bool, err error) {
 	if err := r.integrity.flush(); err != nil {
 		return true, err
 	}
-	if r.damage != nil {
+	if r.dropsData() {
 		return true, r.replaceLog()
 	}
 	return true, r.clearLog()
@@ -232,7 +258,8 @@ func (r *Recovery) copyFiles() error {
 	}
 	err := os.CopyFS(filepath.Join(aside, snapshotsName), os.DirFS(filepath.Join(r.o.Dir, snapshotsName)))
 	_ = private.Tree(aside) // The directory already protects the copies.
-	return err
+	// The link must be on disk before the log is removed.
+	return errors.Join(err, atomicfile.SyncDir(aside), atomicfile.SyncDir(r.o.Dir))
 }
 
 // replaceLog replaces a log file that may be damaged with one that has only the term.
