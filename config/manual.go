@@ -283,7 +283,8 @@ var manual = []Chapter{
 			entryWithDefault(
 				"logfile",
 				`""`,
-				"Path of the log file, which is reopened on every reload. If empty, the node logs to stderr, which systemd sends to the journal.",
+				"Path of the log file. If the file is renamed or deleted, the next line goes to a new file, so log rotation needs no signal. "+
+					"If empty, the node logs to stderr, which systemd sends to the journal.",
 			),
 			entryWithDefault("log-format", "text",
 				"Log format: text or json. The Valkey formats legacy and logfmt are treated as text."),

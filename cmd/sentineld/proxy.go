@@ -132,7 +132,7 @@ FILE uses the same syntax as a node's configuration file. The proxy uses these d
   cluster-peers            the nodes to connect to; the same as --endpoints
   zone                     the proxy's zone; a replicas port prefers the replicas in this zone; reloaded on SIGHUP
   bind                     the addresses to listen on
-  logfile                  the log file, instead of standard error; reopened on SIGHUP
+  logfile                  the log file, instead of standard error; reopened after a rotation
   http-port                the port for metrics and health checks; disabled by default
   tls-cluster              set to yes if the nodes use TLS; the tls-* certificate directives also apply
 

@@ -51,7 +51,7 @@ type Recovery struct {
 	damage error
 	// hasLeftovers is set if the log continues after the snapshot with entries of a deposed leader.
 	hasLeftovers bool
-	integrity *integrityFile
+	integrity    *integrityFile
 	// setAside is the directory for the copy of the files, if the recovery drops any data.
 	setAside string
 }

@@ -14,13 +14,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/private"
 )
 
-// Sink writes the log to a file or to standard error. The file can be replaced, for log rotation. A
-// Sink also keeps the end of the log in memory for bug reports. It is safe for concurrent use.
+// Sink writes the log to a file or to standard error. If the file is rotated, the next line
+// goes to the file that is then at its path. A Sink also keeps the end of the log in memory for bug
+// reports. It is safe for concurrent use.
 type Sink struct {
 	stderr io.Writer
 	mu     sync.Mutex
 	file   *os.File // nil if the log goes to stderr
 	tail   []byte
+	// stuck is set while the log continues in a rotated file, because the new file cannot be opened.
+	stuck bool
 }
 
 // tailSize is the minimum number of log bytes that are kept in memory. The maximum is twice that.
@@ -92,7 +95,28 @@ func (l *Sink) Write(p []byte) (int, error) {
 	if l.file == nil {
 		return l.stderr.Write(p)
 	}
+	l.followPath()
 	return l.file.Write(p)
+}
+
+// followPath reopens the log file if it was renamed or deleted. Redis opens its log for every line, so
+// rotation rules for Redis Sentinel send no signal. The caller must hold mu.
+func (l *Sink) followPath() {
+	open, err := l.file.Stat()
+	if err != nil { // The Sink is closed.
+		return
+	}
+	if current, err := os.Stat(l.file.Name()); err == nil && os.SameFile(open, current) {
+		return
+	}
+	f, err := OpenFile(l.file.Name())
+	if err == nil {
+		_ = l.file.Close()
+		l.file = f
+	} else if !l.stuck {
+		fmt.Fprintf(l.stderr, "sentineld: %v; the log continues in the rotated file\n", err)
+	}
+	l.stuck = err != nil
 }
 
 // appendTail adds p to the in-memory tail and drops old bytes if necessary. The caller must hold
