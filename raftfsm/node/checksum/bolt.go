@@ -69,21 +69,39 @@ type boltFile struct {
 // does not damage a meta page, because its content fits into one sector.
 func checkBolt(content []byte) error {
 	f := &boltFile{content: content}
-	var root, allocated, transaction uint64
+	root, err := f.readMetaPages()
+	if err != nil {
+		return err
+	}
+	return f.checkTree(root, &keyChecker{isValid: isBucketName, holdsBuckets: true})
+}
+
+// hasMetaPages reports whether both meta pages of a bbolt file are intact.
+func hasMetaPages(path string) bool {
+	content, err := os.ReadFile(path)
+	if err == nil {
+		_, err = (&boltFile{content: content}).readMetaPages()
+	}
+	return err == nil
+}
+
+// readMetaPages sets the other fields of f from its content, and returns the root page.
+func (f *boltFile) readMetaPages() (root uint64, err error) {
+	var allocated, transaction uint64
 	for id := range uint64(metaPages) {
-		meta := section(content, id*f.pageSize+pageHeaderSize, metaSize+8)
+		meta := section(f.content, id*f.pageSize+pageHeaderSize, metaSize+8)
 		sum := fnv.New64a()
 		sum.Write(section(meta, 0, metaSize))
 		if meta == nil || sum.Sum64() != order.Uint64(meta[metaSize:]) {
-			return fmt.Errorf("meta page %d does not match its checksum", id)
+			return 0, fmt.Errorf("meta page %d does not match its checksum", id)
 		}
 		f.pageSize = uint64(order.Uint32(meta[8:]))
 		if t := order.Uint64(meta[48:]); t >= transaction {
 			root, allocated, transaction = order.Uint64(meta[16:]), order.Uint64(meta[40:]), t
 		}
 	}
-	f.used = make([]bool, min(allocated, uint64(len(content))/f.pageSize))
-	return f.checkTree(root, &keyChecker{isValid: isBucketName, holdsBuckets: true})
+	f.used = make([]bool, min(allocated, uint64(len(f.content))/f.pageSize))
+	return root, nil
 }
 
 // section returns size bytes of b from an offset, or nil if b is too short.

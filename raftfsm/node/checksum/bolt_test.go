@@ -46,7 +46,7 @@ func TestDamagedStructureIsReportedWithoutAPanic(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "raft.db")
 			check(t, os.WriteFile(path, content, 0o600))
-			if err := CheckBoltFile(path); !isDamage(err) {
+			if err := CheckBoltFile(path); !IsDamage(err) {
 				t.Errorf("got %v; want damage", err)
 			}
 		})
@@ -75,7 +75,7 @@ func TestNoFlippedBitInAPageHeaderGoesUnnoticed(t *testing.T) {
 							index+1,
 							&raft.Log{},
 						); err != nil &&
-							!isDamage(err) {
+							!IsDamage(err) {
 							t.Fatalf("bit %d of the page at %d: entry %d: %v", bit, page, index+1, err)
 						}
 					}

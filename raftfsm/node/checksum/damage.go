@@ -5,6 +5,7 @@
 package checksum
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 )
@@ -27,3 +28,9 @@ func Damaged(path, format string, args ...any) error {
 }
 
 func (e *DamageError) Error() string { return e.Path + " is damaged: " + e.Detail }
+
+// IsDamage reports whether err was caused by a damaged file.
+func IsDamage(err error) bool {
+	_, ok := errors.AsType[*DamageError](err)
+	return ok
+}

@@ -42,7 +42,7 @@ func isIntact(l *raft.Log) bool {
 func (s LogStore) GetLog(index uint64, into *raft.Log) error {
 	var l raft.Log
 	switch err := s.LogStore.GetLog(index, &l); {
-	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, bolterrors.ErrDatabaseNotOpen):
+	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, bolterrors.ErrDatabaseNotOpen), IsDamage(err):
 		return err
 	case err != nil:
 		return Damaged(s.Path, "log entry %d cannot be decoded", index)

@@ -21,11 +21,6 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func isDamage(err error) bool {
-	_, ok := errors.AsType[*DamageError](err)
-	return ok
-}
-
 // withStore opens a raft-boltdb file for the duration of a call.
 func withStore(t *testing.T, path string, use func(*raftboltdb.BoltStore)) {
 	t.Helper()
@@ -76,7 +71,7 @@ func TestNoFlippedBitChangesAnEntry(t *testing.T) {
 	withStore(t, path, func(bolt *raftboltdb.BoltStore) { check(t, LogStore{LogStore: bolt}.StoreLog(want)) })
 	forEachFlip(t, path, logBucket, binary.BigEndian.AppendUint64(nil, 7), func(bit int, bolt *raftboltdb.BoltStore) {
 		var got raft.Log
-		if err := (LogStore{LogStore: bolt}).GetLog(7, &got); !isDamage(err) && (err != nil || !sameEntry(&got, want)) {
+		if err := (LogStore{LogStore: bolt}).GetLog(7, &got); !IsDamage(err) && (err != nil || !sameEntry(&got, want)) {
 			t.Errorf("with bit %d flipped: got %+v, %v; want damage or the original entry", bit, got, err)
 		}
 	})
@@ -124,14 +119,14 @@ func TestNoFlippedBitChangesTheTermOrTheVote(t *testing.T) {
 		}
 	})
 	forEachFlip(t, path, stableBucket, term, func(bit int, bolt *raftboltdb.BoltStore) {
-		if got, err := (StableStore{StableStore: bolt}).GetUint64(term); !isDamage(err) {
+		if got, err := (StableStore{StableStore: bolt}).GetUint64(term); !IsDamage(err) {
 			t.Errorf("with bit %d flipped: got the term %d, %v; want damage", bit, got, err)
 		}
 	})
 	forEachFlip(t, path, stableBucket, candidate, func(bit int, bolt *raftboltdb.BoltStore) {
 		// If the zero byte is damaged, the checksum becomes part of the address, which then matches no node.
 		got, err := StableStore{StableStore: bolt}.Get(candidate)
-		if isSeparator := bit/8 == len("10.0.0.1:26579"); !isDamage(err) && !isSeparator {
+		if isSeparator := bit/8 == len("10.0.0.1:26579"); !IsDamage(err) && !isSeparator {
 			t.Errorf("with bit %d flipped: got the candidate %q, %v; want damage", bit, got, err)
 		}
 	})

@@ -64,7 +64,7 @@ func TestNoFlippedBitChangesASnapshot(t *testing.T) {
 			damaged := slices.Clone(intact)
 			damaged[bit/8] ^= 1 << (bit % 8)
 			check(t, os.WriteFile(path, damaged, 0o600))
-			if got, err := load(s); !isDamage(err) && (name != metaName || !reflect.DeepEqual(got, want)) {
+			if got, err := load(s); !IsDamage(err) && (name != metaName || !reflect.DeepEqual(got, want)) {
 				t.Errorf("%s with bit %d flipped: got %+v, %v; want damage or the original", name, bit, got, err)
 			}
 		}
@@ -84,7 +84,7 @@ func TestReplacedSnapshotIsNotDamaged(t *testing.T) {
 	s := newSnapshotStore(t)
 	replaced := writeSnapshot(t, s, 9)
 	writeSnapshot(t, s, 10)
-	if _, _, err := s.Open(replaced); err == nil || isDamage(err) {
+	if _, _, err := s.Open(replaced); err == nil || IsDamage(err) {
 		t.Errorf("got %v; want an error, but no damage", err)
 	}
 }
