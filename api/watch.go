@@ -272,7 +272,7 @@ func (w *eventWatch) resetIfClusterChanged(st *raftfsm.State) error {
 	if was == "" || was == id {
 		return nil
 	}
-	reason := "cluster " + was + " is now cluster " + id + ": a backup was restored"
+	reason := "cluster " + was + " is now cluster " + id + ": a backup or a node was restored"
 	// A synced watch keeps its cursor, because this node's log continues after a restore.
 	if !w.synced {
 		w.after, w.hasCursor = raftfsm.Cursor{}, true

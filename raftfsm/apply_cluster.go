@@ -78,6 +78,10 @@ func (d *draft) recordRepair(n *Node, repair *raftlogv1.NodeRepair) {
 		Detail: fmt.Sprintf("%s %s; its former data is in %s",
 			n.NodeID, truncateText(repair.GetCause()), truncateText(repair.GetSetAside())),
 	})
+	if era := repair.GetEra(); era != "" {
+		// A client may have a revision from the lost entries, and would ignore every change below it.
+		d.s.cluster.PublicID = era
+	}
 	if repair.GetDiverged() {
 		// A watch may have received a wrong value with the correct revision, and ignores that revision since.
 		for m := range d.s.Masters() {

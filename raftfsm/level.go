@@ -38,8 +38,14 @@ const cautiousReasonsLevel = 15
 // lastInSyncLevel is the level from which the state records [Failover.LastInSyncAtMs].
 const lastInSyncLevel = 15
 
+// RepairEraLevel is the level from which a repair can give the cluster a new [Cluster.PublicID].
+const RepairEraLevel = 15
+
 // LevelOf returns the lowest feature level at which a command may be proposed.
 func LevelOf(c *raftlogv1.Command) uint32 {
+	if c.GetRegisterNode().GetRepair().GetEra() != "" {
+		return RepairEraLevel
+	}
 	switch c.GetOp().(type) {
 	case *raftlogv1.Command_Mark, *raftlogv1.Command_FoundCluster, *raftlogv1.Command_RegisterNode,
 		*raftlogv1.Command_SetFeatureLevel:

@@ -43,3 +43,18 @@ func TestRepairedNodeIsNotDrainedIfNoOtherCanLead(t *testing.T) {
 		)
 	}
 }
+
+func TestRepairAfterLostCommitsChangesThePublicID(t *testing.T) {
+	l := newLog(t)
+	l.servers("a", "b", "c2")
+	before := l.state.Cluster()
+	register := registerRepaired("c2")
+	register.GetRegisterNode().Repair.Era = "after-the-loss"
+	if got := LevelOf(register); got != RepairEraLevel {
+		t.Errorf("got level %d; want %d, because an older node would ignore the ID", got, RepairEraLevel)
+	}
+	l.ok(register)
+	if got := l.state.Cluster(); got.PublicID != "after-the-loss" || got.ID != before.ID {
+		t.Errorf("got %+v after %+v; want only a new public ID", got, before)
+	}
+}

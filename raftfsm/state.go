@@ -47,8 +47,8 @@ type Cluster struct {
 	ID   string
 	Name string
 	// PublicID identifies the cluster to clients. Revisions, cursors and epochs are comparable only
-	// under the same PublicID. It equals ID until a backup is restored, and each restore assigns a
-	// new one.
+	// under the same PublicID. It equals ID until a backup is restored, or a node reports that committed
+	// entries were lost. Each of these assigns a new one.
 	PublicID string
 }
 

@@ -2069,7 +2069,9 @@ type NodeRepair struct {
 	Drained     bool   `protobuf:"varint,3,opt,name=drained,proto3" json:"drained,omitempty"`
 	DrainReason string `protobuf:"bytes,4,opt,name=drain_reason,json=drainReason,proto3" json:"drain_reason,omitempty"`
 	// The node has served a wrong state. It is false if the node only had damaged files.
-	Diverged      bool `protobuf:"varint,5,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	Diverged bool `protobuf:"varint,5,opt,name=diverged,proto3" json:"diverged,omitempty"`
+	// Level 15. Set if the node had committed entries that the cluster has lost. It is the cluster's new public ID.
+	Era           string `protobuf:"bytes,6,opt,name=era,proto3" json:"era,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2137,6 +2139,13 @@ func (x *NodeRepair) GetDiverged() bool {
 		return x.Diverged
 	}
 	return false
+}
+
+func (x *NodeRepair) GetEra() string {
+	if x != nil {
+		return x.Era
+	}
+	return ""
 }
 
 // SetFeatureLevel raises the level at which commands may be proposed.
@@ -9276,14 +9285,15 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tmax_level\x18\b \x01(\rR\bmaxLevel\x12\x12\n" +
 	"\x04zone\x18\t \x01(\tR\x04zone\x12.\n" +
 	"\x06repair\x18\n" +
-	" \x01(\v2\x16.raftlog.v1.NodeRepairR\x06repair\"\x98\x01\n" +
+	" \x01(\v2\x16.raftlog.v1.NodeRepairR\x06repair\"\xaa\x01\n" +
 	"\n" +
 	"NodeRepair\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x1b\n" +
 	"\tset_aside\x18\x02 \x01(\tR\bsetAside\x12\x18\n" +
 	"\adrained\x18\x03 \x01(\bR\adrained\x12!\n" +
 	"\fdrain_reason\x18\x04 \x01(\tR\vdrainReason\x12\x1a\n" +
-	"\bdiverged\x18\x05 \x01(\bR\bdiverged\"'\n" +
+	"\bdiverged\x18\x05 \x01(\bR\bdiverged\x12\x10\n" +
+	"\x03era\x18\x06 \x01(\tR\x03era\"'\n" +
 	"\x0fSetFeatureLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\"I\n" +
 	"\tDrainNode\x12\x12\n" +
