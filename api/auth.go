@@ -182,7 +182,7 @@ func (au *authorizer) authorize(ctx context.Context, method string) (context.Con
 // awaitUsers waits for the cluster's users, and reports whether they are loaded. A damaged node cannot
 // load them, so it does not wait, and the client has time to try another node.
 func (au *authorizer) awaitUsers(ctx context.Context) bool {
-	return au.access.UsersLoaded() || !au.node.Status().Integrity.IsDamaged() && au.access.AwaitUsers(ctx)
+	return au.access.UsersLoaded() || !au.node.Status().Integrity.HasStoppedRaft() && au.access.AwaitUsers(ctx)
 }
 
 // usersNotLoadedError is returned while the node does not have its cluster's state yet.

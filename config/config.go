@@ -28,8 +28,6 @@ type Config struct {
 	ClusterName string
 	// NodeID is the node's name as shown to operators.
 	NodeID string
-	// HostRenamed is set if NodeID comes from the data directory and differs from the host name.
-	HostRenamed bool
 	// Bind lists the local addresses that all ports listen on. It is never empty.
 	Bind []Bind
 	// AnnounceIP is the address that is announced to nodes and clients. If it is empty, the node
@@ -210,8 +208,8 @@ func (p *parser) applyStoredNodeID(in Input) {
 	if _, given := p.applied["node-id"]; given || in.StoredNodeID == nil {
 		return
 	}
-	if name := in.StoredNodeID(p.config.Dir); name != "" && name != p.config.NodeID {
-		p.config.NodeID, p.config.HostRenamed = name, true
+	if name := in.StoredNodeID(p.config.Dir); name != "" {
+		p.config.NodeID = name
 	}
 }
 

@@ -305,18 +305,17 @@ func FuzzParse(f *testing.F) {
 func TestStoredNodeIDReplacesOnlyTheHostName(t *testing.T) {
 	for _, c := range []struct {
 		text, host, stored, want string
-		renamed                  bool
 	}{
-		{"", "new.example.org", "", "new", false},
-		{"", "old.example.org", "old", "old", false},
-		{"", "new.example.org", "old", "old", true},
-		{"", "not valid", "old", "old", true},
-		{"node-id given", "new", "old", "given", false},
+		{"", "new.example.org", "", "new"},
+		{"", "old.example.org", "old", "old"},
+		{"", "new.example.org", "old", "old"},
+		{"", "not valid", "old", "old"},
+		{"node-id given", "new", "old", "given"},
 	} {
 		in := input(c.text)
 		in.HostName, in.StoredNodeID = c.host, func(string) string { return c.stored }
 		got, _, err := Parse(in)
-		if err != nil || got.NodeID != c.want || got.HostRenamed != c.renamed {
+		if err != nil || got.NodeID != c.want {
 			t.Errorf("%+v: got %+v, %v", c, got, err)
 		}
 	}

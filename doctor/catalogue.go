@@ -94,7 +94,7 @@ var supersededBy = map[string][]string{
 	},
 	"node_lagging":          {"node_silent", "disk_full", "node_damaged", "node_not_repaired"},
 	"node_joining":          {"node_damaged", "node_not_repaired"},
-	"proxy_closed":          {"node_diverged", "node_damaged", "node_not_repaired"},
+	"proxy_closed":          {"node_diverged", "node_damaged", "node_not_repaired", "node_cloned"},
 	"node_no_leader":        {"no_leader", "no_majority"},
 	"port_unreachable":      {"node_port_taken"},
 	"name_unresolved":       {"dns_unavailable"},

@@ -10,6 +10,8 @@ const (
 		"node joins as a new member"
 	setAsideAdvice = "Then delete the directory, which clears this warning. It has only the node's data from " +
 		"before the repair, including passwords"
+	reuseCloneAdvice = "To add it as a new member, give it its own node-id and address, empty its data directory, and " +
+		"start it again. To let it replace the original instead, stop the original, and then restart the clone"
 )
 
 // integrityEntries describes the findings about the nodes' copies of the replicated state.
@@ -42,6 +44,43 @@ var integrityEntries = map[string]Entry{
 		Advice: checkHardwareAdvice + beforeReplacementAdvice +
 			"Then stop the node, empty its data directory (dir) except for lost-writes, and start it again" + replacementAdvice,
 		Commands: run("journalctl -u sentineld -n 50"),
+	},
+	"node_log_damaged": {
+		Severity: Problem, Effect: effectNone, Unhealthy: true,
+		Condition: "A running node cannot read log entries that it has already applied. Its state is not affected.",
+		Why:       "the node keeps working, but it cannot vote after a restart until it is repaired",
+		Advice: checkHardwareAdvice + "Do not restart it. It repairs itself when the other voters are a majority " +
+			"without it, so start any node that is down. If it was repaired within the previous hour, replace it",
+		Commands: run("sentinelctl nodes"),
+	},
+	"node_cloned": {
+		Severity: Problem, Effect: effectNone, Unhealthy: true,
+		Condition: "A node was started with a copy of a running member's data directory, as in a cloned virtual " +
+			"machine. The finding has the address of the clone.",
+		Why: "the clone serves no master lookups or proxy clients, and does not vote. If it is restarted while the " +
+			"original is down, it takes the original's place",
+		Advice:   "stop sentineld at {node}. " + reuseCloneAdvice,
+		Commands: run("sentinelctl nodes"),
+	},
+	"committed_changes_lost": {
+		Severity: Problem, Effect: effectNone,
+		Condition: "A node had committed log entries that the leader does not have. That happens if a node is restored " +
+			"to an earlier state, as from the snapshot of a virtual machine, and forms a majority with nodes that were down.",
+		Why: "the changes in those entries are undone, such as added masters, options, users and passwords. The " +
+			"cluster adopts the masters of lost failovers, or holds their groups",
+		Advice: "compare the masters, their options and the users with the intended configuration, and repeat the " +
+			"missing changes. Node {node} repairs itself. To clear this problem afterwards, delete the directory that " +
+			"node_repaired names",
+		Commands: run("sentinelctl masters", "sentinelctl user list"),
+	},
+	"node_unverified": {
+		Severity: Warning, Effect: effectNone,
+		Condition: "No comparison has shown that a node has the majority's state, in the 3 minutes after its start or " +
+			"for 15 minutes.",
+		Why: "if the node's state is wrong, it gives clients wrong master addresses, and the cluster does not notice",
+		Advice: "start any node that is down, and finish any upgrade, because a node is compared only with running " +
+			"nodes of its own version. Otherwise, check that the leader can reach the gRPC port of node {node}",
+		Commands: run("sentinelctl nodes"),
 	},
 	"state_disputed": {
 		Severity: Problem, Effect: effectSomeClients, Unhealthy: true,

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -17,12 +18,20 @@ type Integrity struct {
 	// since the node started.
 	VerifiedAt    time.Time
 	VerifiedIndex uint64
+	// UnverifiedFor is the time since VerifiedAt, or since the node started.
+	UnverifiedFor time.Duration
 
 	// Diverged is set if a majority of the voters has another state than this node.
 	Diverged bool
 	// DamagedFile is the path of the node's damaged log or snapshot, and Damage describes what is
 	// wrong with it. Both are empty if the files are intact.
 	DamagedFile, Damage string
+	// ToleratedDamage describes damage to old log entries, with which the node keeps running.
+	ToleratedDamage string
+	// LostCommits is set if the node has diverged, or was repaired, because the cluster has lost committed entries.
+	LostCommits bool
+	// CloneOf is the gRPC address of the original, if the cluster has refused this node as a clone.
+	CloneOf string
 	// RepairObstacle explains why a diverged or damaged node has not repaired itself yet. It may be
 	// empty during the first seconds.
 	RepairObstacle string
@@ -42,12 +51,53 @@ type Integrity struct {
 	Disputed [][]string
 }
 
-// IsDamaged reports whether the node's log or snapshot is damaged. Such a node does not run Raft.
+// IsDamaged reports whether the node's log or snapshot is damaged.
 func (in Integrity) IsDamaged() bool { return in.DamagedFile != "" }
 
-// NeedsRepair reports whether the node is diverged or damaged. No finding about a master may be
+// HasStoppedRaft reports whether the node is damaged or a clone. It then knows neither the leader nor the current members.
+func (in Integrity) HasStoppedRaft() bool { return in.IsDamaged() || in.CloneOf != "" }
+
+// NeedsRepair reports whether the node is diverged, damaged or a clone. No finding about a master may be
 // derived from the state of such a node.
-func (in Integrity) NeedsRepair() bool { return in.Diverged || in.IsDamaged() }
+func (in Integrity) NeedsRepair() bool { return in.Diverged || in.HasStoppedRaft() }
+
+// These are the times after which a node that no comparison has verified is reported. The first comparison follows a
+// start within seconds, and an idle cluster is compared every ten minutes.
+const (
+	firstVerificationDue = 3 * time.Minute
+	nextVerificationDue  = 15 * time.Minute
+)
+
+// checkVerification reports a member whose state has not been shown to match the majority's, although it has a leader.
+func checkVerification(r *report, st *raftfsm.State, status NodeStatus) {
+	in, due := status.Integrity, nextVerificationDue
+	if in.VerifiedAt.IsZero() {
+		due = firstVerificationDue
+	}
+	hasOtherFinding := status.LeaderID == "" || in.NeedsRepair() || len(in.Disputed) > 0
+	if in.UnverifiedFor > due && len(st.Servers()) > 1 && !hasOtherFinding {
+		r.addForNode(status.NodeID, "node_unverified",
+			"the state of node %s has not been verified against a majority for more than %d minutes",
+			status.NodeID, int(due.Minutes()))
+	}
+}
+
+// reportOwnClone adds the finding that the queried node is a clone. It has the name of its original, so the advice
+// tells the two apart by their addresses.
+func reportOwnClone(r *report, node, original string) {
+	f := r.addForNode(node, "node_cloned", "this node is a clone of node %s at %s; its data directory was copied",
+		node, original)
+	f.setAdvice("stop this node, not the one at " + original + ". " + reuseCloneAdvice)
+}
+
+// checkClones reports the clones that the leader knows of. clones maps their addresses to the names of the originals.
+func checkClones(r *report, clones map[string]string) {
+	for _, address := range slices.Sorted(maps.Keys(clones)) {
+		f := r.addForNode(address, "node_cloned", "a clone of node %s is running at %s; its data directory was copied",
+			clones[address], address)
+		f.Unhealthy = false // A refused clone takes no member's place, so it is safe to stop one.
+	}
+}
 
 // reportPendingRepair adds the one finding about a node that is diverged or damaged.
 func reportPendingRepair(r *report, node string, in Integrity) {
@@ -91,8 +141,16 @@ func checkDispute(r *report, disputed [][]string) {
 		strings.Join(groups, "; another on "))
 }
 
-// checkSetAside reports the data that a repair has set aside.
-func checkSetAside(r *report, node string, in Integrity) {
+// checkRepairs reports the data that a repair has set aside, the loss of committed changes that has caused a repair,
+// and damage that will cause one.
+func checkRepairs(r *report, node string, in Integrity) {
+	if in.ToleratedDamage != "" && !in.NeedsRepair() {
+		r.addForNode(node, "node_log_damaged", "node %s cannot read its older log entries: %s", node, in.ToleratedDamage)
+	}
+	if in.LostCommits {
+		r.addForNode(node, "committed_changes_lost",
+			"committed changes were lost: node %s had log entries that the other nodes no longer have", node)
+	}
 	if in.SetAside == "" {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func integrityCases() []findingCase {
@@ -38,6 +39,35 @@ func integrityCases() []findingCase {
 		{
 			"repaired", member("a", Integrity{RepairedAt: now, SetAside: "/my dir/set-aside-1"}),
 			"node_repaired", "rm -r '/my dir/set-aside-1'",
+		},
+		{
+			"old entries damaged", member("a", Integrity{ToleratedDamage: "/d/raft.db is damaged: bad entry"}),
+			"node_log_damaged!", "Do not restart it",
+		},
+		{
+			"ahead of the leader", member("a", Integrity{Diverged: true, LostCommits: true}),
+			"node_diverged!~ committed_changes_lost", "state of node b differs",
+		},
+		{
+			"repaired after a loss", member("a", Integrity{LostCommits: true, SetAside: "/d/set-aside-1"}),
+			"committed_changes_lost node_repaired", "committed changes were lost",
+		},
+		{
+			"clone", member("", Integrity{CloneOf: "10.0.0.2:26479"}),
+			"node_cloned!", "stop this node, not the one at 10.0.0.2:26479",
+		},
+		{
+			"clone reported to the leader", CheckRaftStatus(st, NodeStatus{
+				NodeID: "a", LeaderID: "a", Role: "leader", Clones: map[string]string{"10.0.0.9:26479": "b"},
+			}),
+			"node_cloned", "stop sentineld at 10.0.0.9:26479",
+		},
+		{"just started", member("a", Integrity{UnverifiedFor: time.Minute}), "", ""},
+		{"never verified", member("a", Integrity{UnverifiedFor: 4 * time.Minute}), "node_unverified", "3 minutes"},
+		{"idle", member("a", Integrity{VerifiedAt: now, UnverifiedFor: 11 * time.Minute}), "", ""},
+		{
+			"no longer verified", member("a", Integrity{VerifiedAt: now, UnverifiedFor: 16 * time.Minute}),
+			"node_unverified", "15 minutes",
 		},
 		{"repaired and cleaned up", member("a", Integrity{RepairedAt: now}), "", ""},
 	}

@@ -54,6 +54,8 @@ type NodeStatus struct {
 	// ForeignNodes describes, on the leader, the nodes of another cluster that respond at addresses
 	// in cluster-peers.
 	ForeignNodes []string
+	// Clones maps, on the leader, the address of each refused clone to the name of its original.
+	Clones map[string]string
 	// SkewedClocks holds, on the leader, the members whose wall clocks differ from the leader's by
 	// more than five minutes. It maps each Raft ID to how far that clock is ahead.
 	SkewedClocks map[string]time.Duration
@@ -88,6 +90,8 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 	switch {
 	case status.Role == "removed":
 		r.addForNode(self, "node_removed", "node %s was removed from its cluster", self)
+	case status.Integrity.CloneOf != "":
+		reportOwnClone(&r, self, status.Integrity.CloneOf)
 	case status.Integrity.NeedsRepair():
 		reportPendingRepair(&r, self, status.Integrity)
 	case status.Waiting != "":
@@ -101,10 +105,12 @@ func CheckRaftStatus(st *raftfsm.State, status NodeStatus) []Finding {
 			self, st.NodeName(status.LeaderID))
 	}
 	checkDispute(&r, status.Integrity.Disputed)
-	checkSetAside(&r, self, status.Integrity)
+	checkRepairs(&r, self, status.Integrity)
+	checkVerification(&r, st, status)
 	if status.Role == "leader" {
 		checkMinLevel(&r, st)
 		checkFollowers(&r, st, status)
+		checkClones(&r, status.Clones)
 		checkPlannedMembers(&r, st, status)
 	}
 	// A node without a leader may not know the current voters.
@@ -236,10 +242,10 @@ type Responses struct {
 
 // CheckLeader returns a finding about the cluster if the node knows of no leader. It returns nil
 // for a node that was removed or has no cluster yet, because restarting other nodes would not help
-// that node. It also returns nil for a damaged node, which cannot know whether there is a leader.
+// that node. It also returns nil for a damaged node or a clone, which cannot know whether there is a leader.
 func CheckLeader(status NodeStatus) []Finding {
 	var r report
-	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" && !status.Integrity.IsDamaged() {
+	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" && !status.Integrity.HasStoppedRaft() {
 		r.addForCluster("no_leader", "node %s cannot reach a leader", status.NodeID)
 	}
 	return r.findings

@@ -105,7 +105,7 @@ func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 // cluster's feature level.
 func checkMembership(rep *reporter, f Facts, n Node) {
 	rep.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging",
-		"verdicts_withheld", "node_diverged", "node_damaged", "node_not_repaired")
+		"verdicts_withheld", "node_diverged", "node_damaged", "node_not_repaired", "node_cloned")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
 		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader,
 			f.QueriedNode, f.Leader)

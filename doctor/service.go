@@ -119,7 +119,7 @@ func compareReadings(a, b MasterEvidence) int {
 }
 
 // unreadyCodes are the findings that explain why a node answers no lookups.
-var unreadyCodes = []string{"node_loading", "node_diverged", "node_damaged", "node_not_repaired"}
+var unreadyCodes = []string{"node_loading", "node_diverged", "node_damaged", "node_not_repaired", "node_cloned"}
 
 // Judge prunes and sorts the list, and sets its Services. Only the evidence can make a master count as served, but
 // a finding can contradict it, because an examination sees more than the probes do. If no finding explains a verdict

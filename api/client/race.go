@@ -165,11 +165,11 @@ func (r *readRace) isLastNodeSlow() bool {
 	return r.client.conns[r.last].GetState() != connectivity.Ready && connectAny(others)
 }
 
-// repairCodes are the codes of the findings about a diverged or damaged node.
-var repairCodes = []string{"node_diverged", "node_damaged", "node_not_repaired"}
+// repairCodes are the codes of the findings about a diverged, damaged or cloned node.
+var repairCodes = []string{"node_diverged", "node_damaged", "node_not_repaired", "node_cloned"}
 
-// needsRepair reports whether a response comes from a diverged or damaged node. Such a node refuses most reads,
-// but responds to these two with little more than its own fault.
+// needsRepair reports whether a response comes from a node with one of the repairCodes. Such a node refuses most
+// reads, but responds to these two with little more than its own fault.
 func needsRepair(reply proto.Message) bool {
 	switch r := reply.(type) {
 	case *sentinelv1.GetStatusResponse:

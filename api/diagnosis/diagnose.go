@@ -126,7 +126,7 @@ func (s *Service) baseFacts(st *raftfsm.State) doctor.Facts {
 // examineAllNodes asks every member, and this node, to examine itself, in parallel.
 func (s *Service) examineAllNodes(ctx context.Context, st *raftfsm.State, names []string) []doctor.Node {
 	self, members := s.node.Status(), st.Servers()
-	if self.Integrity.IsDamaged() {
+	if self.Integrity.HasStoppedRaft() {
 		members = nil // This node does not know the current members.
 	}
 	if !slices.ContainsFunc(members, func(v raftfsm.Server) bool { return v.ID == self.RaftID }) {

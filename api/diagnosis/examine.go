@@ -66,7 +66,7 @@ func (s *Service) examineSelf(ctx context.Context, names []string) *sentinelv1.E
 	}
 	var wg sync.WaitGroup
 	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.ownFiles(self).Disk)
-	if !self.Integrity.IsDamaged() {
+	if !self.Integrity.HasStoppedRaft() {
 		proxyPorts := announcedProxyPorts(out.GetConfig().GetProxies(), masters)
 		wg.Go(func() { out.Ports = s.checkPorts(ctx, st, self.RaftID, proxyPorts) })
 	}

@@ -132,7 +132,7 @@ func (r *Reporter) Collect(ctx context.Context, req *sentinelv1.GetStatusRequest
 	if !forwarded {
 		list.Add(doctor.CheckLeader(here))
 	}
-	if local || here.Integrity.IsDamaged() { // A damaged node does not know the current members.
+	if local || here.Integrity.HasStoppedRaft() {
 		out.Local, list.Partial = !leads, !leads
 		return own
 	}

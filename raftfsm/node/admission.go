@@ -67,7 +67,11 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 		if cluster == req.GetClusterId() && isMember(ad.server.state(), id) {
 			return refuseJoin("%s is being removed, and the removal is not committed yet", id), nil
 		}
-		return &peerv1.JoinResponse{ClusterId: cluster, Removed: true, Reason: ErrRemoved.Error()}, nil
+		_, outdated := ad.membership.findSuccessor(ctx, id)
+		return &peerv1.JoinResponse{
+			ClusterId: cluster, Removed: true, Outdated: outdated && cluster == req.GetClusterId(),
+			Reason: ErrRemoved.Error(),
+		}, nil
 	}
 	clock, now := formation.ReportedClock(req.GetNowMs()), ad.now()
 	if _, tooLarge := formation.ClockSkew(clock, now); tooLarge {
@@ -192,44 +196,26 @@ func (ad *admission) admit(
 }
 
 // recordReportedAddress records the Raft address in a member's Join request, so that the member can
-// be reached before the address is committed. Requests from non-members are ignored. It returns an
-// error if the member also still runs at its old address: both processes could vote in the same
-// term, and only their addresses distinguish them.
-func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.JoinRequest) error {
-	r, s, node := ad.server.raft.Load(), ad.server.state(), req.GetNode()
+// be reached before the address is committed. Requests from non-members are ignored. If the caller is a
+// clone, it records nothing, and returns the address of the original.
+func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.JoinRequest) (original raftfsm.Addr) {
+	r, node := ad.server.raft.Load(), req.GetNode()
 	if r == nil || req.GetClusterId() != ad.server.clusterOfLog() {
-		return nil
+		return original
 	}
 	id, to := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
 	members := r.GetConfiguration().Configuration().Servers
 	i := slices.IndexFunc(members, func(v raft.Server) bool { return v.ID == id })
 	if i < 0 {
-		return nil
+		return original
 	}
-	if members[i].Address != to {
-		if at := ad.findDuplicate(ctx, s, node); !at.IsZero() {
-			return fmt.Errorf(
-				"%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory",
-				id,
-				at,
-			)
-		}
+	// The check takes a call, which would delay the response to every member without a leader. A member at its
+	// known address is checked only if that address is already responding to this node as the leader.
+	if members[i].Address != to || ad.server.isUp(id, r) {
+		original = ad.client.findOriginal(ctx, nodeProcess{id, raftfsm.AddrOf(node.GetGrpc()), req.GetProcessId()})
 	}
-	ad.membership.overrides.record(id, members[i].Address, to)
-	return nil
-}
-
-// findDuplicate checks whether a second process runs with the Raft ID of a joining member at the
-// member's registered gRPC address. It returns that address if so, and the zero Addr otherwise.
-func (ad *admission) findDuplicate(ctx context.Context, s *raftfsm.State, node *raftlogv1.RegisterNode) raftfsm.Addr {
-	old, registered := s.Node(node.GetRaftId())
-	if !registered || old.GRPC == raftfsm.AddrOf(node.GetGrpc()) {
-		return raftfsm.Addr{}
+	if original.IsZero() {
+		ad.membership.overrides.record(id, members[i].Address, to)
 	}
-	d, err := ad.client.describe(ctx, old.GRPC.String())
-	if err != nil || d.GetRaftId() != old.RaftID || d.GetRemoved() ||
-		raftfsm.AddrOf(d.GetGrpc()) == raftfsm.AddrOf(node.GetGrpc()) {
-		return raftfsm.Addr{}
-	}
-	return old.GRPC
+	return original
 }

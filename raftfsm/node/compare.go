@@ -149,7 +149,7 @@ func (c *comparer) awaitQuietLog(ctx context.Context) (index uint64, quiet bool)
 // reachableMembers returns this node and the members that respond to it.
 func (c *comparer) reachableMembers(r *raft.Raft) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(c.server.fsm.members.Load().servers), func(v raft.Server) bool {
-		return v.ID != c.server.self && !c.server.isReachable(v.ID, r)
+		return !c.server.isUp(v.ID, r)
 	})
 }
 

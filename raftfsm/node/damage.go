@@ -2,8 +2,6 @@ package node
 
 import (
 	"errors"
-	"io"
-	"runtime"
 
 	"github.com/hashicorp/raft"
 
@@ -11,10 +9,7 @@ import (
 )
 
 // isDamage reports whether err was caused by a damaged file.
-func isDamage(err error) bool {
-	_, ok := errors.AsType[*checksum.DamageError](err)
-	return ok
-}
+func isDamage(err error) bool { return checksum.IsDamage(err) }
 
 // verify reads the whole log, the term and the vote, and returns a [checksum.DamageError] if any of
 // them is damaged or incomplete. Raft must not run on such stores: the node could vote twice, or
@@ -79,46 +74,4 @@ func (st *stores) verifyTermAndVote() (uint64, error) {
 		}
 	}
 	return term, nil
-}
-
-// guardedLogStore reports damage that appears in the log while Raft runs.
-type guardedLogStore struct {
-	raft.LogStore
-	server *raftServer
-}
-
-// GetLog implements raft.LogStore. It never returns a damaged entry's error to a running Raft, which
-// would panic. It terminates the calling goroutine instead, and [Node.Run] shuts Raft down.
-func (l guardedLogStore) GetLog(index uint64, log *raft.Log) error {
-	err := l.LogStore.GetLog(index, log)
-	if l.server.integrity.reportDamage(err) && l.server.raft.Load() != nil {
-		runtime.Goexit()
-	}
-	return err
-}
-
-// guardedSnapshotStore reports damage that appears in a snapshot while Raft runs, and keeps the
-// sources of the state from being lost.
-type guardedSnapshotStore struct {
-	raft.SnapshotStore
-	integrity *integrity
-}
-
-// Open implements raft.SnapshotStore.
-func (s guardedSnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, content, err := s.SnapshotStore.Open(id)
-	s.integrity.reportDamage(err)
-	return meta, content, err
-}
-
-// Create implements raft.SnapshotStore. A snapshot is the only way in which a state from another node
-// survives a restart, so the sources of the state are written first.
-func (s guardedSnapshotStore) Create(
-	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
-	trans raft.Transport,
-) (raft.SnapshotSink, error) {
-	if err := s.integrity.file.flush(); err != nil {
-		return nil, err
-	}
-	return s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 }

@@ -24,7 +24,8 @@ const (
 // at that index, or the index is that of the latest Mark entry.
 func (rs *raftServer) readDigest(ctx context.Context, index uint64) (*peerv1.ReadDigestResponse, error) {
 	resp := &peerv1.ReadDigestResponse{Version: rs.o.Version}
-	if s := rs.stateAt(ctx, index); s != nil {
+	// Two nodes that have applied the same lost entries would agree, and could outvote the leader.
+	if s := rs.stateAt(ctx, index); s != nil && !rs.integrity.file.get().LostCommits {
 		sum := sha256.New()
 		if err := raftfsm.WriteSnapshot(&pacedWriter{ctx: ctx, to: sum, resumed: time.Now()}, s); err != nil {
 			return nil, err

@@ -22,6 +22,8 @@ var (
 	// ErrUntrusted means that this node's state differs from the majority's, or that its files are
 	// damaged. It wraps ErrLoading, because callers should try another node in both cases.
 	ErrUntrusted = fmt.Errorf("%w: its state has diverged or is damaged, and it needs a repair", ErrLoading)
+	// ErrClone means that another node runs with this node's identity. It wraps ErrLoading, as ErrUntrusted does.
+	ErrClone = fmt.Errorf("%w: it was refused, because its data directory is a copy of another node's", ErrLoading)
 	// ErrRejoin is returned by [Node.Run] after the node has set its data aside in order to repair
 	// itself. A new Node with the same directory joins the cluster as a new member.
 	ErrRejoin = errors.New("this node has set its data aside, and must be started again")

@@ -214,4 +214,12 @@ func (c memClient) BeginRepair(
 	return call(ctx, c, r, peerv1.PeerServiceServer.BeginRepair)
 }
 
+func (c memClient) ReportClone(
+	ctx context.Context,
+	r *peerv1.ReportCloneRequest,
+	_ ...grpc.CallOption,
+) (*peerv1.ReportCloneResponse, error) {
+	return call(ctx, c, r, peerv1.PeerServiceServer.ReportClone)
+}
+
 func (memPeers) Fault(string) error { return nil }

@@ -3,12 +3,15 @@ package node
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
@@ -106,8 +109,7 @@ func (lf *leaderFinder) hasLeader(r *raft.Raft) bool {
 
 // askPeer sends a Join request to the node at an address and follows its redirect to the leader. It
 // records in asked when each address responded, and skips addresses that are already there. It
-// reports whether a leader confirmed this node's membership or removal. In the latter case it marks
-// the node as removed.
+// reports whether the response settles this node's membership. If the node is not a member, it records why.
 func (lf *leaderFinder) askPeer(
 	ctx context.Context,
 	log *sparselog.Logger,
@@ -127,12 +129,20 @@ func (lf *leaderFinder) askPeer(
 	resp, err := c.Join(call,
 		&peerv1.JoinRequest{
 			Node: lf.registrar.registration(), ClusterName: lf.o.ClusterName, ClusterId: lf.server.clusterOfLog(),
+			ProcessId: lf.server.processID,
 		})
 	if err != nil {
 		return false
 	}
 	asked[address] = time.Now()
 	switch {
+	case resp.GetOriginal() != nil:
+		lf.server.integrity.reportClone(raftfsm.AddrOf(resp.GetOriginal()))
+		return true
+	case resp.GetOutdated():
+		lf.server.integrity.reportDamage(checksum.Damaged(filepath.Join(lf.o.Dir, identity.File),
+			"it was deleted or restored from an older copy, and the cluster knows this node under another Raft ID"))
+		return true
 	case resp.GetRemoved():
 		lf.server.markRemoved()
 		return true

@@ -44,6 +44,8 @@ type fsm struct {
 
 	publishMu sync.Mutex
 	progress  progress // guarded by publishMu
+	// committed mirrors progress.committed for callers that must not wait for the disk.
+	committed atomic.Uint64
 	changed   broadcast
 
 	failure atomic.Pointer[error]
@@ -241,10 +243,19 @@ func (f *fsm) markCaughtUp() {
 	f.storeProgress(progress{committed: f.progress.committed, published: f.State().Index()})
 }
 
+// uncommit records that the log is no longer known to be committed from an index on, because the leader is about to
+// replace those entries. After a restart, a shorter log would otherwise count as damaged.
+func (f *fsm) uncommit(index uint64) {
+	f.publishMu.Lock()
+	defer f.publishMu.Unlock()
+	f.storeProgress(progress{committed: min(f.progress.committed, index-1), published: f.progress.published})
+}
+
 // storeProgress stores p if it differs from the stored progress. The caller must hold publishMu.
 func (f *fsm) storeProgress(p progress) {
 	if p != f.progress {
 		f.progress = p
+		f.committed.Store(p.committed)
 		f.applied.store(p)
 	}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
@@ -25,11 +27,20 @@ type Integrity struct {
 	// since the node started.
 	VerifiedAt    time.Time
 	VerifiedIndex uint64
+	// UnverifiedFor is the time since VerifiedAt, or since the node started.
+	UnverifiedFor time.Duration
 
 	// Diverged is set if a majority of the voters has another state than this node.
 	Diverged bool
 	// DamagedFile is the path of a damaged log or snapshot, and Damage describes the damage.
 	DamagedFile, Damage string
+	// ToleratedDamage describes damage to old log entries. The node keeps running until the cluster can do
+	// without it.
+	ToleratedDamage string
+	// LostCommits is set if the node has diverged, or was repaired, because the cluster has lost committed entries.
+	LostCommits bool
+	// CloneOf is the gRPC address of the original, if the cluster has refused this node as a clone.
+	CloneOf string
 	// RepairObstacle explains why a diverged or damaged node has not repaired itself yet.
 	// RepairNeedsOperator is set if it never will.
 	RepairObstacle      string
@@ -46,8 +57,8 @@ type Integrity struct {
 	Disputed [][]string
 }
 
-// integrity tracks whether this node's state can be trusted. It cannot if the node has diverged, or
-// if its files are damaged.
+// integrity tracks whether this node's state can be trusted. It cannot if the node has diverged, is a
+// clone, or has damaged files.
 type integrity struct {
 	o    *Options
 	log  *slog.Logger
@@ -61,11 +72,17 @@ type integrity struct {
 	// damage is the first damage that was found. damaged is closed once it is set.
 	damage  atomic.Pointer[checksum.DamageError]
 	damaged chan struct{}
+	// toleratedDamage is the first damage with which Raft could continue. See [storeGuard].
+	toleratedDamage atomic.Pointer[checksum.DamageError]
+	// original is the address of the node of which this node is a clone. refused is closed once it is set.
+	original atomic.Pointer[raftfsm.Addr]
+	refused  chan struct{}
 	// obstacle is the result of the last attempt to begin a repair, or nil.
 	obstacle atomic.Pointer[repairObstacle]
 	// divergedMembers lists the members that had diverged when this node last led a comparison.
 	divergedMembers atomic.Pointer[[]string]
 
+	started time.Time
 	// mu guards the results of the comparisons.
 	mu            sync.Mutex
 	comparedIndex uint64
@@ -75,14 +92,31 @@ type integrity struct {
 }
 
 func newIntegrity(o *Options, log *slog.Logger, file *integrityFile, onChange func()) *integrity {
-	in := &integrity{o: o, log: log, file: file, onChange: onChange, damaged: make(chan struct{})}
+	in := &integrity{
+		o: o, log: log, file: file, onChange: onChange, damaged: make(chan struct{}), refused: make(chan struct{}),
+		started: time.Now(),
+	}
 	in.diverged.Store(file.get().Diverged)
 	return in
 }
 
 // isTrusted reports whether the node may serve its state, send it to other nodes, and act on it as
 // the leader.
-func (in *integrity) isTrusted() bool { return !in.diverged.Load() && in.damage.Load() == nil }
+func (in *integrity) isTrusted() bool { return in.check() == nil }
+
+// check returns the reason why the state cannot be trusted, or nil if it can.
+func (in *integrity) check() error {
+	switch {
+	case in.isClone():
+		return ErrClone
+	case in.diverged.Load(), in.damage.Load() != nil:
+		return ErrUntrusted
+	}
+	return nil
+}
+
+// isClone reports whether the cluster has refused this node as a clone.
+func (in *integrity) isClone() bool { return in.original.Load() != nil }
 
 // isRepairPending reports whether the node repairs itself when it learns of its removal.
 func (in *integrity) isRepairPending() bool { return in.file.get().Pending != nil }
@@ -104,6 +138,36 @@ func (in *integrity) reportDamage(err error) bool {
 		in.onChange()
 	}
 	return ok
+}
+
+// reportClone records that this node is a clone of the node at a gRPC address. That applies until the process exits.
+// Otherwise the clone would take the place of the original as soon as the original restarts.
+func (in *integrity) reportClone(original raftfsm.Addr) {
+	if in.original.CompareAndSwap(nil, &original) {
+		in.log.Error("another node is running with this node's identity, so its data directory was copied; "+
+			"this node serves nothing and does not vote", "original", original)
+		close(in.refused)
+		in.changed.signal()
+		in.onChange()
+	}
+}
+
+// reportLostCommits records that the leader's log is missing an entry that this node knows to be committed. The node
+// then counts as diverged until it is repaired.
+func (in *integrity) reportLostCommits(index uint64) {
+	in.mu.Lock()
+	known := in.file.get().LostCommits
+	in.file.update(func(r *integrityRecord) { r.LostCommits = true })
+	in.setDiverged(true)
+	in.mu.Unlock()
+	if known {
+		return
+	}
+	in.log.Error("the cluster has lost committed changes, probably because other nodes were restored to an earlier "+
+		"state; this node serves nothing until it is repaired", "index", index)
+	if err := in.file.flush(); err != nil {
+		in.log.Warn("the loss of committed changes was not written to disk", "error", err)
+	}
 }
 
 // recordSource records that this node is about to receive another node's state at the given index.
@@ -131,7 +195,7 @@ func (in *integrity) applyComparison(result *peerv1.ReportComparisonRequest) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	index := result.GetIndex()
-	if index < in.comparedIndex {
+	if index < in.comparedIndex || in.file.get().LostCommits {
 		return
 	}
 	in.comparedIndex, in.disputed = index, nil
@@ -174,19 +238,27 @@ func (in *integrity) status() Integrity {
 	in.mu.Lock()
 	out := Integrity{
 		VerifiedAt: in.verifiedAt, VerifiedIndex: in.verifiedIndex, Diverged: in.diverged.Load(), Dir: in.o.Dir,
-		Disputed: in.disputed,
+		Disputed: in.disputed, UnverifiedFor: time.Since(cmp.Or(in.verifiedAt, in.started)),
 	}
 	in.mu.Unlock()
+	if d := in.toleratedDamage.Load(); d != nil {
+		out.ToleratedDamage = d.Error()
+	}
+	if original := in.original.Load(); original != nil {
+		out.CloneOf = original.String()
+	}
 	if d := in.damage.Load(); d != nil {
 		out.DamagedFile, out.Damage = d.Path, d.Detail
 	}
 	if o := in.obstacle.Load(); o != nil && !in.isTrusted() {
 		out.RepairObstacle, out.RepairNeedsOperator = o.reason, o.needsOperator
 	}
-	if r := in.file.get().Repair; r != nil {
+	record := in.file.get()
+	out.LostCommits = record.LostCommits
+	if r := record.Repair; r != nil {
 		out.RepairedAt = r.At
 		if _, err := os.Stat(in.setAsidePath(r)); err == nil {
-			out.SetAside = in.setAsidePath(r)
+			out.SetAside, out.LostCommits = in.setAsidePath(r), out.LostCommits || r.LostCommits
 		}
 	}
 	return out

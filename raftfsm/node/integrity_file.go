@@ -27,6 +27,9 @@ type integrityRecord struct {
 	// RaftID is the member that the record is about.
 	RaftID   raft.ServerID `json:"raft_id"`
 	Diverged bool          `json:"diverged,omitzero"`
+	// LostCommits is set, together with Diverged, if the leader's log was missing a committed entry. No comparison
+	// clears it, because the log of this member may be wrong even if its state is right.
+	LostCommits bool `json:"lost_commits,omitzero"`
 	// HeldOff is set if the node has needed another repair too soon, until it is verified again.
 	HeldOff bool `json:"held_off,omitzero"`
 	// Sources maps each node from which this node has received a state to the index of that state,
@@ -47,7 +50,8 @@ type repairRecord struct {
 	At    time.Time `json:"at,omitzero"`
 	Cause string    `json:"cause"`
 	// Diverged is set if the node has served a wrong state.
-	Diverged bool `json:"diverged,omitzero"`
+	Diverged    bool `json:"diverged,omitzero"`
+	LostCommits bool `json:"lost_commits,omitzero"`
 	// SetAside is the subdirectory of the data directory with the former data.
 	SetAside    string `json:"set_aside"`
 	Drained     bool   `json:"drained,omitzero"`

@@ -39,6 +39,7 @@ func (f *fsm) load(st *stores) (state *raftfsm.State, minIndex uint64, err error
 	f.publishMu.Lock()
 	defer f.publishMu.Unlock()
 	f.progress = p
+	f.committed.Store(p.committed)
 	return state, p.published, nil
 }
 
@@ -107,12 +108,17 @@ func (st *stores) replay(upTo uint64) (*raftfsm.State, error) {
 func (st *stores) readEntry(index uint64, l *raft.Log) error {
 	switch err := st.logs.GetLog(index, l); {
 	case errors.Is(err, raft.ErrLogNotFound):
-		return checksum.Damaged(st.logPath, "log entry %d is missing", index)
+		return st.missingEntry(index)
 	case err != nil && !isDamage(err):
 		return fmt.Errorf("read log entry %d: %w", index, err)
 	default:
 		return err
 	}
+}
+
+// missingEntry returns the error for an entry that the log must have, but does not.
+func (st *stores) missingEntry(index uint64) error {
+	return checksum.Damaged(st.logPath, "log entry %d is missing", index)
 }
 
 // readSnapshot reads the snapshot with the given ID.

@@ -49,10 +49,9 @@ type Node struct {
 	repairer   *repairer
 	clocks     *clockMonitor
 	foreign    *foreignNodeMonitor
+	clones     cloneRegistry
 
-	// processID distinguishes this node from a clone with the same Raft ID.
-	processID string
-	running   atomic.Bool
+	running atomic.Bool
 	// loaded is closed once the state from before a restart has been loaded, as far as that is
 	// possible without a leader.
 	loaded   chan struct{}
@@ -89,7 +88,6 @@ func newNode(o Options, h hooks) (*Node, error) {
 		h.now = time.Now
 	}
 	n := &Node{o: o, log: o.Log.With("component", "node"), hooks: h, loaded: make(chan struct{})}
-	n.processID = rand.Text()
 	file, err := openIntegrityFile(o.Dir, id.Get().RaftID, n.log)
 	if err != nil {
 		return nil, errors.Join(err, id.Close())
@@ -125,7 +123,7 @@ func (n *Node) wire(id *identity.Identity, file *integrityFile, conns peerPool, 
 	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: stallLimit}}
 	server := &raftServer{
 		o: o, log: log, storage: n.storage, id: id, self: id.Get().RaftID, acks: newAckTracker(o.Stalled),
-		stopping: stopping, removed: make(chan struct{}),
+		processID: rand.Text(), stopping: stopping, removed: make(chan struct{}),
 	}
 	server.fsm = newFSM(&appliedMemory{}, server.onPublished)
 	server.fsm.alter = o.AlterCommand

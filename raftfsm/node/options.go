@@ -21,9 +21,6 @@ import (
 type Options struct {
 	NodeID      string
 	ClusterName string
-	// HostRenamed means that NodeID comes from the data directory and differs from the host name. The host
-	// may then be a clone, so the node stops if it finds the original running.
-	HostRenamed bool
 	// Dir is the data directory, which holds the log, the snapshots and the identity. If Dir is "",
 	// everything is kept in memory, and a node that is not an observer ignores Peers and
 	// immediately bootstraps a single-node cluster.

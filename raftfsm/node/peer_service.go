@@ -47,9 +47,9 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 	d := &peerv1.DescribeResponse{
 		ClusterName: n.o.ClusterName, NodeId: n.o.NodeID, RaftId: string(n.server.self), ClusterId: rec.ClusterID,
 		BootstrapExpect: uint32(n.o.BootstrapExpect), Raft: n.o.Raft.Proto(), Grpc: n.o.GRPC.Proto(),
-		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Removed: rec.Removed ||
-			n.server.isRemoved(), Observer: n.o.Observer,
-		NowMs: n.hooks.now().UnixMilli(), ProcessId: n.processID,
+		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Observer: n.o.Observer,
+		Removed: rec.Removed || n.server.isRemoved() || n.server.integrity.isClone(),
+		NowMs:   n.hooks.now().UnixMilli(), ProcessId: n.server.processID,
 	}
 	if r := n.server.raft.Load(); r != nil {
 		_, id := n.server.leader(r)
@@ -81,11 +81,11 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	ctx, cancel := context.WithTimeout(ctx, p.n.server.delays().ForChange(2*memberChangeTimeout))
 	defer cancel()
 	var resp *peerv1.JoinResponse
-	err := p.n.admission.recordReportedAddress(ctx, req)
-	if err != nil {
-		resp, err = refuseJoin("%v", err), nil
-	} else {
+	var err error
+	if original := p.n.admission.recordReportedAddress(ctx, req); original.IsZero() {
 		resp, err = p.n.admission.join(ctx, req)
+	} else {
+		resp = &peerv1.JoinResponse{Reason: cloneReason(req.GetNode().GetRaftId(), original), Original: original.Proto()}
 	}
 	if reason := resp.GetReason(); reason != "" && !resp.GetAdmitted() && !resp.GetNotLeader() {
 		node := req.GetNode()
@@ -299,6 +299,18 @@ func (p peerService) BeginRepair(
 	}
 	ctx, cancel := p.n.server.withDefaultTimeout(ctx)
 	defer cancel()
-	resp, err := p.n.membership.beginRepair(ctx, caller, req.GetValidateOnly())
+	resp, err := p.n.membership.beginRepair(ctx, req)
 	return resp, toStatus(err)
+}
+
+// ReportClone records that the caller is a refused clone, for [Node.Clones].
+func (p peerService) ReportClone(
+	ctx context.Context, req *peerv1.ReportCloneRequest,
+) (*peerv1.ReportCloneResponse, error) {
+	caller, _ := p.n.hooks.caller(ctx)
+	if err := p.checkMember(ctx, req.GetMember(), caller); err != nil {
+		return nil, err
+	}
+	p.n.clones.record(locateClone(ctx, p.n.State(), req), p.n.State().NodeName(string(caller)))
+	return &peerv1.ReportCloneResponse{}, nil
 }

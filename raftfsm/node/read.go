@@ -37,10 +37,10 @@ type reader struct {
 // Local returns the local state without contacting the leader, together with [Node.LastContact].
 // The state is at least as new as any state served before a restart and, while a leader is known,
 // not much older than the leader's. Otherwise Local returns ErrLoading. It returns ErrUntrusted if the
-// node needs a repair, and ErrRemoved if it was removed.
+// node needs a repair, ErrClone if it is a clone, and ErrRemoved if it was removed.
 func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
-	if !n.server.integrity.isTrusted() {
-		return nil, 0, ErrUntrusted
+	if err := n.server.integrity.check(); err != nil {
+		return nil, 0, err
 	}
 	if n.server.isRemoved() {
 		return nil, 0, ErrRemoved
@@ -121,10 +121,10 @@ func (n *Node) LastContact() time.Duration {
 
 // Read performs a linearizable read: it returns a state that includes every command committed
 // before the call (Ongaro's thesis, section 6.4). It returns ErrNoLeader, ErrNotLeader, ErrRemoved,
-// ErrUntrusted or ctx's error. If ctx has no deadline, [timing.Request] applies.
+// ErrUntrusted, ErrClone or ctx's error. If ctx has no deadline, [timing.Request] applies.
 func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
-	if !n.server.integrity.isTrusted() {
-		return nil, ErrUntrusted
+	if err := n.server.integrity.check(); err != nil {
+		return nil, err
 	}
 	ctx, cancel := n.server.withDefaultTimeout(ctx)
 	defer cancel()

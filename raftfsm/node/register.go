@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -54,15 +55,17 @@ func (rg *registrar) repair(s *raftfsm.State) *raftlogv1.NodeRepair {
 	if _, registered := s.Node(string(rg.server.self)); r == nil || registered || s.BelowMinLevel() {
 		return nil
 	}
-	return &raftlogv1.NodeRepair{
-		Cause: strings.ToValidUTF8(
-			r.Cause,
-			"?",
-		),
+	repair := &raftlogv1.NodeRepair{
+		Cause:    strings.ToValidUTF8(r.Cause, "?"),
 		SetAside: strings.ToValidUTF8(rg.server.integrity.setAsidePath(r), "?"),
-		Diverged: r.Diverged, Drained: r.Drained,
-		DrainReason: r.DrainReason,
+		Diverged: r.Diverged, Drained: r.Drained, DrainReason: r.DrainReason,
 	}
+	if r.LostCommits && s.FeatureLevel() >= raftfsm.RepairEraLevel {
+		var random [16]byte
+		_, _ = rand.Read(random[:]) // never fails: see crypto/rand
+		repair.Era = raftfsm.NewClusterID(random)
+	}
+	return repair
 }
 
 // zone returns the zone to register. Below [raftfsm.MinLevel] the registered zone stays as it is, because

@@ -65,10 +65,11 @@ func (rp *repairer) recordPeers(ctx context.Context) {
 	}
 }
 
-// run tries to begin a repair whenever the node needs one, until the node is removed or ctx is done.
+// run tries to begin a repair whenever the node needs one, until the node is removed, it is refused as a clone,
+// or ctx is done.
 func (rp *repairer) run(ctx context.Context) {
 	log, in := sparselog.New(rp.log), rp.server.integrity
-	for !rp.server.isRemoved() {
+	for !rp.server.isRemoved() && !in.isClone() {
 		changed := in.changed.next()
 		if in.isTrusted() && !in.isRepairPending() {
 			select {
@@ -79,7 +80,7 @@ func (rp *repairer) run(ctx context.Context) {
 			}
 		}
 		obstacle := rp.attempt(ctx)
-		if obstacle == nil || ctx.Err() != nil {
+		if obstacle == nil || in.isClone() || ctx.Err() != nil {
 			return
 		}
 		in.obstacle.Store(obstacle)
@@ -92,9 +93,32 @@ func (rp *repairer) run(ctx context.Context) {
 
 // attempt asks the leader to remove this node. It returns nil if the node is no longer a member.
 func (rp *repairer) attempt(ctx context.Context) *repairObstacle {
-	peers := slices.Concat(rp.server.integrity.file.get().Peers, rp.client.peerAddresses(ctx))
-	slices.Sort(peers)
-	peers = slices.Compact(peers)
+	peers := rp.knownPeers(ctx)
+	if obstacle := rp.findLocalObstacle(peers); obstacle != nil {
+		return obstacle
+	}
+	if err := rp.requestRemoval(ctx, peers); err != nil {
+		return &repairObstacle{reason: err.Error()}
+	}
+	rp.server.markRemoved()
+	return nil
+}
+
+// couldBegin reports whether an attempt would succeed now.
+func (rp *repairer) couldBegin(ctx context.Context) bool {
+	peers := rp.knownPeers(ctx)
+	if rp.findLocalObstacle(peers) != nil {
+		return false
+	}
+	leader, err := rp.findLeader(ctx, peers)
+	if err == nil {
+		_, err = rp.call(ctx, leader, true)
+	}
+	return err == nil
+}
+
+// findLocalObstacle returns the reason why this node does not ask for a repair, or nil.
+func (rp *repairer) findLocalObstacle(peers []string) *repairObstacle {
 	switch {
 	case rp.o.Dir == "":
 		return &repairObstacle{"it has no data directory; a restart makes it join as a new member", true}
@@ -105,11 +129,14 @@ func (rp *repairer) attempt(ctx context.Context) *repairObstacle {
 	case hasLessFreeSpace(rp.o.Dir, rp.spaceNeeded()):
 		return &repairObstacle{reason: "its disk has no room for a second copy of its data; free disk space"}
 	}
-	if err := rp.requestRemoval(ctx, peers); err != nil {
-		return &repairObstacle{reason: err.Error()}
-	}
-	rp.server.markRemoved()
 	return nil
+}
+
+// knownPeers returns the gRPC addresses at which other nodes may be found, even if the log is unreadable.
+func (rp *repairer) knownPeers(ctx context.Context) []string {
+	peers := slices.Concat(rp.server.integrity.file.get().Peers, rp.client.peerAddresses(ctx))
+	slices.Sort(peers)
+	return slices.Compact(peers)
 }
 
 // spaceNeeded estimates the bytes that the new member needs beside the data that is set aside.
@@ -156,12 +183,12 @@ func (rp *repairer) requestRemoval(ctx context.Context, peers []string) error {
 }
 
 // findLeader connects to the leader that one of the peers reports. A node with damaged files does not
-// run Raft, and knows no leader itself.
+// run Raft, and knows no leader itself. The leader can have this node's Raft ID, if this node is its clone.
 func (rp *repairer) findLeader(ctx context.Context, peers []string) (peerv1.PeerServiceClient, error) {
 	obstacle := errors.New("the other voters have no leader, or are unreachable")
 	for _, address := range peers {
 		d, err := rp.client.describe(ctx, address)
-		if err != nil || d.GetLeaderGrpc() == nil || d.GetLeaderId() == string(rp.server.self) {
+		if err != nil || d.GetLeaderGrpc() == nil {
 			continue
 		}
 		if d.GetClusterId() != rp.server.id.Get().ClusterID {
@@ -182,8 +209,13 @@ func (rp *repairer) call(
 ) (*peerv1.BeginRepairResponse, error) {
 	ctx, cancel := rp.server.withDefaultTimeout(ctx)
 	defer cancel()
-	resp, err := leader.BeginRepair(ctx,
-		&peerv1.BeginRepairRequest{Member: rp.server.member(rp.server.self), ValidateOnly: validateOnly})
+	resp, err := leader.BeginRepair(ctx, &peerv1.BeginRepairRequest{
+		Member: rp.server.member(rp.server.self), ValidateOnly: validateOnly,
+		Grpc: rp.o.GRPC.Proto(), ProcessId: rp.server.processID,
+	})
+	if original := resp.GetOriginal(); original != nil {
+		rp.server.integrity.reportClone(raftfsm.AddrOf(original))
+	}
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the request to the leader failed: %s", status.Convert(err).Message())
@@ -199,6 +231,9 @@ func (rp *repairer) recordPending(consent *peerv1.BeginRepairResponse, peers []s
 	repair := &repairRecord{
 		Cause: "had another state than the majority", SetAside: setAsideName(time.Now()), Diverged: in.diverged.Load(),
 		Drained: consent.GetDrain() != nil, DrainReason: consent.GetDrain().GetReason(),
+	}
+	if in.file.get().LostCommits {
+		repair.Cause, repair.LostCommits = "had committed changes that the cluster has lost", true
 	}
 	if damage := in.damage.Load(); damage != nil {
 		repair.Cause = fmt.Sprintf("had a damaged file, %s (%s)", damage.Path, damage.Detail)

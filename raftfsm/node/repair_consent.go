@@ -21,8 +21,9 @@ const rejoinTime = 30 * time.Second
 // beginRepair handles a member's request to be removed so that it can repair itself. It must be
 // called on the leader. A refusal is a response with an obstacle, not an error.
 func (ms *membership) beginRepair(
-	ctx context.Context, id raft.ServerID, validateOnly bool,
+	ctx context.Context, req *peerv1.BeginRepairRequest,
 ) (*peerv1.BeginRepairResponse, error) {
+	id, validateOnly := raft.ServerID(req.GetMember().GetRaftId()), req.GetValidateOnly()
 	l, err := ms.leader.awaitLeadership(ctx)
 	if err != nil {
 		return nil, err
@@ -32,8 +33,21 @@ func (ms *membership) beginRepair(
 		return nil, err
 	}
 	s := ms.server.state()
-	if !isMember(s, id) {
-		return &peerv1.BeginRepairResponse{Removed: true}, nil
+	if isMember(s, id) {
+		original := ms.client.findOriginal(ctx, nodeProcess{id, raftfsm.AddrOf(req.GetGrpc()), req.GetProcessId()})
+		if !original.IsZero() {
+			return &peerv1.BeginRepairResponse{Obstacle: cloneReason(string(id), original), Original: original.Proto()}, nil
+		}
+	} else {
+		successor, outdated := ms.findSuccessor(ctx, id)
+		if !outdated {
+			return &peerv1.BeginRepairResponse{Removed: true}, nil
+		}
+		if r := ms.server.raft.Load(); r == nil || ms.server.isUp(successor, r) {
+			// The member may have moved, and not have registered its new address yet.
+			return &peerv1.BeginRepairResponse{Obstacle: fmt.Sprintf("the member %s was just reachable", successor)}, nil
+		}
+		id = successor
 	}
 	check := func(s *raftfsm.State) error { return ms.checkRepair(s, l, id) }
 	if err = check(s); err == nil && !validateOnly {
@@ -52,6 +66,21 @@ func (ms *membership) beginRepair(
 	return resp, nil
 }
 
+// findSuccessor returns the member that has taken the place of a former member, if the former member now runs in its
+// place again: it has the member's name, and responds at the member's address. That happens if a host is restored to a
+// time before a repair or a replacement, or if the identity file is lost. The member's data is gone then.
+//
+// There is no such member if an operator has removed the node, or has replaced it with one on another host.
+func (ms *membership) findSuccessor(ctx context.Context, former raft.ServerID) (successor raft.ServerID, found bool) {
+	for n := range ms.server.state().Nodes() {
+		if n.NodeID == identity.NodeID(former) {
+			d, err := ms.client.describe(ctx, n.GRPC.String())
+			return raft.ServerID(n.RaftID), err == nil && d.GetRaftId() == string(former)
+		}
+	}
+	return "", false
+}
+
 // checkRepair returns an error unless the other voters are a majority without the given member, and
 // no other node is being repaired.
 func (ms *membership) checkRepair(s *raftfsm.State, l *leadership, id raft.ServerID) error {
@@ -62,9 +91,8 @@ func (ms *membership) checkRepair(s *raftfsm.State, l *leadership, id raft.Serve
 	others := 0
 	for _, v := range s.Servers() {
 		member := raft.ServerID(v.ID)
-		isUp := member == ms.server.self || ms.server.isReachable(member, r)
 		switch {
-		case member == id || !isUp:
+		case member == id || !ms.server.isUp(member, r):
 		case v.Voter:
 			others++
 		case ms.isJoining(member):

@@ -28,8 +28,8 @@ const (
 // transfers leadership, and returns after its goroutines have exited. It returns an error if the
 // node cannot continue, for example because a store cannot be opened or this build does not
 // understand a log entry. It returns ErrOldVoter if the cluster is too old for a rolling upgrade, and
-// ErrRejoin if the node has begun to repair itself. A node that was removed or has damaged files keeps
-// running and refuses requests. Run can be called only once.
+// ErrRejoin if the node has begun to repair itself. A node that was removed, is a clone or has damaged
+// files keeps running and refuses requests. Run can be called only once.
 func (n *Node) Run(ctx context.Context) (err error) {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("node: Run was called before")
@@ -40,13 +40,18 @@ func (n *Node) Run(ctx context.Context) (err error) {
 
 	if n.server.id.Get().Removed {
 		n.server.markRemoved()
-	} else if err = n.checkForOriginal(ctx, n.o.GRPC); err == nil {
+	} else {
 		err = n.runRaft(ctx)
 	}
 	if n.server.integrity.reportDamage(err) {
 		n.markLoaded()
 		n.repairer.run(ctx)
 		err = nil
+	}
+	if n.server.integrity.isClone() {
+		n.markLoaded()
+		n.repairer.reportAsClone(ctx)
+		return err
 	}
 	if !n.server.isRemoved() {
 		return err
@@ -88,16 +93,19 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 	case errors.Is(err, ErrRemoved):
 		n.server.markRemoved()
 		return nil
+	case errors.Is(err, ErrClone):
+		return nil
 	case isDamage(err):
 		return err
 	case err != nil:
 		return ignoreIfCanceled(ctx, err)
 	}
-	r, err := n.startRaft(ctx, st, founded)
+	guard := newStoreGuard(st, n.server.integrity)
+	r, err := n.startRaft(ctx, st, guard, founded)
 	if err != nil {
 		return ignoreIfCanceled(ctx, err)
 	}
-	return n.serve(ctx, r)
+	return n.serve(ctx, r, guard)
 }
 
 // setAside moves the data of a node that was removed for a repair, and returns ErrRejoin. The removal
@@ -161,14 +169,21 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	if err != nil {
 		return false, fmt.Errorf("check for raft state: %w", err)
 	}
+	if id := state.Cluster().ID; id != "" && rec.ClusterID == "" {
+		// The identity file was lost, and the new one is not that of a member. The node needs the cluster ID to
+		// learn that from the leader, and to ask for a repair.
+		if err := n.server.id.Join(id); err != nil {
+			return false, err
+		}
+	}
 	// This comes before the node serves anything or reports that it is ready. Formation checks a blank node.
 	if has || rec.ClusterID != "" {
 		if err := n.checkStoredCluster(ctx, st, state); err != nil {
 			return false, err
 		}
 	}
-	if err := n.checkFormerAddress(ctx, state); err != nil {
-		return false, err
+	if v, registered := state.Node(n.RaftID()); registered && v.GRPC != n.o.GRPC && n.detectOriginal(ctx, v.GRPC) {
+		return false, ErrClone
 	}
 	n.reader.minIndex.Store(minIndex) // first, because setState wakes callers of canServe
 	n.server.fsm.setState(state)
@@ -220,11 +235,8 @@ func (n *Node) raftConfig() *raft.Config {
 // startRaft builds the transport layers, bootstraps the log if founded is true, starts Raft, and
 // opens the link to the other members. If the disk is too full to prepare the log, it waits for
 // free space until ctx is done.
-func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
-	cached, err := raft.NewLogCache(
-		logCacheSize,
-		monitoredLogStore{guardedLogStore{st.logs, n.server}, &n.storage.disk},
-	)
+func (n *Node) startRaft(ctx context.Context, st *stores, guard *storeGuard, founded bool) (*raft.Raft, error) {
+	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{guardedLogStore{st.logs, guard}, &n.storage.disk})
 	if err != nil {
 		return nil, err
 	}
@@ -266,11 +278,12 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 		}
 	}
 	r, err := raft.NewRaft(conf, trimmingFSM{n.server.fsm, boundary}, cached,
-		monitoredStableStore{st.stable, &n.storage.disk, n.server.writeTerm},
-		monitoredSnapshotStore{guardedSnapshotStore{st.snaps, n.server.integrity}, &n.storage.disk}, trans)
+		monitoredStableStore{guardedStableStore{st.stable, guard}, &n.storage.disk, n.server.writeTerm},
+		monitoredSnapshotStore{guardedSnapshotStore{st.snaps, guard}, &n.storage.disk}, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
+	guard.raft.Store(r)
 	n.server.trans.Store(&trans)
 	n.server.commitNotifier.Store(notifier)
 	n.server.liveness.Store(liveness)
@@ -282,9 +295,9 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 }
 
 // serve runs the node's background goroutines until ctx is done, an entry cannot be applied, a file
-// is found to be damaged, or the node is removed. It then stops them and shuts down Raft. If ctx is
+// is found to be damaged, or the node is removed or refused as a clone. It then stops them and shuts down Raft. If ctx is
 // done, a leader first tries to transfer leadership.
-func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
+func (n *Node) serve(ctx context.Context, r *raft.Raft, guard *storeGuard) error {
 	life, end := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { n.leader.watchLeadership(life, r, n.leader.reestablish) })
@@ -306,17 +319,18 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.comparer.requestAfterStart(life, r) })
 	wg.Go(func() { n.repairer.run(life) })
 	wg.Go(func() { n.repairer.recordPeers(life) })
+	wg.Go(func() { guard.writeRequestedSnapshots(life, n.server) })
+	wg.Go(func() { n.stopWhenDispensable(life) })
 	wg.Go(func() { n.peerUsers.record(life, r) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})
-	cloned := make(chan error, 1)
-	wg.Go(func() { n.watchForOriginal(life, cloned) })
+	wg.Go(func() { n.watchOwnAddress(life) })
 	var err error
 	select {
 	case <-ctx.Done():
-	case err = <-cloned:
 	case <-n.server.removed:
+	case <-n.server.integrity.refused:
 	case <-n.server.integrity.damaged:
 		err = n.server.integrity.damage.Load()
 	case <-n.server.fsm.Failed():

@@ -14,8 +14,11 @@ func (rs *raftServer) screen(boundary *snapshotBoundary, request any) error {
 	switch req := request.(type) {
 	case *raft.InstallSnapshotRequest:
 		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
+		rs.checkLeadersEntries(boundary.logs, req.Term, &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm})
 	case *raft.AppendEntriesRequest:
 		rs.recordUncheckedEntries(req)
+		rs.checkLeadersEntries(boundary.logs, req.Term, &raft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm})
+		rs.checkLeadersEntries(boundary.logs, req.Term, req.Entries...)
 		boundary.admit(req)
 	case *raft.TimeoutNowRequest:
 		if !rs.integrity.isTrusted() {

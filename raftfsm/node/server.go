@@ -33,8 +33,10 @@ type raftServer struct {
 
 	id   *identity.Identity
 	self raft.ServerID
-	fsm  *fsm
-	acks *ackTracker
+	// processID distinguishes this node from a clone that announces the same address.
+	processID string
+	fsm       *fsm
+	acks      *ackTracker
 	// rivals records the other candidates in an election.
 	rivals rivalTracker
 	pace   electionPace
@@ -412,6 +414,11 @@ func (rs *raftServer) hasRecentLog(id raft.ServerID, r *raft.Raft) bool {
 func (rs *raftServer) isReachable(id raft.ServerID, r *raft.Raft) bool {
 	a := rs.acks.latest(id)
 	return a.term == r.CurrentTerm() && time.Since(a.at) <= rs.o.Timing.Response()
+}
+
+// isUp reports whether a member is this node, or is reachable from this node as the leader.
+func (rs *raftServer) isUp(id raft.ServerID, r *raft.Raft) bool {
+	return id == rs.self || rs.isReachable(id, r)
 }
 
 // replicatesTo reports whether this node is the leader in term, and its configuration has the given

@@ -62,6 +62,7 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 		if err == nil {
 			// A large state is expensive for both nodes.
 			pause = min(max(pause, 10*time.Since(began)), maxStateComparePause)
+			rd.checkLeadersIndex(ctx, index, known)
 		}
 	}
 }

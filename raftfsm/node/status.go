@@ -67,7 +67,7 @@ func (n *Node) Status() Status {
 	switch {
 	case n.server.isRemoved() && !n.server.integrity.isRepairPending():
 		st.Role = "removed"
-	case r == nil && n.running.Load() && st.Integrity.DamagedFile == "":
+	case r == nil && n.running.Load() && st.Integrity.DamagedFile == "" && st.Integrity.CloneOf == "":
 		st.Role = "joining"
 	case r != nil:
 		st.Role = n.role(r)

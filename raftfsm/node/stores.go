@@ -92,8 +92,9 @@ func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (_ *stores, err
 		return nil, err
 	default:
 		st.closers = append(st.closers, bolt)
-		disk.Logs = checksum.LogStore{LogStore: bolt, Path: st.logPath}
-		disk.Stable = checksum.StableStore{StableStore: bolt, Path: st.logPath}
+		guarded := &checksum.PanicGuard{Store: bolt, Path: st.logPath}
+		disk.Logs = checksum.LogStore{LogStore: guarded, Path: st.logPath}
+		disk.Stable = checksum.StableStore{StableStore: guarded, Path: st.logPath}
 	}
 	switch disk.Snapshots, err = openSnapshotStore(dir, log); {
 	case isDamage(err):

@@ -21,13 +21,13 @@ func (l *testLab) deleteNodeID(n *node) {
 	l.must(n.WriteConfig(regexp.MustCompile(`(?m)^node-id .*\n`).ReplaceAll(conf, nil)))
 }
 
-// waitRefusedAsClone waits until a node has exited because the original is running.
+// waitRefusedAsClone waits until a node reports that it is a clone of the original.
 func (l *testLab) waitRefusedAsClone(clone, original *node) {
 	l.t.Helper()
-	want := fmt.Sprintf("node %s is also running at %s", original.Name(), original.GRPCAddr())
-	l.eventually("the clone exits", waitLimit, func(context.Context) error {
-		if log := clone.Log(4 << 10); clone.Running() || !strings.Contains(log, want) {
-			return fmt.Errorf("its log does not end with %q: %s", want, log)
+	want := "original=" + original.GRPCAddr()
+	l.eventually("the clone is refused", waitLimit, func(context.Context) error {
+		if log := clone.Log(4 << 10); !strings.Contains(log, want) {
+			return fmt.Errorf("its log does not have %q: %s", want, log)
 		}
 		return nil
 	})
@@ -71,11 +71,12 @@ func TestNodeKeepsItsNameOnARenamedHost(t *testing.T) {
 		t.Errorf("SENTINEL MYID: got %s, %v; want the ID of %s", id, err, n.Name())
 	}
 	l.waitRefusedAsClone(announcing, n)
-	for _, clone := range []*node{moved, announcing} {
-		l.must(clone.Launch())
-		l.waitRefusedAsClone(clone, n)
-	}
-	if !n.Running() {
-		t.Errorf("the original has exited: %s", n.Log(4<<10))
+	l.must(moved.Launch())
+	l.waitRefusedAsClone(moved, n)
+	for _, asked := range []*node{n, moved, announcing} {
+		err := l.client(asked.Addr(), "").Do(t.Context(), "SENTINEL", "MASTERS").Err()
+		if isOriginal := asked == n; isOriginal != (err == nil) {
+			t.Errorf("SENTINEL MASTERS on %s: got the error %v; want only the original to respond", asked.Name(), err)
+		}
 	}
 }

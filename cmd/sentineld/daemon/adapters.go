@@ -40,7 +40,8 @@ func (m nodeAdapter) Status() api.NodeStatus {
 		Loading: st.Loading, FsyncP50: st.FsyncP50, FsyncSamples: st.FsyncSamples,
 		Heard: m.Heard(), Lagging: m.Lagging(), Joining: m.Joining(), Awaited: m.Awaited(),
 		Planned: st.Planned, Forming: st.Forming, SkewedClocks: m.SkewedClocks(),
-		ForeignNodes: m.ForeignNodes(), Waiting: st.Waiting, Integrity: doctor.Integrity(st.Integrity),
+		ForeignNodes: m.ForeignNodes(), Clones: m.Clones(),
+		Waiting: st.Waiting, Integrity: doctor.Integrity(st.Integrity),
 		Delays: st.Delays, Distant: m.DistantMembers(), SupportedRoundTrip: m.Timing().RoundTrip(),
 	}
 }

@@ -291,7 +291,7 @@ func nodeOptions(
 	at := func(port int) raftfsm.Addr { return raftfsm.Addr{Host: host, Port: uint16(port)} }
 	o := node.Options{
 		NodeID: c.NodeID, ClusterName: c.ClusterName, Dir: c.Dir, Peers: c.Peers, BootstrapExpect: c.BootstrapExpect,
-		Observer: c.NodeRole == config.RoleObserver, Zone: c.Zone, HostRenamed: c.HostRenamed,
+		Observer: c.NodeRole == config.RoleObserver, Zone: c.Zone,
 		Secret: secret, Timing: raftTiming(c), RaftListener: raft, Raft: at(c.RaftPort), GRPC: at(c.GRPCPort),
 		RESP:    sentinelAddr(c, host),
 		Version: version.String(), Log: log,

@@ -69,6 +69,8 @@ func (d *Daemon) statusLine(ctx context.Context) string {
 	switch {
 	case s.Role == "removed":
 		return "removed from the cluster; to rejoin, empty the data directory"
+	case s.Integrity.CloneOf != "":
+		return "refused as a clone of the node at " + s.Integrity.CloneOf + "; serving nothing"
 	case s.Integrity.IsDamaged():
 		return s.Integrity.DamagedFile + " is damaged; serving nothing until this node is repaired"
 	case s.Integrity.Diverged:

@@ -154,13 +154,13 @@ type DescribeResponse struct {
 	LeaderGrpc *v1.Address `protobuf:"bytes,10,opt,name=leader_grpc,json=leaderGrpc,proto3" json:"leader_grpc,omitempty"`
 	Version    string      `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`
 	MaxLevel   uint32      `protobuf:"varint,12,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
-	// The node was removed from its cluster.
+	// The node was removed from its cluster, or was refused as a clone.
 	Removed bool `protobuf:"varint,13,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The node means never to vote.
 	Observer bool `protobuf:"varint,14,opt,name=observer,proto3" json:"observer,omitempty"`
 	// Its wall clock when it answered, Unix milliseconds; 0: it does not tell, as a version before feature level 4.
 	NowMs int64 `protobuf:"varint,15,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
-	// A random value that distinguishes this process from a clone with the same Raft ID. Empty before v0.17.0.
+	// A random value that tells a node from its clone if both announce the same address. Empty before v0.17.0.
 	ProcessId     string `protobuf:"bytes,16,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -463,7 +463,9 @@ type JoinRequest struct {
 	// What the caller believes the cluster id is; empty for a node without state.
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The caller's wall clock, Unix milliseconds; 0: it does not tell.
-	NowMs         int64 `protobuf:"varint,4,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
+	NowMs int64 `protobuf:"varint,4,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
+	// See DescribeResponse.
+	ProcessId     string `protobuf:"bytes,5,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +528,13 @@ func (x *JoinRequest) GetNowMs() int64 {
 	return 0
 }
 
+func (x *JoinRequest) GetProcessId() string {
+	if x != nil {
+		return x.ProcessId
+	}
+	return ""
+}
+
 // JoinResponse admits, redirects to the leader, or refuses.
 type JoinResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -536,7 +545,12 @@ type JoinResponse struct {
 	// The caller holds state of this cluster and is a member no more: it was removed.
 	Removed bool `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The node that was asked does not lead, and has decided nothing; leader_grpc is the leader's if it knows one.
-	NotLeader     bool `protobuf:"varint,6,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
+	NotLeader bool `protobuf:"varint,6,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
+	// Set together with removed if the member at the caller's address has the caller's name. The caller then has an
+	// outdated identity, and can take the place of that member with BeginRepair.
+	Outdated bool `protobuf:"varint,7,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	// Set if the caller is a clone. It is the gRPC address at which the original runs.
+	Original      *v1.Address `protobuf:"bytes,8,opt,name=original,proto3" json:"original,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -611,6 +625,20 @@ func (x *JoinResponse) GetNotLeader() bool {
 		return x.NotLeader
 	}
 	return false
+}
+
+func (x *JoinResponse) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
+func (x *JoinResponse) GetOriginal() *v1.Address {
+	if x != nil {
+		return x.Original
+	}
+	return nil
 }
 
 // ProposeRequest carries one command.
@@ -1526,7 +1554,11 @@ type BeginRepairRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
 	// Only check whether the repair could begin.
-	ValidateOnly  bool `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	ValidateOnly bool `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// The address that the caller announces. Unset before v0.17.0.
+	Grpc *v1.Address `protobuf:"bytes,3,opt,name=grpc,proto3" json:"grpc,omitempty"`
+	// See DescribeResponse.
+	ProcessId     string `protobuf:"bytes,4,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1575,6 +1607,20 @@ func (x *BeginRepairRequest) GetValidateOnly() bool {
 	return false
 }
 
+func (x *BeginRepairRequest) GetGrpc() *v1.Address {
+	if x != nil {
+		return x.Grpc
+	}
+	return nil
+}
+
+func (x *BeginRepairRequest) GetProcessId() string {
+	if x != nil {
+		return x.ProcessId
+	}
+	return ""
+}
+
 // BeginRepairResponse reports whether the caller may repair itself.
 type BeginRepairResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1583,7 +1629,9 @@ type BeginRepairResponse struct {
 	// The caller is no longer a member, because of this request or an earlier removal.
 	Removed bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The caller's drain. Unset if it is not drained.
-	Drain         *v1.DrainNode `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`
+	Drain *v1.DrainNode `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`
+	// See JoinResponse. The obstacle is set too.
+	Original      *v1.Address `protobuf:"bytes,4,opt,name=original,proto3" json:"original,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1639,6 +1687,104 @@ func (x *BeginRepairResponse) GetDrain() *v1.DrainNode {
 	return nil
 }
 
+func (x *BeginRepairResponse) GetOriginal() *v1.Address {
+	if x != nil {
+		return x.Original
+	}
+	return nil
+}
+
+// ReportCloneRequest describes the caller.
+type ReportCloneRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// The address that the caller announces.
+	Grpc          *v1.Address `protobuf:"bytes,2,opt,name=grpc,proto3" json:"grpc,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportCloneRequest) Reset() {
+	*x = ReportCloneRequest{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportCloneRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportCloneRequest) ProtoMessage() {}
+
+func (x *ReportCloneRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportCloneRequest.ProtoReflect.Descriptor instead.
+func (*ReportCloneRequest) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ReportCloneRequest) GetMember() *Member {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *ReportCloneRequest) GetGrpc() *v1.Address {
+	if x != nil {
+		return x.Grpc
+	}
+	return nil
+}
+
+// ReportCloneResponse is empty.
+type ReportCloneResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportCloneResponse) Reset() {
+	*x = ReportCloneResponse{}
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportCloneResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportCloneResponse) ProtoMessage() {}
+
+func (x *ReportCloneResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportCloneResponse.ProtoReflect.Descriptor instead.
+func (*ReportCloneResponse) Descriptor() ([]byte, []int) {
+	return file_proto_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+}
+
 // Group lists the nodes that have the same state.
 type ReportComparisonRequest_Group struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1649,7 +1795,7 @@ type ReportComparisonRequest_Group struct {
 
 func (x *ReportComparisonRequest_Group) Reset() {
 	*x = ReportComparisonRequest_Group{}
-	mi := &file_proto_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1661,7 +1807,7 @@ func (x *ReportComparisonRequest_Group) String() string {
 func (*ReportComparisonRequest_Group) ProtoMessage() {}
 
 func (x *ReportComparisonRequest_Group) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_proto_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,13 +1871,15 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x05given\x18\x01 \x01(\bR\x05given\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x17\n" +
-	"\araft_id\x18\x04 \x01(\tR\x06raftId\"\x94\x01\n" +
+	"\araft_id\x18\x04 \x01(\tR\x06raftId\"\xb3\x01\n" +
 	"\vJoinRequest\x12,\n" +
 	"\x04node\x18\x01 \x01(\v2\x18.raftlog.v1.RegisterNodeR\x04node\x12!\n" +
 	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06now_ms\x18\x04 \x01(\x03R\x05nowMs\"\xd0\x01\n" +
+	"\x06now_ms\x18\x04 \x01(\x03R\x05nowMs\x12\x1d\n" +
+	"\n" +
+	"process_id\x18\x05 \x01(\tR\tprocessId\"\x9d\x02\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1741,7 +1889,9 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"leaderGrpc\x12\x18\n" +
 	"\aremoved\x18\x05 \x01(\bR\aremoved\x12\x1d\n" +
 	"\n" +
-	"not_leader\x18\x06 \x01(\bR\tnotLeader\"?\n" +
+	"not_leader\x18\x06 \x01(\bR\tnotLeader\x12\x1a\n" +
+	"\boutdated\x18\a \x01(\bR\boutdated\x12/\n" +
+	"\boriginal\x18\b \x01(\v2\x13.raftlog.v1.AddressR\boriginal\"?\n" +
 	"\x0eProposeRequest\x12-\n" +
 	"\acommand\x18\x01 \x01(\v2\x13.raftlog.v1.CommandR\acommand\"\x97\x01\n" +
 	"\x0fProposeResponse\x12\x14\n" +
@@ -1799,14 +1949,22 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10OUTCOME_VERIFIED\x10\x01\x12\x14\n" +
 	"\x10OUTCOME_DIVERGED\x10\x02\"\x1a\n" +
-	"\x18ReportComparisonResponse\"b\n" +
+	"\x18ReportComparisonResponse\"\xaa\x01\n" +
 	"\x12BeginRepairRequest\x12'\n" +
 	"\x06member\x18\x01 \x01(\v2\x0f.peer.v1.MemberR\x06member\x12#\n" +
-	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"x\n" +
+	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12'\n" +
+	"\x04grpc\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x04grpc\x12\x1d\n" +
+	"\n" +
+	"process_id\x18\x04 \x01(\tR\tprocessId\"\xa9\x01\n" +
 	"\x13BeginRepairResponse\x12\x1a\n" +
 	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\x12+\n" +
-	"\x05drain\x18\x03 \x01(\v2\x15.raftlog.v1.DrainNodeR\x05drain2\xcc\x06\n" +
+	"\x05drain\x18\x03 \x01(\v2\x15.raftlog.v1.DrainNodeR\x05drain\x12/\n" +
+	"\boriginal\x18\x04 \x01(\v2\x13.raftlog.v1.AddressR\boriginal\"f\n" +
+	"\x12ReportCloneRequest\x12'\n" +
+	"\x06member\x18\x01 \x01(\v2\x0f.peer.v1.MemberR\x06member\x12'\n" +
+	"\x04grpc\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x04grpc\"\x15\n" +
+	"\x13ReportCloneResponse2\x96\a\n" +
 	"\vPeerService\x12?\n" +
 	"\bDescribe\x12\x18.peer.v1.DescribeRequest\x1a\x19.peer.v1.DescribeResponse\x12<\n" +
 	"\aPromise\x12\x17.peer.v1.PromiseRequest\x1a\x18.peer.v1.PromiseResponse\x123\n" +
@@ -1821,7 +1979,8 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"ReadDigest\x12\x1a.peer.v1.ReadDigestRequest\x1a\x1b.peer.v1.ReadDigestResponse\x12W\n" +
 	"\x10ReportComparison\x12 .peer.v1.ReportComparisonRequest\x1a!.peer.v1.ReportComparisonResponse\x12H\n" +
-	"\vBeginRepair\x12\x1b.peer.v1.BeginRepairRequest\x1a\x1c.peer.v1.BeginRepairResponseB;Z9github.com/raftsentinel/raftsentinel/proto/peer/v1;peerv1b\x06proto3"
+	"\vBeginRepair\x12\x1b.peer.v1.BeginRepairRequest\x1a\x1c.peer.v1.BeginRepairResponse\x12H\n" +
+	"\vReportClone\x12\x1b.peer.v1.ReportCloneRequest\x1a\x1c.peer.v1.ReportCloneResponseB;Z9github.com/raftsentinel/raftsentinel/proto/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_proto_peer_v1_peer_proto_rawDescOnce sync.Once
@@ -1836,7 +1995,7 @@ func file_proto_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_proto_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_proto_peer_v1_peer_proto_goTypes = []any{
 	(ReportComparisonRequest_Outcome)(0),  // 0: peer.v1.ReportComparisonRequest.Outcome
 	(*DescribeRequest)(nil),               // 1: peer.v1.DescribeRequest
@@ -1864,54 +2023,63 @@ var file_proto_peer_v1_peer_proto_goTypes = []any{
 	(*ReportComparisonResponse)(nil),      // 23: peer.v1.ReportComparisonResponse
 	(*BeginRepairRequest)(nil),            // 24: peer.v1.BeginRepairRequest
 	(*BeginRepairResponse)(nil),           // 25: peer.v1.BeginRepairResponse
-	(*ReportComparisonRequest_Group)(nil), // 26: peer.v1.ReportComparisonRequest.Group
-	(*v1.Address)(nil),                    // 27: raftlog.v1.Address
-	(*v1.RegisterNode)(nil),               // 28: raftlog.v1.RegisterNode
-	(*v1.Command)(nil),                    // 29: raftlog.v1.Command
-	(*v1.DrainNode)(nil),                  // 30: raftlog.v1.DrainNode
+	(*ReportCloneRequest)(nil),            // 26: peer.v1.ReportCloneRequest
+	(*ReportCloneResponse)(nil),           // 27: peer.v1.ReportCloneResponse
+	(*ReportComparisonRequest_Group)(nil), // 28: peer.v1.ReportComparisonRequest.Group
+	(*v1.Address)(nil),                    // 29: raftlog.v1.Address
+	(*v1.RegisterNode)(nil),               // 30: raftlog.v1.RegisterNode
+	(*v1.Command)(nil),                    // 31: raftlog.v1.Command
+	(*v1.DrainNode)(nil),                  // 32: raftlog.v1.DrainNode
 }
 var file_proto_peer_v1_peer_proto_depIdxs = []int32{
-	27, // 0: peer.v1.DescribeResponse.raft:type_name -> raftlog.v1.Address
-	27, // 1: peer.v1.DescribeResponse.grpc:type_name -> raftlog.v1.Address
-	27, // 2: peer.v1.DescribeResponse.leader_grpc:type_name -> raftlog.v1.Address
-	28, // 3: peer.v1.JoinRequest.node:type_name -> raftlog.v1.RegisterNode
-	27, // 4: peer.v1.JoinResponse.leader_grpc:type_name -> raftlog.v1.Address
-	29, // 5: peer.v1.ProposeRequest.command:type_name -> raftlog.v1.Command
-	19, // 6: peer.v1.ReadDigestRequest.member:type_name -> peer.v1.Member
-	19, // 7: peer.v1.ReportComparisonRequest.member:type_name -> peer.v1.Member
-	0,  // 8: peer.v1.ReportComparisonRequest.outcome:type_name -> peer.v1.ReportComparisonRequest.Outcome
-	26, // 9: peer.v1.ReportComparisonRequest.disputed:type_name -> peer.v1.ReportComparisonRequest.Group
-	19, // 10: peer.v1.BeginRepairRequest.member:type_name -> peer.v1.Member
-	30, // 11: peer.v1.BeginRepairResponse.drain:type_name -> raftlog.v1.DrainNode
-	1,  // 12: peer.v1.PeerService.Describe:input_type -> peer.v1.DescribeRequest
-	3,  // 13: peer.v1.PeerService.Promise:input_type -> peer.v1.PromiseRequest
-	5,  // 14: peer.v1.PeerService.Join:input_type -> peer.v1.JoinRequest
-	7,  // 15: peer.v1.PeerService.Propose:input_type -> peer.v1.ProposeRequest
-	9,  // 16: peer.v1.PeerService.ReadIndex:input_type -> peer.v1.ReadIndexRequest
-	11, // 17: peer.v1.PeerService.Renew:input_type -> peer.v1.RenewRequest
-	13, // 18: peer.v1.PeerService.TellProbes:input_type -> peer.v1.TellProbesRequest
-	15, // 19: peer.v1.PeerService.ReadState:input_type -> peer.v1.ReadStateRequest
-	17, // 20: peer.v1.PeerService.RequestComparison:input_type -> peer.v1.RequestComparisonRequest
-	20, // 21: peer.v1.PeerService.ReadDigest:input_type -> peer.v1.ReadDigestRequest
-	22, // 22: peer.v1.PeerService.ReportComparison:input_type -> peer.v1.ReportComparisonRequest
-	24, // 23: peer.v1.PeerService.BeginRepair:input_type -> peer.v1.BeginRepairRequest
-	2,  // 24: peer.v1.PeerService.Describe:output_type -> peer.v1.DescribeResponse
-	4,  // 25: peer.v1.PeerService.Promise:output_type -> peer.v1.PromiseResponse
-	6,  // 26: peer.v1.PeerService.Join:output_type -> peer.v1.JoinResponse
-	8,  // 27: peer.v1.PeerService.Propose:output_type -> peer.v1.ProposeResponse
-	10, // 28: peer.v1.PeerService.ReadIndex:output_type -> peer.v1.ReadIndexResponse
-	12, // 29: peer.v1.PeerService.Renew:output_type -> peer.v1.RenewResponse
-	14, // 30: peer.v1.PeerService.TellProbes:output_type -> peer.v1.TellProbesResponse
-	16, // 31: peer.v1.PeerService.ReadState:output_type -> peer.v1.ReadStateResponse
-	18, // 32: peer.v1.PeerService.RequestComparison:output_type -> peer.v1.RequestComparisonResponse
-	21, // 33: peer.v1.PeerService.ReadDigest:output_type -> peer.v1.ReadDigestResponse
-	23, // 34: peer.v1.PeerService.ReportComparison:output_type -> peer.v1.ReportComparisonResponse
-	25, // 35: peer.v1.PeerService.BeginRepair:output_type -> peer.v1.BeginRepairResponse
-	24, // [24:36] is the sub-list for method output_type
-	12, // [12:24] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	29, // 0: peer.v1.DescribeResponse.raft:type_name -> raftlog.v1.Address
+	29, // 1: peer.v1.DescribeResponse.grpc:type_name -> raftlog.v1.Address
+	29, // 2: peer.v1.DescribeResponse.leader_grpc:type_name -> raftlog.v1.Address
+	30, // 3: peer.v1.JoinRequest.node:type_name -> raftlog.v1.RegisterNode
+	29, // 4: peer.v1.JoinResponse.leader_grpc:type_name -> raftlog.v1.Address
+	29, // 5: peer.v1.JoinResponse.original:type_name -> raftlog.v1.Address
+	31, // 6: peer.v1.ProposeRequest.command:type_name -> raftlog.v1.Command
+	19, // 7: peer.v1.ReadDigestRequest.member:type_name -> peer.v1.Member
+	19, // 8: peer.v1.ReportComparisonRequest.member:type_name -> peer.v1.Member
+	0,  // 9: peer.v1.ReportComparisonRequest.outcome:type_name -> peer.v1.ReportComparisonRequest.Outcome
+	28, // 10: peer.v1.ReportComparisonRequest.disputed:type_name -> peer.v1.ReportComparisonRequest.Group
+	19, // 11: peer.v1.BeginRepairRequest.member:type_name -> peer.v1.Member
+	29, // 12: peer.v1.BeginRepairRequest.grpc:type_name -> raftlog.v1.Address
+	32, // 13: peer.v1.BeginRepairResponse.drain:type_name -> raftlog.v1.DrainNode
+	29, // 14: peer.v1.BeginRepairResponse.original:type_name -> raftlog.v1.Address
+	19, // 15: peer.v1.ReportCloneRequest.member:type_name -> peer.v1.Member
+	29, // 16: peer.v1.ReportCloneRequest.grpc:type_name -> raftlog.v1.Address
+	1,  // 17: peer.v1.PeerService.Describe:input_type -> peer.v1.DescribeRequest
+	3,  // 18: peer.v1.PeerService.Promise:input_type -> peer.v1.PromiseRequest
+	5,  // 19: peer.v1.PeerService.Join:input_type -> peer.v1.JoinRequest
+	7,  // 20: peer.v1.PeerService.Propose:input_type -> peer.v1.ProposeRequest
+	9,  // 21: peer.v1.PeerService.ReadIndex:input_type -> peer.v1.ReadIndexRequest
+	11, // 22: peer.v1.PeerService.Renew:input_type -> peer.v1.RenewRequest
+	13, // 23: peer.v1.PeerService.TellProbes:input_type -> peer.v1.TellProbesRequest
+	15, // 24: peer.v1.PeerService.ReadState:input_type -> peer.v1.ReadStateRequest
+	17, // 25: peer.v1.PeerService.RequestComparison:input_type -> peer.v1.RequestComparisonRequest
+	20, // 26: peer.v1.PeerService.ReadDigest:input_type -> peer.v1.ReadDigestRequest
+	22, // 27: peer.v1.PeerService.ReportComparison:input_type -> peer.v1.ReportComparisonRequest
+	24, // 28: peer.v1.PeerService.BeginRepair:input_type -> peer.v1.BeginRepairRequest
+	26, // 29: peer.v1.PeerService.ReportClone:input_type -> peer.v1.ReportCloneRequest
+	2,  // 30: peer.v1.PeerService.Describe:output_type -> peer.v1.DescribeResponse
+	4,  // 31: peer.v1.PeerService.Promise:output_type -> peer.v1.PromiseResponse
+	6,  // 32: peer.v1.PeerService.Join:output_type -> peer.v1.JoinResponse
+	8,  // 33: peer.v1.PeerService.Propose:output_type -> peer.v1.ProposeResponse
+	10, // 34: peer.v1.PeerService.ReadIndex:output_type -> peer.v1.ReadIndexResponse
+	12, // 35: peer.v1.PeerService.Renew:output_type -> peer.v1.RenewResponse
+	14, // 36: peer.v1.PeerService.TellProbes:output_type -> peer.v1.TellProbesResponse
+	16, // 37: peer.v1.PeerService.ReadState:output_type -> peer.v1.ReadStateResponse
+	18, // 38: peer.v1.PeerService.RequestComparison:output_type -> peer.v1.RequestComparisonResponse
+	21, // 39: peer.v1.PeerService.ReadDigest:output_type -> peer.v1.ReadDigestResponse
+	23, // 40: peer.v1.PeerService.ReportComparison:output_type -> peer.v1.ReportComparisonResponse
+	25, // 41: peer.v1.PeerService.BeginRepair:output_type -> peer.v1.BeginRepairResponse
+	27, // 42: peer.v1.PeerService.ReportClone:output_type -> peer.v1.ReportCloneResponse
+	30, // [30:43] is the sub-list for method output_type
+	17, // [17:30] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_proto_peer_v1_peer_proto_init() }
@@ -1925,7 +2093,7 @@ func file_proto_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_peer_v1_peer_proto_rawDesc), len(file_proto_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

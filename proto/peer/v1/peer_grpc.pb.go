@@ -33,6 +33,7 @@ const (
 	PeerService_ReadDigest_FullMethodName        = "/peer.v1.PeerService/ReadDigest"
 	PeerService_ReportComparison_FullMethodName  = "/peer.v1.PeerService/ReportComparison"
 	PeerService_BeginRepair_FullMethodName       = "/peer.v1.PeerService/BeginRepair"
+	PeerService_ReportClone_FullMethodName       = "/peer.v1.PeerService/ReportClone"
 )
 
 // PeerServiceClient is the client API for PeerService service.
@@ -65,6 +66,8 @@ type PeerServiceClient interface {
 	ReportComparison(ctx context.Context, in *ReportComparisonRequest, opts ...grpc.CallOption) (*ReportComparisonResponse, error)
 	// BeginRepair removes the caller from the cluster, so that it can join again without its data. Leader only.
 	BeginRepair(ctx context.Context, in *BeginRepairRequest, opts ...grpc.CallOption) (*BeginRepairResponse, error)
+	// ReportClone informs the leader that the caller was refused as a clone, and is still running.
+	ReportClone(ctx context.Context, in *ReportCloneRequest, opts ...grpc.CallOption) (*ReportCloneResponse, error)
 }
 
 type peerServiceClient struct {
@@ -195,6 +198,16 @@ func (c *peerServiceClient) BeginRepair(ctx context.Context, in *BeginRepairRequ
 	return out, nil
 }
 
+func (c *peerServiceClient) ReportClone(ctx context.Context, in *ReportCloneRequest, opts ...grpc.CallOption) (*ReportCloneResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportCloneResponse)
+	err := c.cc.Invoke(ctx, PeerService_ReportClone_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServiceServer is the server API for PeerService service.
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
@@ -225,6 +238,8 @@ type PeerServiceServer interface {
 	ReportComparison(context.Context, *ReportComparisonRequest) (*ReportComparisonResponse, error)
 	// BeginRepair removes the caller from the cluster, so that it can join again without its data. Leader only.
 	BeginRepair(context.Context, *BeginRepairRequest) (*BeginRepairResponse, error)
+	// ReportClone informs the leader that the caller was refused as a clone, and is still running.
+	ReportClone(context.Context, *ReportCloneRequest) (*ReportCloneResponse, error)
 	mustEmbedUnimplementedPeerServiceServer()
 }
 
@@ -270,6 +285,9 @@ func (UnimplementedPeerServiceServer) ReportComparison(context.Context, *ReportC
 }
 func (UnimplementedPeerServiceServer) BeginRepair(context.Context, *BeginRepairRequest) (*BeginRepairResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BeginRepair not implemented")
+}
+func (UnimplementedPeerServiceServer) ReportClone(context.Context, *ReportCloneRequest) (*ReportCloneResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportClone not implemented")
 }
 func (UnimplementedPeerServiceServer) mustEmbedUnimplementedPeerServiceServer() {}
 func (UnimplementedPeerServiceServer) testEmbeddedByValue()                     {}
@@ -508,6 +526,24 @@ func _PeerService_BeginRepair_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PeerService_ReportClone_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportCloneRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).ReportClone(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_ReportClone_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).ReportClone(ctx, req.(*ReportCloneRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // PeerService_ServiceDesc is the grpc.ServiceDesc for PeerService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -562,6 +598,10 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "BeginRepair",
 			Handler:    _PeerService_BeginRepair_Handler,
+		},
+		{
+			MethodName: "ReportClone",
+			Handler:    _PeerService_ReportClone_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1,18 +1,24 @@
 package sentinelv1
 
-// PendingRepair returns the text of the problem that the queried node is diverged or damaged, or ""
-// if it is neither. Such a node rejects reads with ERROR_REASON_LOADING, which does not give the cause.
+// PendingRepair returns the text of the problem that the queried node is diverged, damaged or a clone, or ""
+// if it is none of these. Such a node rejects reads with ERROR_REASON_LOADING, which does not give the cause.
 func PendingRepair(s *GetStatusResponse) string {
-	if !s.GetDiverged() && !s.GetDamaged() {
-		return ""
-	}
+	needsRepair := s.GetDiverged() || s.GetDamaged()
 	for _, p := range s.GetProblemDetails() {
+		if p.GetNode() != s.GetNodeId() {
+			continue
+		}
 		switch p.GetCode() {
+		case "node_cloned":
+			return p.GetText()
 		case "node_diverged", "node_damaged", "node_not_repaired":
-			if p.GetNode() == s.GetNodeId() {
+			if needsRepair {
 				return p.GetText()
 			}
 		}
 	}
-	return "node " + s.GetNodeId() + " is diverged or damaged" // The list of problems is truncated.
+	if needsRepair {
+		return "node " + s.GetNodeId() + " is diverged or damaged" // The list of problems is truncated.
+	}
+	return ""
 }
