@@ -113,9 +113,10 @@ func TestNodeWithACopiedDataDirectoryIsRefused(t *testing.T) {
 		}
 		// A member that has changed only its Raft port is not a copy.
 		node.Grpc = m.o.GRPC.Proto()
-		if resp, err = c.Join(t.Context(),
-			&peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID}); err != nil ||
-			!resp.GetAdmitted() {
+		resp, err = c.Join(t.Context(), &peerv1.JoinRequest{
+			Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID, ProcessId: m.server.processID,
+		})
+		if err != nil || !resp.GetAdmitted() {
 			t.Errorf("got %v, %+v; want it admitted", err, resp)
 		}
 	})
@@ -239,8 +240,9 @@ func TestMemberCannotClaimAnAddressInUse(t *testing.T) {
 			node := m.registrar.registration()
 			node.Raft = at.o.Raft.Proto()
 			c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
-			resp, err := c.Join(t.Context(),
-				&peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
+			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{
+				Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID, ProcessId: m.server.processID,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
