@@ -91,8 +91,8 @@ func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (_ *stores, err
 	case err != nil:
 		return nil, err
 	default:
-		st.closers = append(st.closers, bolt)
 		guarded := &checksum.PanicGuard{Store: bolt, Path: st.logPath}
+		st.closers = append(st.closers, guarded)
 		disk.Logs = checksum.LogStore{LogStore: guarded, Path: st.logPath}
 		disk.Stable = checksum.StableStore{StableStore: guarded, Path: st.logPath}
 	}

@@ -1,6 +1,7 @@
 package checksum
 
 import (
+	"io"
 	"runtime/debug"
 	"sync/atomic"
 
@@ -11,6 +12,7 @@ import (
 type Store interface {
 	raft.LogStore
 	raft.StableStore
+	io.Closer
 }
 
 // PanicGuard turns the panics of bbolt into a [DamageError]. bbolt maps its file into memory and trusts the content. If
@@ -52,6 +54,9 @@ func guardValue[T any](g *PanicGuard, call func() (T, error)) (value T, err erro
 	})
 	return value, err
 }
+
+// Close implements io.Closer. If bbolt has not released its locks, the file stays open.
+func (g *PanicGuard) Close() error { return g.guard(g.Store.Close) }
 
 // FirstIndex implements raft.LogStore.
 func (g *PanicGuard) FirstIndex() (uint64, error) { return guardValue(g, g.Store.FirstIndex) }

@@ -25,10 +25,10 @@ func TestDamageToAnOpenFileIsReportedWithoutAPanic(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "raft.db")
-			// The store stays open, because bbolt cannot close a file after a panic about its meta pages.
 			bolt, err := raftboltdb.NewBoltStore(path)
 			check(t, err)
 			g := &PanicGuard{Store: bolt, Path: path}
+			defer func() { _ = g.Close() }() // It must not wait for a lock that a panic has left.
 			check(t, g.StoreLog(testEntry(1)))
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
 			check(t, err)
