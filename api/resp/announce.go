@@ -44,8 +44,10 @@ func (s *Server) usableMasterAddr(st *raftfsm.State, m *raftfsm.Master) (raftfsm
 		return addr, nil
 	}
 	if addr.IsZero() {
-		return addr, unavailableReply("NOPROXY master " + m.Name + " has announce-proxy yes, but this node has no open " +
-			"proxy port for it. Try another node, or add a proxy: sentinelctl proxy add " + text.Args(m.Name) + " 6400")
+		return addr, unavailableReply(
+			"NOPROXY master " + m.Name + " has announce-proxy yes, but this node has no open " +
+				"proxy port for it. Try another node, or add a proxy: sentinelctl proxy add " + text.Args(m.Name) + " 6400",
+		)
 	}
 	// If the master is objectively down, no other node is a better choice, and the proxy holds new
 	// connections until the failover has finished.

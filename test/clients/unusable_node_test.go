@@ -27,7 +27,10 @@ func TestClientsSkipNodesThatCannotServeLookups(t *testing.T) {
 	l := startSite(t, s, d)
 	startNode := func(name string, peers []string) *lab.Node {
 		n, err := s.NewNode(launcher.NodeOptions{
-			Name: name, Binary: sentineld(t), Peers: peers, Config: []string{"bootstrap-expect 0", "node-role observer"},
+			Name:   name,
+			Binary: sentineld(t),
+			Peers:  peers,
+			Config: []string{"bootstrap-expect 0", "node-role observer"},
 		})
 		if err == nil {
 			err = n.Start(t.Context())
