@@ -305,7 +305,7 @@ func (w *harness) lookup(n *simNode) (raftfsm.Addr, error) { return w.lookupOf(n
 // lookupOf sends SENTINEL GET-MASTER-ADDR-BY-NAME to one node.
 func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
 	r, err := w.sendCommand(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
-	if errors.Is(err, io.EOF) { // A node that serves no lookups gives its reason only for other commands.
+	if errors.Is(err, io.ErrUnexpectedEOF) { // A node that serves no lookups gives its reason for other commands.
 		if _, reason := w.sendCommand(n, "SENTINEL", "MASTER", name); reason != nil {
 			err = reason
 		}
