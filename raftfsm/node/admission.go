@@ -49,7 +49,11 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	s, r, config := ad.server.state(), ad.server.raft.Load(), ad.server.fsm.members.Load()
 	cluster := s.Cluster().ID
 	if id := req.GetClusterId(); id != "" && id != cluster && !s.RecoveredFrom(id) {
-		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's data directory", cluster, id), nil
+		return refuseJoin(
+			"this is cluster %s, not %s: correct cluster-peers; only to move the node to this cluster, empty its data directory",
+			cluster,
+			id,
+		), nil
 	}
 	id := raft.ServerID(req.GetNode().GetRaftId())
 	latest := r.GetConfiguration().Configuration().Servers // includes uncommitted removals
