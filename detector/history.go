@@ -103,7 +103,12 @@ func (i *Info) ReplicaPriority() int {
 
 // HasNoPosition reports whether a replica does not know which offset its data has. It then reports the offset 1.
 // The offset 0 is a position like any other: that of a first sync.
-func (i *Info) HasNoPosition() bool { return i.Role == raftfsm.RoleReplica && i.Offset == 1 }
+func (i *Info) HasNoPosition() bool {
+	// Since Redis 7.2, a first sync can also be at offset 1. The replica then has an empty backlog that begins
+	// after that offset, whereas a replica that loses its position also loses its backlog.
+	syncedAtOne := i.BacklogFrom == 2 && i.BacklogSize == 0
+	return i.Role == raftfsm.RoleReplica && i.Offset == 1 && !syncedAtOne
+}
 
 // InSync reports whether the instance is a replica that has a complete dataset and is connected to
 // its master. Nodes record this in the Raft log as the replication ID under which the replica was
@@ -121,26 +126,26 @@ func (i *Info) ReplicatesFromUnusedAddr() bool {
 
 // Promotable reports whether a replica has a complete dataset, so that promoting it would not empty
 // the group. syncedID is the replication ID under which the replica was last known to be in sync,
-// or "" if it never was. reached is the highest known offset of the group, or -1 if it is unknown.
+// or "" if it never was.
 //
 // Three states of a replica look promotable but are not:
 //   - It is waiting for its first full resync (offset 0 or 1, link never up).
-//   - A full resync failed while replacing the previous data (offset 0 or 1, link down, loading 0,
+//   - A full resync failed while replacing the previous data (no position, link down, loading 0,
 //     and still the previous replication ID).
 //   - A full resync is in progress.
 //
 // If the link is up, the dataset is complete even at offset 0, which means that nothing has been
 // written yet. If the link is down, the replica must have been seen in sync under an ID that it
-// still reports, and an offset of 0 or 1 is accepted only if the group never got further.
-func (i *Info) Promotable(syncedID string, reached int64) bool {
+// still reports. The result must not depend on a reading of the master, which a new leader may not have.
+func (i *Info) Promotable(syncedID string) bool {
 	if i.Role != raftfsm.RoleReplica || i.SyncInProgress || !i.hasCompleteData() {
 		return false
 	}
 	if i.MasterLinkUp {
 		return true
 	}
-	untouched := i.MasterLinkDown >= 0 && reached >= 0 && reached <= 1
-	return i.History().Continues(syncedID) && (i.Offset > 1 || untouched)
+	atFirstSync := i.MasterLinkDown >= 0 && i.Offset >= 0 && !i.HasNoPosition()
+	return i.History().Continues(syncedID) && (i.Offset > 1 || atFirstSync)
 }
 
 // hasCompleteData reports whether the instance has a replication ID and is not loading data.

@@ -105,39 +105,41 @@ func TestPromotable(t *testing.T) {
 		name     string
 		info     Info
 		syncedID string
-		reached  int64
 		want     bool
 		inSync   bool
 	}{
-		{"in sync", synced, "", -1, true, true},
-		{"in sync, nothing written yet", with(func(i *Info) { i.Offset = 0 }), "", 0, true, true},
-		{"a master", with(func(i *Info) { i.Role = raftfsm.RoleMaster }), "a", 500, false, false},
-		{"loading", with(func(i *Info) { i.Loading = true }), "a", 500, false, false},
-		{"async loading", with(func(i *Info) { i.AsyncLoading = true }), "a", 500, false, false},
+		{"in sync", synced, "", true, true},
+		{"in sync, nothing written yet", with(func(i *Info) { i.Offset = 0 }), "", true, true},
+		{"a master", with(func(i *Info) { i.Role = raftfsm.RoleMaster }), "a", false, false},
+		{"loading", with(func(i *Info) { i.Loading = true }), "a", false, false},
+		{"async loading", with(func(i *Info) { i.AsyncLoading = true }), "a", false, false},
 		{"receiving a full resync", with(func(i *Info) {
 			i.MasterLinkUp, i.SyncInProgress = false, true
-		}), "a", 500, false, false},
-		{"no id", with(func(i *Info) { i.ReplID = "" }), "", 500, false, false},
-		{"master died, was in sync", down, "a", 600, true, false},
+		}), "a", false, false},
+		{"no id", with(func(i *Info) { i.ReplID = "" }), "", false, false},
+		{"master died, was in sync", down, "a", true, false},
 		{"was in sync before it was promoted once", with(func(i *Info) {
 			i.MasterLinkUp, i.ReplID, i.ReplID2 = false, "b", "a"
-		}), "a", 600, true, false},
-		{"master died, never seen in sync", down, "", 600, false, false},
-		{"data of another group", down, "z", 600, false, false},
+		}), "a", true, false},
+		{"master died, never seen in sync", down, "", false, false},
+		{"data of another group", down, "z", false, false},
 		{"first full resync never finished", with(func(i *Info) {
 			i.ReplID, i.Offset, i.MasterLinkUp, i.MasterLinkDown = "own", 0, false, -1
-		}), "", 600, false, false},
+		}), "", false, false},
 		{"an aborted full resync left it empty", with(func(i *Info) {
 			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 1, false, 1
-		}), "a", 600, false, false},
-		{"the same, with the group's offset unknown", with(func(i *Info) {
-			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 1, false, 1
-		}), "a", -1, false, false},
+		}), "a", false, false},
+		{"master died after a first sync at offset 1", with(func(i *Info) {
+			i.Offset, i.BacklogFrom, i.MasterLinkUp, i.MasterLinkDown = 1, 2, false, 1
+		}), "a", true, false},
+		{"restarted from the file of its first sync", with(func(i *Info) {
+			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 0, false, -1
+		}), "a", false, false},
 		{"master died before the first write", with(func(i *Info) {
 			i.Offset, i.MasterLinkUp, i.MasterLinkDown = 0, false, 1
-		}), "a", 0, true, false},
+		}), "a", true, false},
 	} {
-		if got := c.info.Promotable(c.syncedID, c.reached); got != c.want {
+		if got := c.info.Promotable(c.syncedID); got != c.want {
 			t.Errorf("%s: promotable %v; want %v", c.name, got, c.want)
 		}
 		if got := c.info.InSync(); got != c.inSync {

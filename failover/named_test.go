@@ -31,7 +31,7 @@ func TestForcedFailoverAcceptsNamedReplicaUnlessEmpty(t *testing.T) {
 			o.Info.ReplID = foreignID
 		}, "", true},
 		{"an unfinished full resync", func(o *detector.Observation) {
-			o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown = 0, false, time.Second
+			o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown = 1, false, time.Second
 		}, candidates.RejectNeverSynced, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -57,10 +57,8 @@ func TestSelectRejectsIneligibleReplicas(t *testing.T) {
 		{"link lost, full resync interrupted", info(func(i *detector.Info) {
 			i.MasterLinkUp, i.MasterLinkDown, i.Offset = false, time.Second, 1
 		}), candidates.RejectNeverSynced},
-		{"link lost, and nothing was written yet", func(s *scene) { s.untouched(time.Second) }, ""},
-		{"link lost, and the master's INFO is too old to rule out writes", func(s *scene) {
-			s.untouched(21 * time.Second)
-		}, candidates.RejectNeverSynced},
+		{"link lost at offset 0, and the master was never read", func(s *scene) { s.lostAfterFirstSync(0) }, ""},
+		{"link lost at offset 1, and the master was never read", func(s *scene) { s.lostAfterFirstSync(1) }, ""},
 		{"replicates from a foreign instance", info(func(i *detector.Info) {
 			i.MasterHost, i.ReplID = "10.9.9.9", foreignID
 		}), candidates.RejectOtherMaster},
@@ -85,17 +83,14 @@ func TestSelectRejectsIneligibleReplicas(t *testing.T) {
 	}
 }
 
-// untouched makes the replica lose its link at offset 1. The master had the same offset when it was
-// last read, which was age before it stopped responding.
-func (s *scene) untouched(age time.Duration) {
+// lostAfterFirstSync makes the replica lose its link at the offset of its first sync. The leader has no reading of
+// the master.
+func (s *scene) lostAfterFirstSync(offset int64) {
 	s.see(addr(2), func(o *detector.Observation) {
-		o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.Offset = false, time.Second, 1
+		o.Info.MasterLinkUp, o.Info.MasterLinkDown = false, time.Second
+		o.Info.Offset, o.Info.BacklogFrom, o.Info.BacklogSize = offset, offset+1, 0
 	})
-	s.see(addr(1), func(o *detector.Observation) {
-		o.Info.Offset = 1
-		o.LastReply = s.now.Add(-time.Minute)
-		o.InfoAt = o.LastReply.Add(-age)
-	})
+	s.see(addr(1), func(o *detector.Observation) { o.Info = nil })
 }
 
 func TestSelectRejectsLoopbackReplica(t *testing.T) {

@@ -116,7 +116,7 @@ func TestRealPingInfoPromoteAndFollow(t *testing.T) {
 		t.Errorf("unexpected stored INFO text of the master, %d bytes: %s", len(mi.Text), mi.Text)
 	}
 	if ri.Role != raftfsm.RoleReplica || ri.Priority != 42 || ri.Unannounced || ri.MasterPort != master.Port() ||
-		ri.MasterLinkDown != 0 || ri.MasterLastIO < 0 || !ri.Promotable("", 0) {
+		ri.MasterLinkDown != 0 || ri.MasterLastIO < 0 || !ri.Promotable("") {
 		t.Errorf("replica's INFO: %+v; want a promotable replica of port %d with priority 42 and a link", ri,
 			master.Port())
 	}

@@ -45,7 +45,7 @@ func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (cod
 		return RejectSyncing, "a full resync is replacing its data"
 	case lineage.EmptyWhileOthersHaveKeys(v, in.Addr, i) && !replacesOldFile:
 		return RejectNeverSynced, "it is empty, but other instances have data"
-	case linkBroke && i.Offset <= 1 && lineage.MasterOffset(v, i) > 1:
+	case linkBroke && i.HasNoPosition() && lineage.MasterOffset(v, i) > 1:
 		return RejectNeverSynced, "its last full resync did not complete"
 	}
 	return "", detail

@@ -110,7 +110,7 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 // set has, even at offset 0.
 func HasCompleteCopy(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	isMember := !i.SyncInProgress && IsIntactMember(v, in.Addr, i)
-	return isMember || HasHandedOver(v, in.Addr, i) || i.Promotable(in.SyncedReplID, MasterOffset(v, i))
+	return isMember || HasHandedOver(v, in.Addr, i) || i.Promotable(in.SyncedReplID)
 }
 
 // HistoryMismatchReason explains why the data of a replica is not the group's data. It assumes that

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
@@ -99,6 +100,38 @@ func (s *group) leaderDiesAt(n *node, p procedure.Point, master *server) *server
 	s.must(master.Restart(s.t.Context()))
 	s.waitSettled(to)
 	return to
+}
+
+// TestFailoverAtOffsetZeroSurvivesRestartOfAllNodes restarts all nodes after the leader has chosen a replica that
+// has received nothing since its first sync. No node then has a reading of the master.
+func TestFailoverAtOffsetZeroSurvivesRestartOfAllNodes(t *testing.T) {
+	l := newLab(t)
+	s := l.emptyGroup("new")
+	master := s.add(launcher.RedisOptions{Config: []string{"repl-ping-replica-period 3600"}})
+	replica := s.add(launcher.RedisOptions{ReplicaOf: master.At})
+	l.eventually("the replica is in sync", waitLimit, func(ctx context.Context) error {
+		return s.Replicating(ctx, master)
+	})
+	leader := l.Nodes[0]
+	l.arm(leader, string(procedure.AfterBegin)+":freeze")
+	// Without a quorum of the other two nodes, they cannot finish the failover before they are killed.
+	s.monitor(leader, groupOptions{quorum: 3})
+	s.waitSettled(master)
+	l.must(master.Kill())
+	l.eventually("the leader has chosen the replica", waitLimit, func(ctx context.Context) error {
+		if m, err := l.Nodes[1].Master(ctx, s.Name); m.GetFailover() == nil {
+			return errors.Join(errors.New("no failover is open"), err)
+		}
+		return nil
+	})
+	l.must(launcher.KillAll(l.Nodes[0].Process, l.Nodes[1].Process, l.Nodes[2].Process))
+	if offset, err := replica.Info(t.Context(), "replication", "slave_repl_offset"); offset != "0" {
+		t.Fatalf("the replica has the offset %q, %v; want a replica at offset 0", offset, err)
+	}
+	leader.SetEnv()
+	l.must(l.Start(t.Context()))
+	s.waitSettled(replica)
+	s.checkSwitchCount(1)
 }
 
 // TestFailoverRollbackSurvivesLeaderCrash kills the leader after it has promoted the candidate but before

@@ -84,11 +84,8 @@ func (l *testLab) newServers(name string, o groupOptions) *group {
 }
 
 // replicateFirstWrite writes a key, and waits until all replicas have it. Until then, a group is not
-// ready for most tests:
-//   - The rules are stricter for a group that has never had a write, because its replicas cannot be
-//     distinguished from replicas that lost their data.
-//   - After a diskless resync, Redis may send a connected replica no writes for up to a second. A
-//     switchover in that period is rolled back.
+// ready for most tests: after a diskless resync, Redis may send a connected replica no writes for up to
+// a second. A switchover in that period is rolled back.
 func (s *group) replicateFirstWrite(master *server) {
 	s.t.Helper()
 	replicas := len(s.Servers) - 1

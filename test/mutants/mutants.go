@@ -112,7 +112,7 @@ var packageMutants = []mutant{
 	},
 	{
 		"a replica that was never seen in sync can be promoted", "detector/history.go",
-		"i.History().Continues(syncedID) && (i.Offset > 1 || untouched)", "i.Offset > 1 || untouched",
+		"i.History().Continues(syncedID) && (i.Offset > 1 || atFirstSync)", "i.Offset > 1 || atFirstSync",
 	},
 	{
 		"unrelated instances share a history through the all-zero replication ID", "detector/history.go",
