@@ -27,10 +27,15 @@ type Observation struct {
 	LocalError      string
 	LocalErrorSince time.Time
 	// AuthRejected is true if the instance is alive but rejects sentineld's credentials, ACL
-	// permissions or TLS handshake.
+	// permissions or TLS handshake. It is false while [Observation.IsDownByTLS].
 	AuthRejected bool
 	// TLSError is why the TLS handshake failed. It is "" if the rejection is not about TLS.
 	TLSError string
+	// TLSFailingSince is the time since which every TLS handshake has failed, or zero.
+	TLSFailingSince time.Time
+	// ConnCheck is the last check of a new connection, or nil. Replicas are checked while their master fails the
+	// TLS handshake.
+	ConnCheck *ConnCheck
 	// Fault describes why the last probe failed or what was wrong with the reply. An acceptable
 	// reply clears it.
 	Fault string
@@ -173,6 +178,9 @@ func (o *Observation) HasEvidence() bool {
 	responded := o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero()
 	return o.Down || o.LocalError == "" && responded
 }
+
+// IsDownByTLS reports whether the instance is running, but is down because it fails the TLS handshake.
+func (o *Observation) IsDownByTLS() bool { return o.Down && !o.TLSFailingSince.IsZero() }
 
 // CurrentCause returns why an instance that is down is failing now. Use it for display and
 // diagnosis; votes use Cause.

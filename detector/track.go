@@ -19,6 +19,8 @@ type Limits struct {
 	// Restart is how long the instance may take to serve again after a crash, even if it restarts
 	// several times.
 	Restart time.Duration
+	// BadTLS is set if failed TLS handshakes make the instance count as down: see [ReplicasConfirmBadTLS].
+	BadTLS bool
 }
 
 // ProbeKind is the type of a probe. ACL permissions may allow one type and deny another.
@@ -66,6 +68,8 @@ type Track struct {
 	// authRejected records, for each probe type, whether its last reply was an authentication or
 	// ACL error.
 	authRejected [probeKinds]bool
+	// tlsFailingSince is the first time in an unbroken series of failed TLS handshakes, or zero.
+	tlsFailingSince time.Time
 	// pingFailing is true if the last PING got an error that shows that the instance does not work,
 	// such as -MISCONF. INFO still succeeds in that state.
 	pingFailing bool
@@ -98,6 +102,7 @@ func (t *Track) RecordSent(now time.Time) {
 // This does not end a silence, because the kernel also accepts connections for a hung process.
 func (t *Track) RecordConnected() {
 	t.connected, t.authRejected[ProbeLogin], t.refusingSince = true, false, time.Time{}
+	t.endTLSFailures()
 }
 
 // RecordBreak records that the connection broke or could not be established. It starts a silence
@@ -106,6 +111,7 @@ func (t *Track) RecordConnected() {
 func (t *Track) RecordBreak(now time.Time, cause raftfsm.Cause) {
 	t.RecordClosed()
 	t.localError = ""
+	t.endTLSFailures()
 	if t.silenceSince.IsZero() {
 		t.silenceSince = now
 	}
@@ -170,7 +176,7 @@ func (t *Track) RecordLocalError(now time.Time, why string) {
 // [Track.UpdateDownState].
 func (t *Track) RecordReply(now time.Time, kind ProbeKind, class ReplyClass) {
 	t.pendingSince, t.refusingSince, t.localError = time.Time{}, time.Time{}, ""
-	t.lastAnyReply, t.lastClass = now, class
+	t.lastAnyReply, t.lastClass, t.tlsFailingSince = now, class, time.Time{}
 	if class == ReplyLoading || !t.silenceSince.IsZero() && now.Sub(t.silenceSince) > LinkSlack {
 		t.noteOutage(now)
 	}
@@ -197,6 +203,29 @@ func (t *Track) RecordReply(now time.Time, kind ProbeKind, class ReplyClass) {
 		t.pingFailing = t.pingFailing || kind == ProbePing
 		t.silenceCause, t.latestCause, t.refusal = raftfsm.CauseError, raftfsm.CauseError, class
 	}
+}
+
+// RecordTLSFailure records a TLS handshake that failed although the instance responded. Like an authentication error,
+// it ends the silence, because the fault may be this node's. [Limits.BadTLS] decides whether the instance is down.
+func (t *Track) RecordTLSFailure(now time.Time) {
+	since := cmp.Or(t.tlsFailingSince, now)
+	t.RecordReply(now, ProbeLogin, ReplyAuth)
+	t.tlsFailingSince = since
+}
+
+// endTLSFailures ends a series of failed handshakes. If they have made the instance count as down, they become a
+// silence, so that the instance stays down until it replies.
+func (t *Track) endTLSFailures() {
+	if t.down && !t.tlsFailingSince.IsZero() {
+		t.silenceSince = t.downSince
+	}
+	t.tlsFailingSince = time.Time{}
+}
+
+// TLSFailingSince returns the time since which every TLS handshake has failed. ok is false if the last connection
+// attempt had another result.
+func (t *Track) TLSFailingSince() (since time.Time, ok bool) {
+	return t.tlsFailingSince, !t.tlsFailingSince.IsZero()
 }
 
 // PingFailing reports whether PING is failing with an error, so that only a successful PING can end
@@ -275,6 +304,9 @@ func (t *Track) UpdateDownState(now time.Time, l Limits) bool {
 	if !down && !t.crashedAt.IsZero() && l.Restart > 0 && t.crashConfirmedAt.Sub(t.crashedAt) >= l.Restart {
 		down, since, cause = true, t.crashedAt, raftfsm.CauseReboot
 	}
+	if !down && !t.tlsFailingSince.IsZero() && l.BadTLS {
+		down, since, cause = true, t.tlsFailingSince, raftfsm.CauseError
+	}
 	if down == t.down {
 		return false
 	}
@@ -316,7 +348,8 @@ func (t *Track) Describe(o *Observation) {
 	o.LocalError, o.LocalErrorSince = t.localError, t.localErrorSince
 	o.Down, o.Cause, o.DownSince = t.down, t.downCause, t.downSince
 	o.LatestCause, o.Refusal = t.latestCause, t.refusal
-	o.AuthRejected = t.authRejected != [probeKinds]bool{}
+	o.TLSFailingSince = t.tlsFailingSince
+	o.AuthRejected = t.authRejected != [probeKinds]bool{} && !o.IsDownByTLS()
 	o.Connected, o.Rebooted = t.connected, !t.rebootedAt.IsZero()
 	o.LastReply, o.LastAnyReply, o.LastReplyClass = t.lastReply, t.lastAnyReply, t.lastClass
 	o.LastPong, o.LastPingSent = t.lastPong, t.pendingSince

@@ -49,10 +49,11 @@ var instanceEntries = map[string]Entry{
 		Severity:  Problem,
 		Unhealthy: true,
 		Effect:    effectNoFailover,
-		Condition: "An instance accepts connections, but the TLS handshake with it fails.",
-		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
-		Advice:    "give the instance a certificate signed by the CA in tls-ca-cert-file. If the instance does not use TLS, run sentinelctl set {master} tls=no",
-		Commands:  run("{redis-cli} PING"),
+		Condition: "An instance accepts connections, but the TLS handshake with it fails. A master is considered down " +
+			"instead if [its replicas confirm the fault](../concepts/failure-detection.md#failed-tls-handshakes).",
+		Why:      "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
+		Advice:   "give the instance a certificate signed by the CA in tls-ca-cert-file. If the instance does not use TLS, run sentinelctl set {master} tls=no",
+		Commands: run("{redis-cli} PING"),
 	},
 	"copied_address": {
 		Severity:  Warning,

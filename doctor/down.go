@@ -137,7 +137,9 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		return
 	}
 	master := w.Seen(m.Address)
-	if cause := master.CurrentCause(); aboutRestart &&
+	if aboutRestart && master.IsDownByTLS() {
+		f.setAdvice(fixTLSAdvice(m.Address), rep.expand(m.Address, "sentinelctl explain {master}"))
+	} else if cause := master.CurrentCause(); aboutRestart &&
 		(cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "if Redis is still running, do not kill it: unblock it or fix the network. If it has exited, " +
 			f.Advice
@@ -149,6 +151,13 @@ func adviseOnDown(f *Finding, rep *reporter, w MasterView, blockers []failover.B
 		f.setAdvice(f.Advice+". Automatic failover is paused, so you must also resume it",
 			append(slices.Clone(f.Commands), resume)...)
 	}
+}
+
+// fixTLSAdvice is the advice about an instance that is down because it fails the TLS handshake.
+func fixTLSAdvice(a raftfsm.Addr) string {
+	return "Redis is running on " + a.String() + ", so fix its certificate or its TLS settings. " +
+		"CONFIG SET tls-cert-file loads a certificate without a restart, but needs a connection that still works " +
+		"or skips the verification. A restart loses any data that is not on disk"
 }
 
 // adviseOnSDown sets the advice of a master_down finding if the votes do not reach the quorum.

@@ -84,6 +84,8 @@ func ReadMaster(w MasterView) MasterEvidence {
 	switch {
 	case o.AuthRejected:
 		e.Reason = o.RejectionReason()
+	case o.IsDownByTLS():
+		e.Reading, e.Reason = Unreachable, o.RejectionReason()
 	case o.LocalError != "":
 		e.Reason = "cannot be probed: " + o.LocalError
 	case o.IsUnreachable(w.Now), o.Down && o.CurrentCause() != raftfsm.CauseReboot && o.Refusal == detector.ReplyNone:
@@ -150,7 +152,7 @@ func (w MasterView) isSecondMaster(in raftfsm.Instance) bool {
 		return false
 	}
 	o := w.Seen(in.Addr)
-	return (o.Connected || o.AuthRejected) && !o.LastAnyReply.IsZero() && !o.IsUnreachable(w.Now)
+	return (o.Connected || o.AuthRejected || o.IsDownByTLS()) && !o.LastAnyReply.IsZero() && !o.IsUnreachable(w.Now)
 }
 
 // describeDoubt returns the reason why clients may fail even if some node finds that the master accepts writes, or

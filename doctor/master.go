@@ -276,6 +276,8 @@ func checkProbedInstances(rep *reporter, w MasterView) {
 			}
 			if isRunningScript(o) {
 				adviseOnScript(f, rep, w)
+			} else if o.IsDownByTLS() {
+				f.Advice = fixTLSAdvice(in.Addr)
 			} else if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}

@@ -45,7 +45,7 @@ func describeFailoverCause(f *raftfsm.Failover) string {
 		case raftfsm.CauseUnreachable:
 			return "its host was unreachable"
 		case raftfsm.CauseError:
-			return "it replied with errors"
+			return "it replied with errors or failed the TLS handshake"
 		case raftfsm.CauseReboot:
 			return "it restarted and did not recover in time"
 		default:

@@ -18,12 +18,23 @@ func TestSelectRejectsIneligibleReplicas(t *testing.T) {
 		return func(s *scene) { s.see(addr(2), func(o *detector.Observation) { change(o.Info) }) }
 	}
 	never := func(s *scene) { s.fact(addr(2), raftfsm.RoleReplica, foreignID, "") }
+	badTLS := func(checkAge time.Duration, err string) func(s *scene) {
+		return func(s *scene) {
+			s.see(addr(1), func(o *detector.Observation) { o.TLSFailingSince = s.now.Add(-time.Second) })
+			s.see(addr(2), func(o *detector.Observation) {
+				o.ConnCheck = &detector.ConnCheck{At: s.now.Add(-checkAge), Err: err}
+			})
+		}
+	}
 	cases := []struct {
 		name string
 		do   func(s *scene)
 		want string
 	}{
 		{"healthy", func(*scene) {}, ""},
+		{"only the master fails the TLS handshake", badTLS(0, ""), ""},
+		{"fails the TLS handshake like the master", badTLS(0, "expired"), candidates.RejectAuth},
+		{"no handshake since the master's has failed", badTLS(time.Minute, ""), candidates.RejectStale},
 		{"down", func(s *scene) { s.down(addr(2), "a") }, candidates.RejectDown},
 		{"voted down by others", func(s *scene) { s.down(addr(2), "b", "c") }, candidates.RejectVotedDown},
 		{"one vote from another node", func(s *scene) { s.down(addr(2), "b") }, ""},

@@ -155,7 +155,7 @@ func (s *Service) unreachableInstances(masters []*raftfsm.Master) (out []*sentin
 			case !probed: // the instance is new and will be probed soon
 			case o.AuthRejected:
 				reason = "it " + o.RejectionReason()
-			case o.Down && o.CurrentCause() != raftfsm.CauseReboot &&
+			case o.IsDownByTLS(), o.Down && o.CurrentCause() != raftfsm.CauseReboot &&
 				// With the excluded causes, the instance does respond.
 				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected):
 				reason = o.DownReason()

@@ -66,6 +66,7 @@ func (pr *prober) connect(ctx context.Context) *redisconn.Conn {
 		}
 		lastDial = time.Since(began)
 		pr.refreshReplicasAfterCrash()
+		pr.checkReplicasAfterBadTLS()
 	}
 	return nil
 }
@@ -168,9 +169,7 @@ func (pr *prober) dialOnce(ctx context.Context) *redisconn.Conn {
 		pr.track.RecordClosed()
 	case refused:
 		pr.track.RecordClosed()
-		pr.tlsError = redisconn.DescribeTLSError(err)
-		pr.recordReply(done, detector.ProbeLogin, class)
-		pr.fault = redisconn.DescribeError(err)
+		pr.recordRefusal(done, class, err)
 	case redisconn.IsLocalError(err):
 		pr.track.RecordLocalError(done, err.Error())
 	case cutAtDownDeadline:
@@ -186,6 +185,17 @@ func (pr *prober) dialOnce(ctx context.Context) *redisconn.Conn {
 		pr.updateDownState(done, done)
 	}
 	return nil
+}
+
+// recordRefusal records that the instance has rejected a new connection with err. The caller holds mu.
+func (pr *prober) recordRefusal(now time.Time, class detector.ReplyClass, err error) {
+	if pr.tlsError = redisconn.DescribeTLSError(err); pr.tlsError == "" {
+		pr.recordReply(now, detector.ProbeLogin, class)
+	} else {
+		pr.track.RecordTLSFailure(now)
+		pr.track.UpdateDownState(now, pr.limits())
+	}
+	pr.fault = redisconn.DescribeError(err)
 }
 
 // dial connects to the instance. The caller must hold a dial slot, which is released when the dial
@@ -228,6 +238,7 @@ func (pr *prober) startSecondConn(ctx context.Context) {
 		within, cancel := context.WithDeadline(ctx, until)
 		defer cancel()
 		conn, class, err := pr.dialAndPing(within, p)
+		defer pr.checkReplicasAfterBadTLS()
 		pr.mu.Lock()
 		defer pr.mu.Unlock()
 		pr.secondConnPending = false
@@ -236,8 +247,7 @@ func (pr *prober) startSecondConn(ctx context.Context) {
 		case err == nil:
 			pr.recordReply(time.Now(), detector.ProbePing, class)
 		case refused:
-			pr.tlsError = redisconn.DescribeTLSError(err)
-			pr.recordReply(time.Now(), detector.ProbeLogin, refusal)
+			pr.recordRefusal(time.Now(), refusal, err)
 		default:
 			return // The failure proves nothing while the first connection is open.
 		}
@@ -254,15 +264,19 @@ func (pr *prober) startSecondConn(ctx context.Context) {
 	})
 }
 
-// dialAndPing waits for a dial slot, opens a new connection and sends PING. On success, the caller
-// owns the connection.
-func (pr *prober) dialAndPing(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
+// waitAndDial waits for a dial slot, and opens a new connection.
+func (pr *prober) waitAndDial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	select {
 	case <-ctx.Done():
-		return nil, detector.ReplyNone, ctx.Err()
+		return nil, ctx.Err()
 	case pr.f.dials <- struct{}{}:
+		return pr.dial(ctx, p)
 	}
-	conn, err := pr.dial(ctx, p)
+}
+
+// dialAndPing opens a new connection and sends PING. On success, the caller owns the connection.
+func (pr *prober) dialAndPing(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
+	conn, err := pr.waitAndDial(ctx, p)
 	if err != nil {
 		return nil, detector.ReplyNone, err
 	}

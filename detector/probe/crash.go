@@ -24,17 +24,18 @@ const linkCheckInterval = 50 * time.Millisecond
 // accepts connections again, even if a replica has replaced it as master. The caller holds mu.
 func (pr *prober) limits() detector.Limits {
 	l := pr.plan.limits
+	l.BadTLS = pr.isDownByTLS()
 	switch since, gone := pr.track.RefusingSince(); {
 	case pr.track.Down(), pr.replacedDuringCrash():
 		l.Crash = pr.plan.group.Options.CrashAfter
-	case l.Crash > 0 && (!gone || !pr.f.replicasConfirmCrash(pr.plan.group, since)):
+	case l.Crash > 0 && (!gone || !detector.ReplicasConfirmCrash(pr.plan.group, pr.f.Observe, since)):
 		l.Crash = 0
 	}
 	if pr.plan.limits.Crash == 0 { // This includes every replica, so that dead replicas do not all check each other.
 		return l
 	}
 	if since, crashed := pr.track.CrashedAt(); crashed && pr.f.hasSuccessor(pr.plan.group, pr.track.Outage().Since) &&
-		pr.f.replicasConfirmCrash(pr.plan.group, since) {
+		detector.ReplicasConfirmCrash(pr.plan.group, pr.f.Observe, since) {
 		l.Restart = pr.plan.limits.Crash
 	}
 	return l
@@ -61,37 +62,6 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 		available := o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil
 		return available && o.InSyncUntil(exited) && m.MayEverPromote(in.Addr, o.Info.ReplicaPriority())
 	})
-}
-
-// replicasConfirmCrash reports whether the replicas confirm that the master is gone. At least one
-// replica must respond, and every responding replica must have reported, after since, that its link
-// is down, that it is now a master, or that it replicates from another member of the group.
-// Quarantined replicas are ignored.
-func (f *Fleet) replicasConfirmCrash(m *raftfsm.Master, since time.Time) bool {
-	confirmed := false
-	for _, in := range m.Replicas() {
-		o, _ := f.Observe(in.Addr)
-		switch {
-		case !o.Connected || o.Down || o.Info == nil || in.Quarantine != nil:
-		case o.InfoAt.Before(since), o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp &&
-			!replicatesFromOtherMember(m, o.Info):
-			return false
-		default:
-			confirmed = true
-		}
-	}
-	return confirmed
-}
-
-// replicatesFromOtherMember reports whether a replica replicates from a member of the group other
-// than the master.
-func replicatesFromOtherMember(m *raftfsm.Master, i *detector.Info) bool {
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	if err != nil || at == m.Address {
-		return false
-	}
-	_, member := m.Instance(at)
-	return member
 }
 
 // refreshReplicasAfterCrash requests a fresh INFO from the replicas of a crashed master, because

@@ -96,6 +96,8 @@ type prober struct {
 	countedDownMaster  bool        // The instance is counted in [Fleet.downMasters].
 	inspection         *inspection // Nil if an inspection is needed.
 	profiler           profiler
+	connCheck          *detector.ConnCheck
+	connCheckPending   bool
 	fullResync         detector.FullResync
 	lastMasterInfo     *detector.Info
 }

@@ -94,7 +94,7 @@ func (pr *prober) updateSnapshot() {
 	o.Info, o.InfoAt, o.RoleSince, o.Writes = pr.info, pr.infoAt, pr.roleSince, pr.writes
 	o.FirstReading, o.Start, o.FullResync, o.LastMasterInfo = pr.began, pr.start, pr.fullResync, pr.lastMasterInfo
 	o.Symptoms, o.PortlessClients, o.Profile = pr.symptoms, pr.portless, pr.profiler.last
-	o.Stalls, o.KeyLosses = pr.stalls, pr.keyLosses
+	o.Stalls, o.KeyLosses, o.ConnCheck = pr.stalls, pr.keyLosses, pr.connCheck
 	o.TLSError, o.Fault, o.InfoFailed = pr.tlsError, pr.fault, pr.infoFailed
 	if o.Connected && o.LatestCause == raftfsm.CauseTimeout {
 		o.Fault = "" // The instance hangs now, so an earlier error is out of date.

@@ -15,7 +15,7 @@ import (
 
 // HandshakeError is a TLS handshake that failed although the peer responded, because of a
 // certificate, a host name, or a port without TLS. Like a rejected password, it shows that the
-// instance is alive.
+// process is running.
 type HandshakeError struct{ err error }
 
 func (e HandshakeError) Error() string { return "TLS handshake: " + e.err.Error() }

@@ -49,6 +49,19 @@ func checkReachable(v observed.View, in raftfsm.Instance, o *detector.Observatio
 	return "", ""
 }
 
+// checkNewConnection rejects a replica that clients may be unable to connect to, if the master fails the TLS handshake.
+// The replica may have the same fault, although the probe's connection still works.
+func checkNewConnection(v observed.View, o *detector.Observation) (code, detail string) {
+	switch master, _ := v.Observe(v.Master.Address); {
+	case master.TLSFailingSince.IsZero():
+	case !o.ConnCheck.BeganAfter(master.TLSFailingSince):
+		return RejectStale, "this node has not opened a new connection to it since the master failed the TLS handshake"
+	case o.ConnCheck.Err != "":
+		return RejectAuth, "it accepts no new connection either (" + o.ConnCheck.Err + ")"
+	}
+	return "", ""
+}
+
 // checkInfo is the part of [checkReplica] that examines the replica's INFO. The promotion repeats it
 // on the connection over which it promotes the replica.
 func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {

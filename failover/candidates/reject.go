@@ -11,7 +11,7 @@ const (
 	RejectDuplicate    = "duplicate"     // it is a second address of another instance
 	RejectDown         = "down"          // this node considers it down, or cannot wait for it
 	RejectVotedDown    = "voted-down"    // a quorum of nodes considers it down
-	RejectAuth         = "auth"          // it rejects sentineld's credentials or permissions
+	RejectAuth         = "auth"          // it rejects sentineld's credentials, permissions or new connections
 	RejectUnseen       = "unseen"        // this node has not read its INFO
 	RejectStale        = "stale-info"    // its INFO is too old to act on
 	RejectRole         = "role"          // it does not report the replica role

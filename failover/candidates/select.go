@@ -118,6 +118,7 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o *detector.Observatio
 		if code, why := checkZone(v, in, o); code != "" {
 			return code, why
 		}
+		code, detail = checkNewConnection(v, o)
 	}
 	// A failover does not wait for a fresh INFO from a replica outside the in-sync set.
 	if code == "" || code == RejectStale && !v.Master.Sync.HasMember(in.Addr) {
