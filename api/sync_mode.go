@@ -70,7 +70,7 @@ func (s *adminService) checkSyncMode(
 	if wanted.SyncReplication == m.Options.SyncReplication && wanted.CrossZoneFailover == m.Options.CrossZoneFailover {
 		return nil
 	}
-	if err := report.CheckStrictReplicas(m.Name, wanted, s.countPromotable(m, wanted)); err != nil {
+	if err := report.CheckStrictReplicas(m.Name, wanted, s.countPromotable(m, wanted), m.MayBeStale()); err != nil {
 		return err
 	}
 	return s.checkStandaloneProxies(ctx, st, report, m.Name, wanted)

@@ -19,7 +19,9 @@ var syncEntries = map[string]Entry{
 		Effect:    effectNoReplies,
 		Condition: "A master has `sync-replication strict`, and its in-sync set has no member, or only members " +
 			"that have stopped acknowledging. For the first 10 seconds without a member, the finding " +
-			"is marked as resolving automatically if a replica could still join.",
+			"is marked as resolving automatically if a replica could still join. **If the master is held, or has " +
+			"just been restored or recovered, do not use the fix below**, because the proxies could then serve a " +
+			"stale master. The finding gives the right step in that case.",
 		Why: "in strict mode, the proxies release no reply until a member has acknowledged it. That includes the " +
 			"replies to reads",
 		Advice: restoreMemberAdvice + ". To serve clients before then, set sync-replication to on. " +

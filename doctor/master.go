@@ -104,6 +104,7 @@ func CheckMaster(w MasterView) []Finding {
 			rep.report.findings[i].Effect = effectNoReplies
 		}
 	}
+	deferSyncAdvice(rep, m)
 	blameMinLevel(rep.report.findings, w.State)
 	return rep.report.findings
 }

@@ -181,7 +181,9 @@ func adviseOnSyncDown(f *Finding, rep *reporter, w MasterView) {
 	} else {
 		adviseWithoutSuccessor(f, rep, w)
 	}
-	f.Advice += ". " + forcePromotionAdvice(w)
+	if w.Master.Hold == nil { // A held group allows no forced failover.
+		f.Advice += ". " + forcePromotionAdvice(w)
+	}
 }
 
 // recoverMemberAdvice is the advice that loses no acknowledged write if no member can be promoted.

@@ -34,12 +34,17 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
 	if m.IsLastStrictMember(a) {
+		alternative := ", or set the option to on"
+		if m.MayBeStale() {
+			alternative = ""
+		}
 		return refuse(
 			BadCandidate,
-			"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it: wait until another replica is in sync, or set the option to on",
+			"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it: wait until another replica is in sync%s",
 			a,
 			m.Name,
 			SyncOption,
+			alternative,
 		)
 	}
 	p := Pause{

@@ -514,5 +514,9 @@ func (m *Master) Disputed() []Conflict {
 // IsODown reports whether the committed master is objectively down.
 func (m *Master) IsODown() bool { return m.ODown != 0 }
 
+// MayBeStale reports whether another instance may have replaced the recorded master: the group is held, or its state
+// was restored or recovered and has not been confirmed yet. No advice may weaken synchronous mode then.
+func (m *Master) MayBeStale() bool { return m.Hold != nil || m.Restored }
+
 // PausedOrHeld reports whether automatic action is suspended, by a pause or a hold.
 func (m *Master) PausedOrHeld() bool { return m.Pause != nil || m.Hold != nil }

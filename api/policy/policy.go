@@ -104,10 +104,14 @@ func CheckForget(m *raftfsm.Master, a raftfsm.Addr, observedRunID string) error 
 	if restarted || m.IsODown() {
 		return nil
 	}
+	alternative := ", or first run: sentinelctl set " + text.Args(m.Name, raftfsm.SyncOption+"="+raftfsm.SyncOn)
+	if m.MayBeStale() {
+		alternative = ""
+	}
 	return apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
 		"%s is the last member of the in-sync set of %s, and with %s strict no client would get a reply without it; "+
-			"nothing was changed. Wait until another replica is in sync, or first run: sentinelctl set %s",
-		a, m.Name, raftfsm.SyncOption, text.Args(m.Name, raftfsm.SyncOption+"="+raftfsm.SyncOn))
+			"nothing was changed. Wait until another replica is in sync%s",
+		a, m.Name, raftfsm.SyncOption, alternative)
 }
 
 // CheckDiscard refuses to discard a quarantine if the request names another master or generation,

@@ -12,8 +12,8 @@ import (
 )
 
 // CheckStrictReplicas refuses sync-replication strict, unless forced, if the named master has fewer
-// than two promotable replicas.
-func (v *Report) CheckStrictReplicas(name string, o raftfsm.Options, promotable int) error {
+// than two promotable replicas. mayBeStale is [raftfsm.Master.MayBeStale].
+func (v *Report) CheckStrictReplicas(name string, o raftfsm.Options, promotable int, mayBeStale bool) error {
 	if o.SyncReplication != raftfsm.SyncStrict || promotable >= 2 {
 		return nil
 	}
@@ -21,11 +21,15 @@ func (v *Report) CheckStrictReplicas(name string, o raftfsm.Options, promotable 
 	if o.CrossZoneFailover == raftfsm.CrossZoneManual {
 		where = " in its zone (cross-zone-failover manual)"
 	}
+	alternative := ", or set the option to on"
+	if mayBeStale {
+		alternative = ""
+	}
 	return v.RefuseUnlessForced(apierror.New(
 		codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
 		"%s strict needs two replicas that can be promoted, but master %s has %d%s, so replies "+
-			"would stop after a failover; add a replica, or set the option to on",
-		raftfsm.SyncOption, name, promotable, where))
+			"would stop after a failover; add a replica%s",
+		raftfsm.SyncOption, name, promotable, where, alternative))
 }
 
 // checkSyncReplicas checks the replicas that a new master in synchronous mode lists in its INFO. They
@@ -52,7 +56,7 @@ func (c *Checker) checkSyncReplicas(
 			promotable++
 		}
 	}
-	if err := v.CheckStrictReplicas(name, o, promotable); err != nil {
+	if err := v.CheckStrictReplicas(name, o, promotable, false); err != nil {
 		return err
 	}
 	return v.checkPermissions(o, replicas, found)
