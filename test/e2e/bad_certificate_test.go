@@ -45,7 +45,9 @@ func newRedisTLSLab(t *testing.T) *redisTLSLab {
 	if err := os.Link(f.file("ca.crt"), f.nodesCA); err != nil {
 		t.Fatal(err)
 	}
-	f.testLab = newLab(t, append(f.identity(), "tls-ca-cert-file "+f.nodesCA, "tls-replication yes", "tls-cluster no")...)
+	f.testLab = newLab(
+		t,
+		append(f.identity(), "tls-ca-cert-file "+f.nodesCA, "tls-replication yes", "tls-cluster no")...)
 	return f
 }
 

@@ -63,7 +63,8 @@ func (s *syncGroup) checkSyncAdvice(want string) {
 	s.waitDoctorFinding("sync_strict_no_member", want)
 	for _, args := range [][]string{{"status"}, {"doctor"}, {"masters"}, {"explain", s.Name}} {
 		_, out, errs := execute(s.t, paths.ctl, append(args, "--endpoints", s.Nodes[0].GRPCAddr())...)
-		if out == "" || containsAny(strings.Join(strings.Fields(out), " "), "sync-replication=", "sync-replication to") {
+		if out == "" ||
+			containsAny(strings.Join(strings.Fields(out), " "), "sync-replication=", "sync-replication to") {
 			s.t.Errorf("%s prints:\n%s%s\nwant no change of sync-replication", args[0], out, errs)
 		}
 	}
