@@ -62,9 +62,10 @@ func switchover(name, id string) *command {
 
 func forceFailover(name, id string) *command {
 	return &command{
-		kind:      "forced failover",
-		subject:   name + " " + id,
-		isApplied: hasOperation(name, id),
+		kind:           "forced failover",
+		discardsDataOf: name,
+		subject:        name + " " + id,
+		isApplied:      hasOperation(name, id),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: name, RequestId: id, Force: true})
 		},
@@ -144,7 +145,7 @@ func resumeGroup(name string) *command {
 // recorded master. The command also ends a pause.
 func resolveHold(name string) *command {
 	o := resumeGroup(name)
-	o.kind = "resolve a hold"
+	o.kind, o.discardsDataOf = "resolve a hold", name
 	o.send = func(ctx context.Context, s services) (revisioned, error) {
 		return s.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: name, Enforce: true})
 	}
@@ -176,6 +177,7 @@ func endMaintenance(name string, a raftfsm.Addr) *command {
 func discardQuarantine(name string, in raftfsm.Instance) *command {
 	return &command{
 		kind: "discard quarantine", subject: fmt.Sprint("quarantine of ", in.Addr, " since ", in.Quarantine.SinceMs),
+		discardsDataOf: name,
 		isApplied: masterMatches(name, func(m *raftfsm.Master) bool {
 			return !m.Quarantined(in.Addr) || m.InstanceRef(in.Addr).Quarantine.SinceMs != in.Quarantine.SinceMs
 		}),

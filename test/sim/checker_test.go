@@ -25,6 +25,8 @@ var invariants = []struct {
 	{"commands of a former leader accepted", (*harness).checkTermOrder},
 	{"switchovers that lost writes", (*harness).checkSwitchoversLossless},
 	{"responsive masters replaced despite having more data", (*harness).checkHealthyMasterKept},
+	{"repairs that removed a healthy node or a second voter", (*harness).checkRemovals},
+	{"masters overwritten after their promotion was lost", (*harness).checkForgottenMastersKept},
 }
 
 // checker holds the data that the invariants keep between checks.
@@ -89,6 +91,8 @@ func (w *harness) checkInvariants() {
 	for _, n := range w.alive() {
 		c.statuses[n] = n.Status()
 	}
+	w.trackLosses()
+	w.trackNodesAhead()
 	for _, i := range invariants {
 		if wrong := i.check(w); wrong != "" {
 			c.broken = i.breach
@@ -109,7 +113,7 @@ func isPromotion(cmd fakeredis.Command) bool { return strings.EqualFold(cmd.Args
 // checkAcknowledgedChanges checks that a node has every acknowledged change once it has applied the
 // revision in the response.
 func (w *harness) checkAcknowledgedChanges() string {
-	for _, n := range w.alive() {
+	for _, n := range w.inHistory() {
 		s := n.State()
 		if o := w.commands.findLost(s); o != nil {
 			return fmt.Sprintf("%v at index %d is missing a change that was acknowledged at %d: %s, %s",
@@ -122,7 +126,7 @@ func (w *harness) checkAcknowledgedChanges() string {
 // checkOneMasterPerEpoch checks that all nodes and their histories agree on the master of each
 // epoch, and that no node's epoch decreases.
 func (w *harness) checkOneMasterPerEpoch() string {
-	for _, n := range w.alive() {
+	for _, n := range w.inHistory() {
 		for _, g := range w.groups {
 			if m, ok := n.State().Master(g.name); ok {
 				if wrong := w.checker.checkEpochs(n, m); wrong != "" {

@@ -30,6 +30,10 @@ type command struct {
 
 	outcome  outcome
 	revision uint64
+	// discardsDataOf is the name of the group whose writes the command may discard, or "".
+	discardsDataOf string
+	// mayBeLost is set if entries were lost while the command was pending.
+	mayBeLost bool
 }
 
 type revisioned interface{ GetRevision() uint64 }
@@ -100,6 +104,8 @@ func (w *harness) submit(o *command, via *simNode) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
+		case o.mayBeLost:
+			o.outcome = unknown
 		case err == nil:
 			o.outcome, o.revision = acknowledged, r.GetRevision()
 		case slices.Contains(ambiguousReasons, apierror.ReasonOf(err)):
@@ -130,6 +136,36 @@ next:
 		return o
 	}
 	return nil
+}
+
+// forgetFrom makes the outcome of the commands unknown that may have been committed at or after a log
+// index. It returns the number of commands.
+func (s *commandLog) forgetFrom(index uint64) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.all {
+		o.mayBeLost = o.outcome == pending
+		if o.revision >= index {
+			o.outcome, o.revision = unknown, 0
+		}
+	}
+	return len(s.all)
+}
+
+// has reports whether any command has the given subject.
+func (s *commandLog) has(subject string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.all, func(o *command) bool { return o.subject == subject })
+}
+
+// mayDiscardData reports whether a command from a position on may have discarded writes of a group.
+func (s *commandLog) mayDiscardData(group string, from int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.all[from:], func(o *command) bool {
+		return o.discardsDataOf == group && o.outcome != refused
+	})
 }
 
 // randomCommand returns a random command. id must be unique.
@@ -175,7 +211,7 @@ func (w *harness) pendingCommands() (open []*command) {
 	for _, g := range w.groups {
 		m, _ := s.Master(g.name)
 		switch {
-		case m.Hold != nil && g.mayBeHeld(m):
+		case m.Hold != nil && (g.mayBeHeld(m) || w.mayBeHeldAfterLoss(g, m)):
 			w.holds[groupEpoch{m.Name, m.Epoch}] = true
 			open = append(open, resolveHold(m.Name))
 		case m.Hold == nil && m.Pause != nil:

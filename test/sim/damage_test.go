@@ -24,8 +24,8 @@ const (
 	voteKeys     = "LastVote" // the prefix of the keys of the vote's term and candidate
 )
 
-// bitFlip flips one bit in the files of a stopped node, and describes that bit. It returns "" if the
-// node has no such data.
+// bitFlip damages the files of a node, usually in one bit, and describes the damage. It returns "" if
+// the node has no such data.
 type bitFlip func(n *simNode, r rng) (string, error)
 
 // damage returns a fault that flips a bit that a node can only fix by joining again. Like a
@@ -89,7 +89,7 @@ func (n *simNode) mayNeedRepair() bool {
 		return false
 	}
 	st := n.Status()
-	return !n.running() || st.Loading || st.Integrity.DamagedFile != ""
+	return n.mayHideDamage || !n.running() || st.Loading || st.Integrity.DamagedFile != ""
 }
 
 // flipLogEntry prefers the last entries, because the others may be covered by a snapshot.

@@ -376,27 +376,6 @@ func TestDamagedNodeWaitsForAMajority(t *testing.T) {
 	})
 }
 
-// The leader finds the damage when it sends its snapshot to a node that was down.
-func TestDamageIsFoundWhileANodeRuns(t *testing.T) {
-	simulate(t, 5, func(t *testing.T, w *harness) {
-		w.start()
-		w.addRedis(2)
-		w.monitorDefaultGroup(3)
-		leader := w.leader()
-		id, behind := leader.Status().RaftID, w.others(leader, w.nodes[0])[0]
-		behind.halt()
-		w.fillLog(entriesForCompaction)
-		w.advanceCoarsely(snapshotDelay)
-		if _, err := flipInFile(newRNG(1), leader.glob(snapshotsDir, "*", "state.bin")[0]); err != nil {
-			t.Fatal(err)
-		}
-		leader.damaged = true
-		behind.start()
-		w.awaitRepair(leader, id, time.Minute)
-		w.converge(10 * time.Second)
-	})
-}
-
 func TestIdleClusterIsVerifiedWithoutWriting(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		w.advanceCoarsely(time.Minute)

@@ -43,7 +43,7 @@ type soloMode int
 
 const (
 	// notSolo excludes a fault, because it may leave no majority that can reach a replica, or
-	// because it needs a snapshot.
+	// because it needs a snapshot, an earlier fault or more time than a failover takes.
 	notSolo soloMode = iota
 	// atMaster aims the fault at a master.
 	atMaster
@@ -56,7 +56,7 @@ var faults = []fault{
 	{"Redis hangs", hangRedis, atMaster},
 	{"Redis is partitioned", isolateRedis, atMaster},
 	{"Redis restarts without data", restartRedisEmpty, atMaster},
-	{"node crashes", crashNode, atLeader},
+	nodeCrash,
 	{"node stops", stopNode, atLeader},
 	{"node pauses", pauseNode, atLeader},
 	{"node restarts without data", restartNodeEmpty, atLeader},
@@ -86,15 +86,34 @@ var faults = []fault{
 	{"bit flips in a log entry", damage(flipLogEntry), atLeader},
 	snapshotDamage,
 	{"bit flips in the applied index", damageApplied, atLeader},
-	{"bit flips in the term", damage(flipStable(termKey)), atLeader},
+	termDamage,
 	{"bit flips in the vote", damage(flipStable(voteKeys)), atLeader},
+	{"log pages are damaged during operation", damageLive(overwriteLogPages), atLeader},
+	liveSnapshotDamage,
+	{"node is rolled back", rollBack, atLeader},
+	repairRollback,
+	majorityRollback,
+	intactClone,
+	tornClone,
 }
+
+// These faults prepare a rollback.
+var (
+	nodeCrash  = fault{"node crashes", crashNode, atLeader}
+	termDamage = fault{"bit flips in the term", damage(flipStable(termKey)), atLeader}
+)
 
 // These faults rarely take effect at a random time, so plan also adds them separately.
 var (
 	adoptionKill   = fault{"node is killed while it adopts a state", killWhileAdopting, atLeader}
 	snapshotKill   = fault{"node is killed at a snapshot call", killAtSnapshotCall, notSolo}
 	snapshotDamage = fault{"bit flips in a snapshot", damageSnapshot, notSolo}
+
+	liveSnapshotDamage = fault{"snapshot is damaged during operation", damageLiveSnapshot, notSolo}
+	repairRollback     = fault{"node is rolled back to a former Raft ID", rollBackPastRepair, notSolo}
+	majorityRollback   = fault{"rolled-back node forms a majority", rollBackMajority, notSolo}
+	intactClone        = fault{"node is cloned", cloneNode(leaveIntact), notSolo}
+	tornClone          = fault{"node is cloned with a torn log", cloneNode(tearLog), notSolo}
 )
 
 // nodesLeaderFirst returns the nodes, starting with the leader that has the highest term. Faults

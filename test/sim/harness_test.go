@@ -52,6 +52,12 @@ type harness struct {
 	removed []*simNode
 	// created holds all nodes, including those that have been replaced.
 	created []*simNode
+	// clone is the running clone, or nil. images holds the copies of each node's files by its number.
+	clone  *clone
+	images map[int][]*image
+	losses losses
+	// keepsCommits excludes the rollbacks that could lose committed entries.
+	keepsCommits bool
 	// hosts counts the host addresses assigned to nodes.
 	hosts  int
 	groups []*group
@@ -129,7 +135,8 @@ func simulate(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &harness{
 			t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &logBuffer{}, dir: dir,
-			size: nodes, holds: map[groupEpoch]bool{},
+			size: nodes, holds: map[groupEpoch]bool{}, images: map[int][]*image{},
+			links: links{healedAt: map[string]time.Time{}},
 		}
 		w.net.SetDelay(w.links.delay)
 		w.redis.SetDelay(w.links.delay)
@@ -157,6 +164,7 @@ func (w *harness) close() {
 		_ = os.WriteFile(filepath.Join(dir, strings.ReplaceAll(w.t.Name(), "/", "-")+".log"), w.log.buf.Bytes(), 0o600)
 	}
 	w.log.mu.Unlock()
+	w.stopClone()
 	for _, n := range slices.Concat(w.nodes, w.removed) {
 		switch {
 		case n.up && n.impaired():
@@ -378,10 +386,11 @@ func (w *harness) freshest() (best *simNode) {
 	return best
 }
 
-// state returns the newest state that has been observed on any node before it was killed.
+// state returns the newest state that has been observed on any node before it was killed. It
+// ignores the nodes that are ahead of the log.
 func (w *harness) state() *raftfsm.State {
 	for _, n := range w.nodes {
-		if s := n.State(); w.newest == nil || !n.process.isKilled() && s.Index() > w.newest.Index() {
+		if s := n.State(); w.newest == nil || !n.process.isKilled() && !n.ahead && s.Index() > w.newest.Index() {
 			w.newest = s
 		}
 	}

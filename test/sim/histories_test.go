@@ -34,7 +34,7 @@ func runHistory(t *testing.T, seed int, brief bool, sum *stats) {
 	t.Helper()
 	h := &history{}
 	simulate(t, nodesFor(seed), func(t *testing.T, w *harness) {
-		w.brief = brief
+		w.brief, w.keepsCommits = brief, true
 		began := time.Now()
 		defer func() { sum.addSchedule(w, time.Since(began), true) }()
 		// Forking yields different faults than the schedule with the same seed.

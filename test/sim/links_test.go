@@ -10,6 +10,8 @@ import (
 type links struct {
 	mu     sync.Mutex
 	faults []*linkFault
+	// healedAt is when a fault on a link from or to each host last ended.
+	healedAt map[string]time.Time
 }
 
 // linkFault cuts a set of directions, or makes them slow or lossy.
@@ -61,6 +63,20 @@ func (l *links) isHealthy(a, b string) bool {
 	return !l.has(direction{a, b}, all) && !l.has(direction{b, a}, all)
 }
 
+// hadFaultWithin reports whether a link from or to a host has a fault, or had one within a period.
+func (l *links) hadFaultWithin(host string, period time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.faults {
+		for way := range f.directions {
+			if way.from == host || way.to == host {
+				return true
+			}
+		}
+	}
+	return time.Since(l.healedAt[host]) < period
+}
+
 // breakLinks injects a link fault. The returned function ends it and reports whether it delayed
 // anything. A direction stays cut until all faults that cut it have ended.
 func (w *harness) breakLinks(f *linkFault) (stop func() bool) {
@@ -72,6 +88,9 @@ func (w *harness) breakLinks(f *linkFault) (stop func() bool) {
 	return func() bool {
 		l.mu.Lock()
 		l.faults = slices.DeleteFunc(l.faults, func(o *linkFault) bool { return o == f })
+		for way := range f.directions {
+			l.healedAt[way.from], l.healedAt[way.to] = time.Now(), time.Now()
+		}
 		l.mu.Unlock()
 		w.applyCuts(f.directions)
 		return f.hits > 0

@@ -30,15 +30,22 @@ func replaceNode(w *harness, at target) func() bool {
 
 // replaceWithEmpty crashes a node. The returned function starts a replacement without data on host.
 func (w *harness) replaceWithEmpty(old *simNode, host string) (stop func() bool) {
+	return alwaysEffective(w.replace(old, host).start)
+}
+
+// replace crashes a node, and returns its replacement without data on host. It does not start the
+// replacement.
+func (w *harness) replace(old *simNode, host string) *simNode {
+	old.kill()
 	if old.up {
-		old.crash()
+		old.halt()
 	}
 	n := w.newNode(old.number, host)
 	// These are placeholders until the node starts.
 	n.daemon.Store(old.daemon.Load())
 	n.process = old.process
 	w.nodes[slices.Index(w.nodes, old)] = n
-	return alwaysEffective(n.start)
+	return n
 }
 
 // addNode starts a node with a new name. Operators remove the target once the new node is a voter.
@@ -63,8 +70,8 @@ func (w *harness) isVoter(n *simNode) bool {
 // otherwise describes what is pending. It also moves the leaving node to removed once that node is
 // no longer a voter.
 //
-// Each membership fault or damage waits for the previous one, because a majority that has lost its
-// data needs `sentineld recover`.
+// Each membership fault, damage, rollback or clone waits for the previous one, because a majority that
+// has lost its data needs `sentineld recover`.
 func (w *harness) membershipProblem() string {
 	if n := w.leaving; n != nil {
 		if w.isVoter(n) {
@@ -79,9 +86,44 @@ func (w *harness) membershipProblem() string {
 		if n.mayNeedRepair() {
 			return fmt.Sprint(n, " is damaged")
 		}
+		if n.ahead {
+			return fmt.Sprint(n, " is ahead of the log")
+		}
+	}
+	if w.clone != nil {
+		return fmt.Sprint(w.clone, " has a clone")
+	}
+	if len(w.losses.atRisk) > 0 {
+		return fmt.Sprint("only a minority has entry ", w.losses.atRisk[0].Index)
 	}
 	if members := w.state().Servers(); len(members) != len(w.nodes) {
 		return fmt.Sprint("the members are ", members)
+	}
+	return ""
+}
+
+// checkRemovals checks the committed changes of the voters. Unless an operator has removed a node, a
+// healthy node must stay a voter, and at most one voter may be missing.
+func (w *harness) checkRemovals() string {
+	o := &w.checker.oracle
+	for ; o.checkedMembers+1 < o.nextIndex(); o.checkedMembers++ {
+		before, after := o.states[o.checkedMembers], o.states[o.checkedMembers+1]
+		if after.Voters() >= before.Voters() {
+			continue
+		}
+		for _, v := range before.Servers() {
+			if !v.Voter || after.IsVoter(v.ID) || w.commands.has(removeMember(v.ID).subject) {
+				continue
+			}
+			if after.Voters() < w.size-1 {
+				return fmt.Sprintf("entry %d removes %s, and leaves %d voters", after.Index(), v.ID, after.Voters())
+			}
+			for n, st := range w.checker.statuses {
+				if st.RaftID == v.ID && !n.hasCauseForRepair() && !w.expectsDivergence {
+					return fmt.Sprintf("entry %d removes %v, which is healthy", after.Index(), n)
+				}
+			}
+		}
 	}
 	return ""
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// simNode is a node with its host and data directory. A node that has lost its data is represented
-// by a new simNode.
+// simNode is a node with its host and data directory. A node that has lost its data or was rolled
+// back is represented by a new simNode.
 type simNode struct {
 	w      *harness
 	number int
@@ -31,9 +31,19 @@ type simNode struct {
 	// expect is the node's bootstrap-expect setting.
 	expect int
 	disk   disk
-	// damaged is set once a bit of the node's log, snapshot, term or vote has been flipped. repaired
-	// is set once the node has reported a repair.
+	// damaged is set once the node's log, snapshot, term or vote has been damaged. repaired is set
+	// once the node has reported a repair.
 	damaged, repaired bool
+	// mayHideDamage is set while the node may be running without having read its damaged data.
+	mayHideDamage bool
+	// image is the copy that the node was restored from, or nil. outdated is set if that copy has the
+	// Raft ID of a former member.
+	image    *image
+	outdated bool
+	// ahead is set while the node's state may include lost entries. wasAhead stays set.
+	ahead, wasAhead bool
+	// logSuffix follows the node's name in the log.
+	logSuffix string
 	// misapplies makes the node apply parallel-syncs with this value, whatever the log says. 0 means
 	// that the node is correct.
 	misapplies atomic.Int64
@@ -106,7 +116,7 @@ func (n *simNode) start() {
 	p := newProcess(n.host, &n.w.links)
 	n.w.net.Revive(n.host)
 	o := daemon.Options{
-		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "},
+		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + n.logSuffix + " "},
 		Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
 		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.wrapStores(p),
 		AlterCommand: n.alterCommand, Stalled: p.timePaused,

@@ -23,6 +23,8 @@ type oracle struct {
 	lastServed map[*simNode]*raftfsm.State
 	// pending holds the served states whose index the oracle has not reached.
 	pending []servedState
+	// checkedMembers is the index up to which the changes of the members have been checked.
+	checkedMembers uint64
 }
 
 type servedState struct {
@@ -41,7 +43,7 @@ func newOracle() oracle {
 // committed log gives at that index.
 func (w *harness) checkServedStates() string {
 	o := &w.checker.oracle
-	for _, n := range w.alive() {
+	for _, n := range w.inHistory() {
 		st := w.checker.statuses[n]
 		if err := o.advance(&n.disk.log, st.CommitIndex); err != nil {
 			return fmt.Sprintf("the log of %v: %v", n, err)
@@ -64,6 +66,15 @@ func (w *harness) checkServedStates() string {
 }
 
 func (o *oracle) nextIndex() uint64 { return uint64(len(o.states)) }
+
+// forgetFrom discards the states from an index on, and returns the last remaining one.
+func (o *oracle) forgetFrom(index uint64) *raftfsm.State {
+	o.states = o.states[:min(index, o.nextIndex())]
+	o.checkedMembers = min(o.checkedMembers, o.nextIndex()-1)
+	clear(o.hashes)
+	o.pending = slices.DeleteFunc(o.pending, func(s servedState) bool { return s.state.Index() >= index })
+	return o.states[len(o.states)-1]
+}
 
 // advance applies the entries of a node's log up to that node's commit index. It stops at an entry
 // that the node has only received as part of a snapshot.

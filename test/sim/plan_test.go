@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
@@ -59,6 +60,7 @@ func (w *harness) setUp(r rng) {
 	default:
 		w.awaitGroups()
 	}
+	w.takeImages()
 }
 
 // fillLog writes the given number of log entries.
@@ -108,6 +110,21 @@ func (w *harness) plan(r rng) (steps []step) {
 	if w.longLog {
 		add(snapshotKill, 0, snapshotDelay/2+r.Duration(snapshotDelay/2), w.randomTarget)
 		add(snapshotDamage, snapshotDelay+r.Duration(5*time.Second), r.Duration(5*time.Second), w.randomTarget)
+		if r.IntN(2) == 0 { // A replaced node needs the snapshot only once its former member is removed.
+			add(liveSnapshotDamage, r.Duration(time.Second), 20*time.Second, w.randomTarget)
+		}
+	}
+	switch r.IntN(5) {
+	case 0: // Some followers miss the changes that the rolled-back node then forgets.
+		at, lasts := r.Duration(5*time.Second), 2*time.Second+r.Duration(8*time.Second)
+		for i := range w.size / 2 {
+			add(nodeCrash, at, lasts, w.followerTarget(i))
+		}
+		add(faults[r.IntN(3)], at+r.Duration(lasts), 3*downAfter+r.Duration(7*time.Second), w.masterTarget)
+		add(majorityRollback, at+lasts, 4*time.Second+r.Duration(8*time.Second), w.randomTarget)
+	case 1:
+		add(termDamage, r.Duration(2*time.Second), r.Duration(time.Second), w.randomTarget)
+		add(repairRollback, 12*time.Second+r.Duration(15*time.Second), r.Duration(3*time.Second), w.randomTarget)
 	}
 	// Commands are submitted at random times, and also just before faults.
 	times := []time.Duration{}
@@ -125,6 +142,15 @@ func (w *harness) plan(r rng) (steps []step) {
 			w.submit(w.randomCommand(own, len(w.commands.all)+1), w.nodesLeaderFirst()[own.IntN(len(w.nodes))])
 		}})
 	}
+	for range 3 {
+		steps = append(steps, step{r.Duration(faultPhaseDuration), w.takeImages})
+	}
+	if r.IntN(5) == 0 { // The cluster has time to refuse a clone before another fault hits its original.
+		for i := range steps {
+			steps[i].at += cloneRefusalLimit + time.Second
+		}
+		add(pick(r, intactClone, tornClone), 0, 10*time.Second+r.Duration(20*time.Second), w.randomTarget)
+	}
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	return steps
 }
@@ -132,6 +158,15 @@ func (w *harness) plan(r rng) (steps []step) {
 // masterTarget returns the leader and the master of a random group.
 func (w *harness) masterTarget(r rng) target {
 	return target{node: w.nodesLeaderFirst()[0], instance: w.masterOf(w.groups[r.IntN(len(w.groups))]), rng: r}
+}
+
+// followerTarget returns a function that aims at follower i, counting from 0.
+func (w *harness) followerTarget(i int) func(rng) target {
+	return func(r rng) target {
+		at := w.masterTarget(r)
+		at.node = w.nodesLeaderFirst()[1+i]
+		return at
+	}
 }
 
 // injectFault injects a fault if that is currently possible. The returned function ends the fault,
@@ -166,8 +201,10 @@ func (w *harness) runFaultPhase(r rng) (counts bool) {
 			w.advance(min(s.at-time.Since(began), 100*time.Millisecond))
 			w.directClients()
 			due.update(w)
+			w.superviseClone()
 		}
 		s.do()
+		w.superviseClone()
 	}
 	w.heal(r)
 	return total(w.stats.faults)-before >= 3 && due.wasDue
@@ -240,6 +277,7 @@ func (w *harness) heal(r rng) {
 	began := time.Now()
 	for healthySince := began; ; w.advance(250 * time.Millisecond) {
 		w.directClients()
+		w.replaceNodesThatWaitForAnOperator()
 		missing := w.membershipProblem()
 		for _, o := range w.pendingCommands() {
 			w.submit(o, w.nodes[r.IntN(len(w.nodes))])
@@ -275,6 +313,19 @@ func (w *harness) checkFinalState() {
 			return n.State().Index() != index
 		})
 	})
+	want, err := hashState(w.state())
+	for _, n := range w.nodes {
+		if got, own := hashState(n.State()); got != want || errors.Join(err, own) != nil {
+			w.t.Fatalf(
+				"%v ends with the state %.6x, %v; want %.6x\n%s",
+				n,
+				got,
+				errors.Join(err, own),
+				want,
+				w.describe(),
+			)
+		}
+	}
 	w.until("the oracle has verified every served state", 10*time.Second, func() bool {
 		return len(w.checker.oracle.pending) == 0 || w.checker.broken != ""
 	})

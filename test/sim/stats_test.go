@@ -28,9 +28,13 @@ type stats struct {
 	aborted  int
 	// holds counts the holds that an operator resolved.
 	holds int
-	// damaged counts the nodes with a flipped bit in their log, snapshot, term or vote. repaired
-	// counts the nodes that repaired themselves.
-	damaged, repaired int
+	// damaged counts the nodes with a damaged log, snapshot, term or vote. Of these, repaired counts
+	// the nodes that repaired themselves, and foundLive those that found the damage without a restart.
+	damaged, repaired, foundLive int
+	// losses counts the rollbacks that lost committed entries, and ahead the nodes that had them.
+	losses, ahead int
+	// refusedClones counts the clones that were seen to refuse lookups.
+	refusedClones int
 	// commands counts the operator commands by kind and outcome. changes counts the acknowledged
 	// commands whose effect is checked in the state.
 	commands map[commandKey]int
@@ -77,12 +81,18 @@ func (f *stats) addSchedule(w *harness, virtual time.Duration, counts bool) {
 	count(&f.sizes, w.size, 1)
 	f.virtual += virtual
 	f.holds += len(w.holds)
+	f.losses += w.losses.count
+	f.foundLive += w.stats.foundLive
+	f.refusedClones += w.stats.refusedClones
 	for _, n := range w.created {
 		if n.damaged {
 			f.damaged++
 		}
-		if n.repaired {
+		if n.damaged && n.repaired {
 			f.repaired++
+		}
+		if n.wasAhead {
+			f.ahead++
 		}
 	}
 	for name, n := range w.stats.faults {
@@ -126,6 +136,9 @@ func (f *stats) print(to io.Writer) {
 		f.switched[raftfsm.KindAutomatic], f.switched[raftfsm.KindForced], f.switched[raftfsm.KindPlanned], f.aborted)
 	fmt.Fprintf(out, "holds resolved by an operator\t%d\n", f.holds)
 	fmt.Fprintf(out, "damaged nodes\t%d, of which %d repaired themselves\n", f.damaged, f.repaired)
+	fmt.Fprintf(out, "damage found during operation\t%d\n", f.foundLive)
+	fmt.Fprintf(out, "rollbacks that lost committed changes\t%d, with %d nodes ahead of the log\n", f.losses, f.ahead)
+	fmt.Fprintf(out, "clones that refused lookups\t%d\n", f.refusedClones)
 	fmt.Fprintf(out, "operator commands\t%d\n", total(f.commands))
 	fmt.Fprintf(out, "acknowledged changes\t%d\n", f.changes)
 	for _, i := range invariants {

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,6 +14,8 @@ type storedLog struct {
 	mu sync.Mutex
 	// entries is indexed by the log index. An entry that the node has not stored is nil.
 	entries []*raft.Log
+	// election is the latest entry that a leader wrote when it was elected, or nil.
+	election *raft.Log
 }
 
 // record adds entries. Each replaces the entries at and after its index.
@@ -24,6 +28,9 @@ func (s *storedLog) record(logs []*raft.Log) {
 		}
 		entry := *l
 		s.entries = append(s.entries[:l.Index], &entry)
+		if l.Type == raft.LogNoop {
+			s.election = &entry
+		}
 	}
 }
 
@@ -46,4 +53,29 @@ func (s *storedLog) entry(index uint64) *raft.Log {
 		return nil
 	}
 	return s.entries[index]
+}
+
+// all returns a copy of the list of entries.
+func (s *storedLog) all() []*raft.Log {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.entries)
+}
+
+// has reports whether the node has stored an entry, or a snapshot that covers its index.
+func (s *storedLog) has(e *raft.Log) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return e.Index < uint64(len(s.entries)) && (s.entries[e.Index] == nil || isSameEntry(s.entries[e.Index], e))
+}
+
+// electionSince returns the first entry of the latest leader, or nil if that leader was not elected
+// after the given time.
+func (s *storedLog) electionSince(since time.Time) *raft.Log {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.election == nil || !s.election.AppendedAt.After(since) {
+		return nil
+	}
+	return s.election
 }
