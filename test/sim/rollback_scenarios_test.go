@@ -92,11 +92,12 @@ func (w *harness) bringBack(ahead *simNode) {
 // two other nodes are then ahead of the log.
 func TestNodeAheadOfARolledBackMajorityRepairsItself(t *testing.T) {
 	for name, tt := range map[string]struct{ lostElections, lostChanges, laterChanges, laterElections int }{
-		"shorter log":            {0, 100, 0, 0},
-		"longer log":             {0, 3, 50, 0},
-		"same term, shorter log": {1, 100, 0, 0},
-		"same term, longer log":  {1, 3, 50, 0},
-		"lower term":             {3, 100, 0, 0},
+		"shorter log":                       {0, 100, 0, 0},
+		"longer log":                        {0, 3, 50, 0},
+		"same term, shorter log":            {1, 100, 0, 0},
+		"same term, longer log":             {1, 3, 50, 0},
+		"same term, longer log, new leader": {1, 3, 50, 1},
+		"lower term":                        {3, 100, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			threeNodes(t, func(_ *testing.T, w *harness) {
