@@ -47,6 +47,25 @@ func (rs *raftServer) checkLeadersEntries(logs raft.LogStore, term uint64, entri
 	}
 }
 
+// checkLeadersEntry compares the leader's version of an entry that this node had committed before its previous contact
+// with a leader. If the lost entries have the term of their replacements, the leader does not send those again, and
+// Raft continues the log after the lost entries.
+func (rd *reader) checkLeadersEntry(leaders *raft.Log) {
+	// Different terms prove nothing here, because the leader may be deposed.
+	if own := rd.server.storedEntry(leaders.Index); own != nil && contradicts(leaders, own, 0) {
+		rd.server.integrity.reportLostCommits(leaders.Index)
+	}
+}
+
+// storedEntry returns an entry of the local log, or nil if it cannot be read.
+func (rs *raftServer) storedEntry(index uint64) *raft.Log {
+	var l raft.Log
+	if st := rs.stores.Load(); st == nil || index == 0 || st.logs.GetLog(index, &l) != nil {
+		return nil
+	}
+	return &l
+}
+
 // checkLeadersIndex detects a leader whose log ends before an index that this node knows to be committed. Such a leader
 // has no conflicting entry to send. reported is the index of the leader's state, and known is the highest index that
 // any leader has reported.

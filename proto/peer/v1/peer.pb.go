@@ -1058,7 +1058,9 @@ func (*TellProbesResponse) Descriptor() ([]byte, []int) {
 type ReadStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the state itself is wanted, where it is newer than at this index; 0: its index alone.
-	NewerThan     uint64 `protobuf:"varint,1,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	NewerThan uint64 `protobuf:"varint,1,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	// The index of a log entry that the caller wants to compare with its own, or 0.
+	EntryIndex    uint64 `protobuf:"varint,2,opt,name=entry_index,json=entryIndex,proto3" json:"entry_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1100,6 +1102,13 @@ func (x *ReadStateRequest) GetNewerThan() uint64 {
 	return 0
 }
 
+func (x *ReadStateRequest) GetEntryIndex() uint64 {
+	if x != nil {
+		return x.EntryIndex
+	}
+	return 0
+}
+
 // ReadStateResponse is the present state of a node.
 type ReadStateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1111,7 +1120,10 @@ type ReadStateResponse struct {
 	// The longest round trip between the leader and a member.
 	RoundTripMs int64 `protobuf:"varint,4,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"`
 	// The duration of a log write on the member with the slowest disk.
-	WriteMs       int64 `protobuf:"varint,5,opt,name=write_ms,json=writeMs,proto3" json:"write_ms,omitempty"`
+	WriteMs int64 `protobuf:"varint,5,opt,name=write_ms,json=writeMs,proto3" json:"write_ms,omitempty"`
+	// The term and the checksum of the requested entry. Both are unset if the log does not have it.
+	EntryTerm     uint64 `protobuf:"varint,6,opt,name=entry_term,json=entryTerm,proto3" json:"entry_term,omitempty"`
+	EntryChecksum []byte `protobuf:"bytes,7,opt,name=entry_checksum,json=entryChecksum,proto3" json:"entry_checksum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1179,6 +1191,20 @@ func (x *ReadStateResponse) GetWriteMs() int64 {
 		return x.WriteMs
 	}
 	return 0
+}
+
+func (x *ReadStateResponse) GetEntryTerm() uint64 {
+	if x != nil {
+		return x.EntryTerm
+	}
+	return 0
+}
+
+func (x *ReadStateResponse) GetEntryChecksum() []byte {
+	if x != nil {
+		return x.EntryChecksum
+	}
+	return nil
 }
 
 // RequestComparisonRequest names the caller.
@@ -1913,16 +1939,21 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12\x1a\n" +
 	"\bunjudged\x18\x02 \x03(\tR\bunjudged\x12\x10\n" +
 	"\x03all\x18\x03 \x01(\bR\x03all\"\x14\n" +
-	"\x12TellProbesResponse\"1\n" +
+	"\x12TellProbesResponse\"R\n" +
 	"\x10ReadStateRequest\x12\x1d\n" +
 	"\n" +
-	"newer_than\x18\x01 \x01(\x04R\tnewerThan\"\x9d\x01\n" +
+	"newer_than\x18\x01 \x01(\x04R\tnewerThan\x12\x1f\n" +
+	"\ventry_index\x18\x02 \x01(\x04R\n" +
+	"entryIndex\"\xe3\x01\n" +
 	"\x11ReadStateResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\fR\bsnapshot\x12\x17\n" +
 	"\araft_id\x18\x03 \x01(\tR\x06raftId\x12\"\n" +
 	"\rround_trip_ms\x18\x04 \x01(\x03R\vroundTripMs\x12\x19\n" +
-	"\bwrite_ms\x18\x05 \x01(\x03R\awriteMs\"3\n" +
+	"\bwrite_ms\x18\x05 \x01(\x03R\awriteMs\x12\x1d\n" +
+	"\n" +
+	"entry_term\x18\x06 \x01(\x04R\tentryTerm\x12%\n" +
+	"\x0eentry_checksum\x18\a \x01(\fR\rentryChecksum\"3\n" +
 	"\x18RequestComparisonRequest\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\"\x1b\n" +
 	"\x19RequestComparisonResponse\"@\n" +
