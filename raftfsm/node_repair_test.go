@@ -50,8 +50,8 @@ func TestRepairAfterLostCommitsChangesThePublicID(t *testing.T) {
 	before := l.state.Cluster()
 	register := registerRepaired("c2")
 	register.GetRegisterNode().Repair.Era = "after-the-loss"
-	if got := LevelOf(register); got != RepairEraLevel {
-		t.Errorf("got level %d; want %d, because an older node would ignore the ID", got, RepairEraLevel)
+	if got := raftfsm.LevelOf(register); got != raftfsm.RepairEraLevel {
+		t.Errorf("got level %d; want %d, because an older node would ignore the ID", got, raftfsm.RepairEraLevel)
 	}
 	l.ok(register)
 	if got := l.state.Cluster(); got.PublicID != "after-the-loss" || got.ID != before.ID {
