@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -155,4 +157,39 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The leader finds the damage when it sends its log to a node that has lost its data. It may stop only after that
+// node is a voter again.
+func TestLeaderWithDamagedOldEntriesKeepsTheMajority(t *testing.T) {
+	// Raft neither caches the first of so many entries, nor takes a snapshot yet.
+	const entries = 700
+	threeNodes(t, func(t *testing.T, w *harness) {
+		w.fillLog(entries)
+		leader := w.leader()
+		id, follower := leader.Status().RaftID, w.others(leader)[0]
+		w.damageRunning(leader, func(n *simNode, _ rng) (string, error) {
+			content, err := os.ReadFile(filepath.Join(n.dir, logFile))
+			if err != nil {
+				return "", err
+			}
+			// Only the founding entry has the cluster ID. The file may have stale copies of its page.
+			var what string
+			for page, data := range slices.Collect(slices.Chunk(content, os.Getpagesize())) {
+				if err == nil && bytes.Contains(data, []byte(n.State().Cluster().ID)) {
+					what, err = n.overwritePages(page, 1, zeros)
+				}
+			}
+			return what, err
+		}, newRNG(1))
+		formerID := follower.Status().RaftID
+		follower = w.replace(follower, follower.host)
+		follower.start()
+		w.awaitRepair(follower, formerID, time.Minute)
+		w.awaitRepair(leader, id, time.Minute)
+		if set := leader.Status().Integrity.SetAside; set == "" {
+			t.Error("the former leader has not set its damaged log aside")
+		}
+		w.converge(10 * time.Second)
+	})
 }
