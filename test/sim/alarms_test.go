@@ -3,7 +3,10 @@ package sim
 import "fmt"
 
 // hasCauseForRepair reports whether the simulation has given a node a reason to join again.
-func (n *simNode) hasCauseForRepair() bool { return n.damaged || n.wasAhead || n.outdated }
+func (n *simNode) hasCauseForRepair() bool { return n.damaged || n.outdated || n.mayDiverge() }
+
+// mayDiverge reports whether a loss of entries can have affected a node's log.
+func (n *simNode) mayDiverge() bool { return n.wasAhead || n.w.losses.reusedTerm }
 
 // inheritsRepair reports whether a node was restored from files that record an earlier repair.
 func (n *simNode) inheritsRepair() bool { return n.image != nil && n.image.repaired }
@@ -19,7 +22,7 @@ func (w *harness) checkNoFalseAlarm() string {
 		in := w.checker.statuses[n].Integrity
 		n.repaired = n.repaired || !in.RepairedAt.IsZero()
 		switch {
-		case in.Diverged && !n.wasAhead:
+		case in.Diverged && !n.mayDiverge():
 			return fmt.Sprintf("%v reports that it has diverged", n)
 		case len(in.Disputed) > 0 && w.losses.lost == nil:
 			return fmt.Sprintf("%v reports that no state has a majority: %v", n, in.Disputed)

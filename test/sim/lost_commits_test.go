@@ -24,6 +24,9 @@ type losses struct {
 	reached map[*simNode]uint64
 	// lost is the first entry of the latest loss, and replacement is the entry that has taken its place.
 	lost, replacement *raft.Log
+	// reusedTerm is set if two leaders may have had the same term. A node that hears both cannot tell
+	// which log is the cluster's.
+	reusedTerm bool
 	// since is the time of the latest rollback or loss.
 	since time.Time
 	// count is the number of losses of committed entries.
@@ -79,7 +82,8 @@ func (w *harness) trackLosses() {
 	l := &w.losses
 	for _, e := range l.atRisk {
 		for _, n := range w.nodes {
-			if n.disk.log.electionSince(l.since) != nil && !n.disk.log.has(e) {
+			if election := n.disk.log.electionSince(l.since); election != nil && !n.disk.log.has(e) {
+				l.reusedTerm = l.reusedTerm || election.Term <= l.atRisk[len(l.atRisk)-1].Term
 				w.acceptLoss(e, n, func(o *simNode) bool { return l.reached[o] >= e.Index })
 				return
 			}
