@@ -117,6 +117,32 @@ func TestNodeAheadOfARolledBackMajorityRepairsItself(t *testing.T) {
 	}
 }
 
+// Both majorities have used the same term, and the returning node wins the election with its longer log.
+// Raft then appends that node's last entries to the other logs, because index and term match.
+func TestReturningNodeIsElectedWithLostEntriesOfTheSameTerm(t *testing.T) {
+	threeNodes(t, func(_ *testing.T, w *harness) {
+		ahead := w.loseChanges(func() {
+			w.restartLeader(1)
+			w.changeOptions(100)
+		}, func() {})
+		w.instances[0].Crash()
+		w.awaitNewMaster(w.groups[0], w.instances[0], 0, 20*time.Second)
+		w.advance(2 * time.Second)
+		leader := w.leader()
+		follower := w.others(ahead, leader)[0]
+		// The leader stores an entry that it cannot commit, so the two logs end at different indexes.
+		follower.crash()
+		w.submit(setTimeout("m", time.Hour), leader)
+		w.advance(100 * time.Millisecond)
+		leader.crash()
+		w.revive(ahead, follower)
+		w.leader()
+		w.bringBack(leader)
+		w.instances[0].Restart(false)
+		w.converge(30 * time.Second)
+	})
+}
+
 // The rolled-back state names a former master. The real master must be adopted or the group held, and
 // the writes since the lost failover must survive.
 func TestRolledBackMajorityKeepsTheDataOfALostFailover(t *testing.T) {
