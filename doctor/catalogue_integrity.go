@@ -66,8 +66,8 @@ var integrityEntries = map[string]Entry{
 		Severity: Problem, Effect: effectNone,
 		Condition: "A node had committed log entries that the leader does not have. That happens if a node is restored " +
 			"to an earlier state, as from the snapshot of a virtual machine, and forms a majority with nodes that were down.",
-		Why: "the changes in those entries are undone, such as added masters, options, users and passwords. The " +
-			"cluster adopts the masters of lost failovers, or holds their groups",
+		Why: "the changes in those entries are undone, such as added masters, options, users and passwords. If " +
+			"the cluster cannot adopt the master of a lost failover, another problem reports that group",
 		Advice: "compare the masters, their options and the users with the intended configuration, and repeat the " +
 			"missing changes. Node {node} repairs itself. To clear this problem afterwards, delete the directory that " +
 			"node_repaired names",

@@ -279,6 +279,9 @@ func checkProbedInstances(rep *reporter, w MasterView) {
 				adviseOnScript(f, rep, w)
 			} else if o.IsDownByTLS() {
 				f.Advice = fixTLSAdvice(in.Addr)
+				if w.isSecondMaster(in) { // The cluster cannot connect to demote it.
+					f.Effect = effectLostWrites
+				}
 			} else if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}

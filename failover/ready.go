@@ -205,8 +205,14 @@ func groupBlockers(v observed.View) []Blocker {
 		detail := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so it does not accept writes",
 			m.Address, i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
-			detail += fmt.Sprintf("; it is not promoted automatically because %s; to promote it anyway, run %s on %s",
-				why, text.PromotionCommands(m.Options.ConfigRewrite), m.Address)
+			detail += "; it is not promoted automatically because " + why
+			if outside, is := lineage.OutsideMaster(v, m.Address, i); is {
+				// The cluster may have lost the record of a failover to that instance.
+				detail += fmt.Sprintf("; if applications write to %s, a promotion causes a split-brain, so remove %s "+
+					"and monitor it at that address instead", outside, m.Name)
+			}
+			detail += fmt.Sprintf("; to promote it anyway, run %s on %s",
+				text.PromotionCommands(m.Options.ConfigRewrite), m.Address)
 		}
 		out = append(out, Blocker{BlockMasterRole, detail})
 	}
