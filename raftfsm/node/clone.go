@@ -22,7 +22,7 @@ const (
 	// cloneTTL is how long the leader remembers such a report. A clone can take several seconds to find the leader if
 	// other nodes are unreachable.
 	cloneTTL = 15 * time.Second
-	// ownAddressCheckInterval is how often an only voter checks which process responds at its address.
+	// ownAddressCheckInterval is how often the leader checks which process responds at its address.
 	ownAddressCheckInterval = 5 * time.Second
 )
 
@@ -71,17 +71,16 @@ func (n *Node) detectOriginal(ctx context.Context, at raftfsm.Addr) bool {
 	return isClone
 }
 
-// watchOwnAddress detects the clone of an only voter that announces the original's address, until ctx is done. Such
-// a clone elects itself, so no leader refuses it. The original may start later than the clone.
+// watchOwnAddress detects a clone that announces the original's address and needs no leader's consent, because it is
+// elected itself. That happens to the clone of a leader or of an only voter. It checks at the start, which comes
+// before an election, and then regularly on the leader, because the original may start later than its clone.
 func (n *Node) watchOwnAddress(ctx context.Context) {
-	for {
-		if s := n.State(); s.Voters() == 1 && s.IsVoter(n.RaftID()) && n.detectOriginal(ctx, n.o.GRPC) {
-			return
+	n.detectOriginal(ctx, n.o.GRPC)
+	runEvery(ctx, ownAddressCheckInterval, func() {
+		if n.Leading() {
+			n.detectOriginal(ctx, n.o.GRPC)
 		}
-		if !sleep(ctx, ownAddressCheckInterval) {
-			return
-		}
-	}
+	})
 }
 
 // cloneReason explains to a clone why it is refused.

@@ -72,3 +72,24 @@ func TestCloneIsRefusedAndServesNoLookups(t *testing.T) {
 		})
 	}
 }
+
+// The followers accept a candidate with the Raft ID and the address of their leader, so no node would refuse this clone.
+func TestCloneOfTheLeaderWithItsAddressDoesNotTakeOver(t *testing.T) {
+	l := newLab(t)
+	original := l.leader()
+	var port int
+	_, err := fmt.Sscanf(original.Addr(), "127.0.0.1:%d", &port)
+	l.must(err)
+	clone, err := l.stage.NewNode(launcher.NodeOptions{
+		Name: "clone", Binary: paths.node, Host: cloneHost, Port: port, Peers: l.GRPCAddrs(),
+		Config: []string{"node-id " + original.Name(), "announce-ip 127.0.0.1"},
+	})
+	l.must(err)
+	l.must(original.Freeze()) // After a restart, it would no longer be the leader.
+	l.copyData(dataDir(original), dataDir(clone))
+	l.must(original.Thaw())
+	l.must(clone.Start(t.Context()))
+	l.waitRefusedAsClone(clone, original)
+	l.waitClusterFinding("node_cloned", "a clone of node "+original.Name())
+	l.waitFormed()
+}
