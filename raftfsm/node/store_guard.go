@@ -195,11 +195,11 @@ type guardedSnapshotStore struct {
 	guard *storeGuard
 }
 
-// List implements raft.SnapshotStore. A running Raft calls it only if it needs a snapshot. The list is empty if the
-// snapshot was deleted, or its metadata cannot be read.
+// List implements raft.SnapshotStore. A running Raft calls it only if it needs a snapshot. There is none if the
+// snapshot or its directory was deleted, or if its metadata cannot be read.
 func (s guardedSnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.SnapshotStore.List()
-	if err == nil && len(metas) == 0 && s.guard.raft.Load() != nil {
+	if len(metas) == 0 && s.guard.raft.Load() != nil {
 		s.guard.requestSnapshot()
 	}
 	return metas, err

@@ -132,7 +132,17 @@ func TestNodeRepairsALogThatIsDamagedWhileItRuns(t *testing.T) {
 // The leader finds the damage when it sends its snapshot to a node that has lost its data. If it
 // stopped, only one of three nodes would be left.
 func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
-	for name, file := range map[string]string{"state": "state.bin", "metadata": "meta.json"} {
+	flip := func(file string) func(*simNode) error {
+		return func(n *simNode) error {
+			_, err := flipInFile(newRNG(1), n.glob(snapshotsDir, "*", file)[0])
+			return err
+		}
+	}
+	for name, damage := range map[string]func(*simNode) error{
+		"state":             flip("state.bin"),
+		"metadata":          flip("meta.json"),
+		"deleted directory": func(n *simNode) error { return os.RemoveAll(filepath.Join(n.dir, snapshotsDir)) },
+	} {
 		t.Run(name, func(t *testing.T) {
 			threeNodes(t, func(t *testing.T, w *harness) {
 				w.fillLog(entriesForCompaction)
@@ -140,7 +150,7 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 				leader := w.leader()
 				id, follower := leader.Status().RaftID, w.others(leader)[0]
 				// The leader is not marked as damaged, so the invariants forbid its repair.
-				if _, err := flipInFile(newRNG(1), leader.glob(snapshotsDir, "*", file)[0]); err != nil {
+				if err := damage(leader); err != nil {
 					t.Fatal(err)
 				}
 				formerID := follower.Status().RaftID

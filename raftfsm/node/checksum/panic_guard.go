@@ -33,11 +33,10 @@ func (g *PanicGuard) guard(call func() error) (err error) {
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		p := recover()
-		if p == nil {
+		if recover() == nil {
 			return
 		}
-		err = Damaged(g.Path, "%v", p)
+		err = Damaged(g.Path, "a page is missing or invalid")
 		// bbolt reads the meta pages while it holds its locks, and has not released them. Another call would never return.
 		if !hasMetaPages(g.Path) {
 			g.unusable.Store(new(err))
