@@ -71,11 +71,11 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 		if cluster == req.GetClusterId() && isMember(ad.server.state(), id) {
 			return refuseJoin("%s is being removed, and the removal is not committed yet", id), nil
 		}
-		_, outdated := ad.membership.findSuccessor(ctx, id)
-		return &peerv1.JoinResponse{
-			ClusterId: cluster, Removed: true, Outdated: outdated && cluster == req.GetClusterId(),
-			Reason: ErrRemoved.Error(),
-		}, nil
+		resp := &peerv1.JoinResponse{ClusterId: cluster, Removed: true, Reason: ErrRemoved.Error()}
+		if successor, found := ad.membership.findSuccessor(ctx, id); found && cluster == req.GetClusterId() {
+			resp.Successor = string(successor)
+		}
+		return resp, nil
 	}
 	clock, now := formation.ReportedClock(req.GetNowMs()), ad.now()
 	if _, tooLarge := formation.ClockSkew(clock, now); tooLarge {

@@ -139,7 +139,11 @@ func (lf *leaderFinder) askPeer(
 	case resp.GetOriginal() != nil:
 		lf.server.integrity.reportClone(raftfsm.AddrOf(resp.GetOriginal()))
 		return true
-	case resp.GetOutdated():
+	case resp.GetSuccessor() != "" && hasLeft(lf.server.state(), resp.GetSuccessor()):
+		// This node has replaced that member, so it is the cluster that is out of date.
+		lf.server.integrity.reportLostCommits(lf.server.state().Index())
+		return true
+	case resp.GetSuccessor() != "":
 		lf.server.integrity.reportDamage(checksum.Damaged(filepath.Join(lf.o.Dir, identity.File),
 			"it was deleted or restored from an older copy, and the cluster knows this node under another Raft ID"))
 		return true

@@ -3,9 +3,11 @@ package node
 import (
 	"bytes"
 	"context"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
@@ -47,23 +49,44 @@ func (rs *raftServer) checkLeadersEntries(logs raft.LogStore, term uint64, entri
 	}
 }
 
-// checkLeadersEntry compares the leader's version of an entry that this node had committed before its previous contact
-// with a leader. If the lost entries have the term of their replacements, the leader does not send those again, and
-// Raft continues the log after the lost entries.
-func (rd *reader) checkLeadersEntry(leaders *raft.Log) {
-	// Different terms prove nothing here, because the leader may be deposed.
-	if own := rd.server.storedEntry(leaders.Index); own != nil && contradicts(leaders, own, 0) {
-		rd.server.integrity.reportLostCommits(leaders.Index)
-	}
+// checksumTransport adds the checksum of the previous entry to each request for appending entries. Raft compares only
+// the term of that entry, so it would join two different logs if a restored majority has used a term again.
+//
+// The checksum follows a zero byte in the field Leader, which Raft ignores since it has the address in the header.
+type checksumTransport struct {
+	raftTransport
+	logs raft.LogStore
 }
 
-// storedEntry returns an entry of the local log, or nil if it cannot be read.
-func (rs *raftServer) storedEntry(index uint64) *raft.Log {
-	var l raft.Log
-	if st := rs.stores.Load(); st == nil || index == 0 || st.logs.GetLog(index, &l) != nil {
-		return nil
+// AppendEntries implements raft.Transport.
+func (t checksumTransport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	var previous raft.Log
+	// If this node was deposed, it may have replaced the entry since Raft made the request.
+	if req.PrevLogEntry > 0 && t.logs.GetLog(req.PrevLogEntry, &previous) == nil && previous.Term == req.PrevLogTerm {
+		req = new(*req)
+		req.Leader = slices.Concat(req.Addr, []byte{0}, previous.Extensions) //nolint:staticcheck // see above
 	}
-	return &l
+	return t.raftTransport.AppendEntries(id, target, req, resp)
+}
+
+// previousEntry returns the index and the term of the entry before those in req, and its checksum if
+// [checksumTransport] has added it.
+func previousEntry(req *raft.AppendEntriesRequest) *raft.Log {
+	_, sum, _ := bytes.Cut(req.Leader, []byte{0}) //nolint:staticcheck // see checksumTransport
+	return &raft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm, Extensions: sum}
+}
+
+// hasLeft reports whether s records that a member has left the cluster.
+func hasLeft(s *raftfsm.State, raftID string) bool {
+	events, _ := s.EventsSince(raftfsm.Cursor{})
+	for e := range events {
+		if e.Kind == raftfsm.EventNodeGone && e.Node == raftID {
+			return true
+		}
+	}
+	return false
 }
 
 // checkLeadersIndex detects a leader whose log ends before an index that this node knows to be committed. Such a leader

@@ -228,9 +228,6 @@ func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest
 		Index: s.Index(), RaftId: p.n.RaftID(),
 		RoundTripMs: delays.RoundTrip.Milliseconds(), WriteMs: delays.Write.Milliseconds(),
 	}
-	if l := p.n.server.storedEntry(req.GetEntryIndex()); l != nil {
-		resp.EntryTerm, resp.EntryChecksum = l.Term, l.Extensions
-	}
 	if req.GetNewerThan() == 0 || s.Index() <= req.GetNewerThan() {
 		return resp, nil
 	}

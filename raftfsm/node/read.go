@@ -30,8 +30,6 @@ type reader struct {
 	knownLeaderIndex atomic.Uint64
 	// unconfirmed is set while [Node.confirmStoredState] withholds the state from clients.
 	unconfirmed atomic.Bool
-	// entryToCompare is the index for [reader.checkLeadersEntry]. Once Raft runs, only syncWithLeader uses it.
-	entryToCompare uint64
 	// readIndexes batches a follower's requests for the leader's read index.
 	readIndexes readIndexBatcher
 }

@@ -185,7 +185,6 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	if v, registered := state.Node(n.RaftID()); registered && v.GRPC != n.o.GRPC && n.detectOriginal(ctx, v.GRPC) {
 		return false, ErrClone
 	}
-	n.reader.entryToCompare = n.server.fsm.committed.Load()
 	n.reader.minIndex.Store(minIndex) // first, because setState wakes callers of canServe
 	n.server.fsm.setState(state)
 	n.markLoaded()
@@ -253,6 +252,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, guard *storeGuard, fou
 		trans = link.NewTransport(n.link, n.o.Timing, newRaftLog(n.log))
 	}
 	trans = integrityTransport{raftTransport: trans, integrity: n.server.integrity}
+	trans = checksumTransport{raftTransport: trans, logs: cached}
 	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
 	trans = stallTransport{trans, n.storage.disk.stalled}
 	trans = &silenceTransport{raftTransport: trans, server: n.server, onGiveUp: n.handover.hastenElection}
@@ -285,7 +285,6 @@ func (n *Node) startRaft(ctx context.Context, st *stores, guard *storeGuard, fou
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
 	guard.raft.Store(r)
-	n.server.stores.Store(st)
 	n.server.trans.Store(&trans)
 	n.server.commitNotifier.Store(notifier)
 	n.server.liveness.Store(liveness)

@@ -17,7 +17,7 @@ func (rs *raftServer) screen(boundary *snapshotBoundary, request any) error {
 		rs.checkLeadersEntries(boundary.logs, req.Term, &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm})
 	case *raft.AppendEntriesRequest:
 		rs.recordUncheckedEntries(req)
-		rs.checkLeadersEntries(boundary.logs, req.Term, &raft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm})
+		rs.checkLeadersEntries(boundary.logs, req.Term, previousEntry(req))
 		rs.checkLeadersEntries(boundary.logs, req.Term, req.Entries...)
 		boundary.admit(req)
 	case *raft.TimeoutNowRequest:

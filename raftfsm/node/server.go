@@ -50,9 +50,8 @@ type raftServer struct {
 	announcedTerm atomic.Uint64
 
 	// raft is nil until this node has joined a cluster, and again after Raft has been shut down.
-	// The stores and the three transport fields are set before raft is.
+	// The three transport fields are set before raft is.
 	raft           atomic.Pointer[raft.Raft]
-	stores         atomic.Pointer[stores]
 	trans          atomic.Pointer[raftTransport]
 	commitNotifier atomic.Pointer[commitNotifier]
 	liveness       atomic.Pointer[livenessTransport]

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
@@ -89,7 +88,7 @@ func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (u
 	if err != nil {
 		return 0, err
 	}
-	req, committed := &peerv1.ReadStateRequest{EntryIndex: rd.entryToCompare}, rd.server.fsm.committed.Load()
+	req := &peerv1.ReadStateRequest{}
 	if own := rd.server.state().Index(); own < known {
 		req.NewerThan = max(own, 1)
 	} else {
@@ -100,10 +99,6 @@ func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (u
 	if err != nil {
 		return 0, err
 	}
-	rd.checkLeadersEntry(&raft.Log{
-		Index: rd.entryToCompare, Term: resp.GetEntryTerm(), Extensions: resp.GetEntryChecksum(),
-	})
-	rd.entryToCompare = committed
 	rd.server.reportedDelays.Store(&timing.Delays{
 		RoundTrip: time.Duration(resp.GetRoundTripMs()) * time.Millisecond,
 		Write:     time.Duration(resp.GetWriteMs()) * time.Millisecond,

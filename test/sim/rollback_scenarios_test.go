@@ -251,3 +251,25 @@ func TestOtherNodesGiveTheFixForARestoredNodeThatCannotJoin(t *testing.T) {
 		w.until("all nodes are voters", time.Minute, func() bool { return w.membershipProblem() == "" })
 	})
 }
+
+// The returning node has joined after the snapshots of the others were taken, so they know only its predecessor.
+func TestNodeThatARolledBackMajorityDoesNotKnowReportsTheLoss(t *testing.T) {
+	threeNodes(t, func(_ *testing.T, w *harness) {
+		leader := w.leader()
+		joined, other := w.others(leader)[0], w.others(leader)[1]
+		leaderImage, otherImage := w.takeImage(leader), w.takeImage(other)
+		formerID := joined.Status().RaftID
+		joined = w.replace(joined, joined.host)
+		joined.start()
+		w.awaitRepair(joined, formerID, time.Minute)
+		w.advance(2 * time.Second)
+		for _, n := range []*simNode{joined, leader, other} {
+			n.crash()
+		}
+		w.revive(w.restore(leader, leaderImage), w.restore(other, otherImage))
+		w.leader()
+		joined.start()
+		w.awaitFinding("committed_changes_lost", "")
+		w.converge(time.Minute)
+	})
+}

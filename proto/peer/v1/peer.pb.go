@@ -546,9 +546,9 @@ type JoinResponse struct {
 	Removed bool `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The node that was asked does not lead, and has decided nothing; leader_grpc is the leader's if it knows one.
 	NotLeader bool `protobuf:"varint,6,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
-	// Set together with removed if the member at the caller's address has the caller's name. The caller then has an
-	// outdated identity, and can take the place of that member with BeginRepair.
-	Outdated bool `protobuf:"varint,7,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	// Set together with removed if the member at the caller's address has the caller's name. It is the Raft ID of that
+	// member, whose place the caller can take with BeginRepair.
+	Successor string `protobuf:"bytes,7,opt,name=successor,proto3" json:"successor,omitempty"`
 	// Set if the caller is a clone. It is the gRPC address at which the original runs.
 	Original      *v1.Address `protobuf:"bytes,8,opt,name=original,proto3" json:"original,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -627,11 +627,11 @@ func (x *JoinResponse) GetNotLeader() bool {
 	return false
 }
 
-func (x *JoinResponse) GetOutdated() bool {
+func (x *JoinResponse) GetSuccessor() string {
 	if x != nil {
-		return x.Outdated
+		return x.Successor
 	}
-	return false
+	return ""
 }
 
 func (x *JoinResponse) GetOriginal() *v1.Address {
@@ -1058,9 +1058,7 @@ func (*TellProbesResponse) Descriptor() ([]byte, []int) {
 type ReadStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the state itself is wanted, where it is newer than at this index; 0: its index alone.
-	NewerThan uint64 `protobuf:"varint,1,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
-	// The index of a log entry that the caller wants to compare with its own, or 0.
-	EntryIndex    uint64 `protobuf:"varint,2,opt,name=entry_index,json=entryIndex,proto3" json:"entry_index,omitempty"`
+	NewerThan     uint64 `protobuf:"varint,1,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1102,13 +1100,6 @@ func (x *ReadStateRequest) GetNewerThan() uint64 {
 	return 0
 }
 
-func (x *ReadStateRequest) GetEntryIndex() uint64 {
-	if x != nil {
-		return x.EntryIndex
-	}
-	return 0
-}
-
 // ReadStateResponse is the present state of a node.
 type ReadStateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1120,10 +1111,7 @@ type ReadStateResponse struct {
 	// The longest round trip between the leader and a member.
 	RoundTripMs int64 `protobuf:"varint,4,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"`
 	// The duration of a log write on the member with the slowest disk.
-	WriteMs int64 `protobuf:"varint,5,opt,name=write_ms,json=writeMs,proto3" json:"write_ms,omitempty"`
-	// The term and the checksum of the requested entry. Both are unset if the log does not have it.
-	EntryTerm     uint64 `protobuf:"varint,6,opt,name=entry_term,json=entryTerm,proto3" json:"entry_term,omitempty"`
-	EntryChecksum []byte `protobuf:"bytes,7,opt,name=entry_checksum,json=entryChecksum,proto3" json:"entry_checksum,omitempty"`
+	WriteMs       int64 `protobuf:"varint,5,opt,name=write_ms,json=writeMs,proto3" json:"write_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1191,20 +1179,6 @@ func (x *ReadStateResponse) GetWriteMs() int64 {
 		return x.WriteMs
 	}
 	return 0
-}
-
-func (x *ReadStateResponse) GetEntryTerm() uint64 {
-	if x != nil {
-		return x.EntryTerm
-	}
-	return 0
-}
-
-func (x *ReadStateResponse) GetEntryChecksum() []byte {
-	if x != nil {
-		return x.EntryChecksum
-	}
-	return nil
 }
 
 // RequestComparisonRequest names the caller.
@@ -1905,7 +1879,7 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x15\n" +
 	"\x06now_ms\x18\x04 \x01(\x03R\x05nowMs\x12\x1d\n" +
 	"\n" +
-	"process_id\x18\x05 \x01(\tR\tprocessId\"\x9d\x02\n" +
+	"process_id\x18\x05 \x01(\tR\tprocessId\"\x9f\x02\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1915,8 +1889,8 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"leaderGrpc\x12\x18\n" +
 	"\aremoved\x18\x05 \x01(\bR\aremoved\x12\x1d\n" +
 	"\n" +
-	"not_leader\x18\x06 \x01(\bR\tnotLeader\x12\x1a\n" +
-	"\boutdated\x18\a \x01(\bR\boutdated\x12/\n" +
+	"not_leader\x18\x06 \x01(\bR\tnotLeader\x12\x1c\n" +
+	"\tsuccessor\x18\a \x01(\tR\tsuccessor\x12/\n" +
 	"\boriginal\x18\b \x01(\v2\x13.raftlog.v1.AddressR\boriginal\"?\n" +
 	"\x0eProposeRequest\x12-\n" +
 	"\acommand\x18\x01 \x01(\v2\x13.raftlog.v1.CommandR\acommand\"\x97\x01\n" +
@@ -1939,21 +1913,16 @@ const file_proto_peer_v1_peer_proto_rawDesc = "" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\x12\x1a\n" +
 	"\bunjudged\x18\x02 \x03(\tR\bunjudged\x12\x10\n" +
 	"\x03all\x18\x03 \x01(\bR\x03all\"\x14\n" +
-	"\x12TellProbesResponse\"R\n" +
+	"\x12TellProbesResponse\"1\n" +
 	"\x10ReadStateRequest\x12\x1d\n" +
 	"\n" +
-	"newer_than\x18\x01 \x01(\x04R\tnewerThan\x12\x1f\n" +
-	"\ventry_index\x18\x02 \x01(\x04R\n" +
-	"entryIndex\"\xe3\x01\n" +
+	"newer_than\x18\x01 \x01(\x04R\tnewerThan\"\x9d\x01\n" +
 	"\x11ReadStateResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\fR\bsnapshot\x12\x17\n" +
 	"\araft_id\x18\x03 \x01(\tR\x06raftId\x12\"\n" +
 	"\rround_trip_ms\x18\x04 \x01(\x03R\vroundTripMs\x12\x19\n" +
-	"\bwrite_ms\x18\x05 \x01(\x03R\awriteMs\x12\x1d\n" +
-	"\n" +
-	"entry_term\x18\x06 \x01(\x04R\tentryTerm\x12%\n" +
-	"\x0eentry_checksum\x18\a \x01(\fR\rentryChecksum\"3\n" +
+	"\bwrite_ms\x18\x05 \x01(\x03R\awriteMs\"3\n" +
 	"\x18RequestComparisonRequest\x12\x17\n" +
 	"\araft_id\x18\x01 \x01(\tR\x06raftId\"\x1b\n" +
 	"\x19RequestComparisonResponse\"@\n" +
