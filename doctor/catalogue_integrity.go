@@ -63,7 +63,8 @@ var integrityEntries = map[string]Entry{
 		Commands: run("sentinelctl nodes"),
 	},
 	"committed_changes_lost": {
-		Severity: Problem, Effect: effectNone,
+		Severity: Problem,
+		Effect:   effectNone,
 		Condition: "A node had committed log entries that the leader does not have. That happens if a node is restored " +
 			"to an earlier state, as from the snapshot of a virtual machine, and forms a majority with nodes that were down.",
 		Why: "the changes in those entries are undone, such as added masters, options, users and passwords. If " +
@@ -74,7 +75,8 @@ var integrityEntries = map[string]Entry{
 		Commands: run("sentinelctl masters", "sentinelctl user list"),
 	},
 	"node_unverified": {
-		Severity: Warning, Effect: effectNone,
+		Severity: Warning,
+		Effect:   effectNone,
 		Condition: "No comparison has shown that a node has the majority's state, in the 3 minutes after its start or " +
 			"for 15 minutes.",
 		Why: "if the node's state is wrong, it gives clients wrong master addresses, and the cluster does not notice",

@@ -145,7 +145,8 @@ func checkDispute(r *report, disputed [][]string) {
 // and damage that will cause one.
 func checkRepairs(r *report, node string, in Integrity) {
 	if in.ToleratedDamage != "" && !in.NeedsRepair() {
-		r.addForNode(node, "node_log_damaged", "node %s cannot read its older log entries: %s", node, in.ToleratedDamage)
+		r.addForNode(node, "node_log_damaged", "node %s cannot read its older log entries: %s",
+			node, in.ToleratedDamage)
 	}
 	if in.LostCommits {
 		r.addForNode(node, "committed_changes_lost",

@@ -85,9 +85,8 @@ func (n *Node) watchOwnAddress(ctx context.Context) {
 
 // cloneReason explains to a clone why it is refused.
 func cloneReason(raftID string, original raftfsm.Addr) string {
-	return fmt.Sprintf(
-		"%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory",
-		raftID, original)
+	return fmt.Sprintf("%s is also running at %s: its data directory was copied; "+
+		"stop one of the two nodes and empty its data directory", raftID, original)
 }
 
 // reportAsClone regularly informs the leader that this clone is running, until ctx is done. Clients may still have the

@@ -85,7 +85,10 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	if original := p.n.admission.recordReportedAddress(ctx, req); original.IsZero() {
 		resp, err = p.n.admission.join(ctx, req)
 	} else {
-		resp = &peerv1.JoinResponse{Reason: cloneReason(req.GetNode().GetRaftId(), original), Original: original.Proto()}
+		resp = &peerv1.JoinResponse{
+			Reason:   cloneReason(req.GetNode().GetRaftId(), original),
+			Original: original.Proto(),
+		}
 	}
 	if reason := resp.GetReason(); reason != "" && !resp.GetAdmitted() && !resp.GetNotLeader() {
 		node := req.GetNode()

@@ -36,7 +36,10 @@ func (ms *membership) beginRepair(
 	if isMember(s, id) {
 		original := ms.client.findOriginal(ctx, nodeProcess{id, raftfsm.AddrOf(req.GetGrpc()), req.GetProcessId()})
 		if !original.IsZero() {
-			return &peerv1.BeginRepairResponse{Obstacle: cloneReason(string(id), original), Original: original.Proto()}, nil
+			return &peerv1.BeginRepairResponse{
+				Obstacle: cloneReason(string(id), original),
+				Original: original.Proto(),
+			}, nil
 		}
 	} else {
 		successor, outdated := ms.findSuccessor(ctx, id)
@@ -45,7 +48,9 @@ func (ms *membership) beginRepair(
 		}
 		if r := ms.server.raft.Load(); r == nil || ms.server.isUp(successor, r) {
 			// The member may have moved, and not have registered its new address yet.
-			return &peerv1.BeginRepairResponse{Obstacle: fmt.Sprintf("the member %s was just reachable", successor)}, nil
+			return &peerv1.BeginRepairResponse{
+				Obstacle: fmt.Sprintf("the member %s was just reachable", successor),
+			}, nil
 		}
 		id = successor
 	}

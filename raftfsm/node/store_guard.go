@@ -56,7 +56,7 @@ func (g *storeGuard) tolerate(err error, index uint64) bool {
 		return false // No entry could be appended either.
 	}
 	if g.integrity.toleratedDamage.CompareAndSwap(nil, damage) {
-		g.integrity.log.Error("old log entries are damaged; this node repairs itself once the cluster can do without it",
+		g.integrity.log.Error("old log entries are damaged; this node repairs itself as soon as the cluster allows it",
 			"path", damage.Path, "reason", damage.Detail)
 		g.integrity.changed.signal()
 	}
