@@ -16,6 +16,11 @@ func (rs *raftServer) screen(boundary *snapshotBoundary, request any) error {
 		rs.integrity.recordSource(string(req.ID), req.LastLogIndex)
 		rs.checkLeadersEntries(boundary.logs, req.Term, &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm})
 	case *raft.AppendEntriesRequest:
+		// A deposed leader can still send its successor's entries under its own term. If this node stored them, its log
+		// would be ahead of its term, which counts as damage after a restart.
+		if _, term := lastEntryOf(req); term > req.Term {
+			return ErrNotLeader
+		}
 		rs.recordUncheckedEntries(req)
 		rs.checkLeadersEntries(boundary.logs, req.Term, previousEntry(req))
 		rs.checkLeadersEntries(boundary.logs, req.Term, req.Entries...)
