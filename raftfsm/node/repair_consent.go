@@ -18,6 +18,8 @@ import (
 // member again.
 const rejoinTime = 30 * time.Second
 
+var errNoMajorityWithout = errors.New("the other voters that are running are not a majority without it")
+
 // beginRepair handles a member's request to be removed so that it can repair itself. It must be
 // called on the leader. A refusal is a response with an obstacle, not an error.
 func (ms *membership) beginRepair(
@@ -28,6 +30,7 @@ func (ms *membership) beginRepair(
 	if err != nil {
 		return nil, err
 	}
+	asked := ms.server.acks.beginCheck()
 	// A deposed leader must not report a removal.
 	if _, err := ms.leader.readIndexAsLeader(ctx); err != nil {
 		return nil, err
@@ -55,7 +58,11 @@ func (ms *membership) beginRepair(
 		id = successor
 	}
 	check := func(s *raftfsm.State) error { return ms.checkRepair(s, l, id) }
-	if err = check(s); err == nil && !validateOnly {
+	switch err = check(s); {
+	case err != nil:
+	case validateOnly:
+		err = ms.confirmMajorityWithout(ctx, l, id, asked)
+	default:
 		err = ms.removeNode(ctx, string(id), check)
 	}
 	if err != nil {
@@ -105,10 +112,23 @@ func (ms *membership) checkRepair(s *raftfsm.State, l *leadership, id raft.Serve
 		}
 	}
 	if others <= s.Voters()/2 {
-		return errors.New("the other voters that are running are not a majority without it")
+		return errNoMajorityWithout
 	}
 	if name, ok := leftRecently(s, time.Now()); ok {
 		return fmt.Errorf("node %s has just left the cluster, and may be repairing itself", name)
+	}
+	return nil
+}
+
+// confirmMajorityWithout returns an error unless the other voters are a majority that has responded since a quorum
+// check began. A node that still votes stops doing so after this consent, so a voter that has just died must not count.
+func (ms *membership) confirmMajorityWithout(ctx context.Context, l *leadership, id raft.ServerID, check uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, ms.server.delays().ForQuery(confirmTimeout))
+	defer cancel()
+	others := memberChange{member: raft.Server{ID: id}, remove: true}.votersAfter(ms.server.servers())
+	config := func() raft.Configuration { return raft.Configuration{Servers: others} }
+	if ms.server.acks.awaitConfirmation(ctx, ms.server.self, l.term, check, config) != nil {
+		return errNoMajorityWithout
 	}
 	return nil
 }
