@@ -11,7 +11,8 @@ const (
 	setAsideAdvice = "Then delete the directory, which clears this warning. It has only the node's data from " +
 		"before the repair, including passwords"
 	reuseCloneAdvice = "To add it as a new member, give it its own node-id and address, empty its data directory, and " +
-		"start it again. To let it replace the original instead, stop the original, and then restart the clone"
+		"start it again. To let it replace the original instead, stop the original, check that the " +
+		"clone's announce-ip is its own address, and restart the clone"
 )
 
 // integrityEntries describes the findings about the nodes' copies of the replicated state.

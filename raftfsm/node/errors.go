@@ -23,7 +23,7 @@ var (
 	// damaged. It wraps ErrLoading, because callers should try another node in both cases.
 	ErrUntrusted = fmt.Errorf("%w: its state has diverged or is damaged, and it needs a repair", ErrLoading)
 	// ErrClone means that another node runs with this node's identity. It wraps ErrLoading, as ErrUntrusted does.
-	ErrClone = fmt.Errorf("%w: it was refused, because its data directory is a copy of another node's", ErrLoading)
+	ErrClone error = cloneError{}
 	// ErrRejoin is returned by [Node.Run] after the node has set its data aside in order to repair
 	// itself. A new Node with the same directory joins the cluster as a new member.
 	ErrRejoin = errors.New("this node has set its data aside, and must be started again")
@@ -57,3 +57,12 @@ var (
 	// errStopping is the cause with which all work is canceled when the node stops.
 	errStopping = errors.New("the node is stopping")
 )
+
+// cloneError is the type of [ErrClone]. It omits the text of ErrLoading, because a clone will never catch up.
+type cloneError struct{}
+
+func (cloneError) Error() string {
+	return "this node was refused, because its data directory is a copy of another node's"
+}
+
+func (cloneError) Unwrap() error { return ErrLoading }
