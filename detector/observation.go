@@ -88,11 +88,11 @@ type Observation struct {
 	FullResync FullResync
 	// RoleSince is when the instance first reported its current role, or zero if it never has.
 	RoleSince time.Time
-	// Rebooted is true if the instance has restarted and has not replied +PONG since.
-	Rebooted bool
 	// Denied lists the commands, in lower case, that a failover needs and that sentineld's user may
 	// not run, as of this node's last check.
 	Denied []string
+	// Rebooted is true if the instance has restarted and has not replied +PONG since.
+	Rebooted bool
 	// FormerLogin is true if, at this node's last check, the instance accepted only the previous
 	// credentials.
 	FormerLogin bool

@@ -51,7 +51,6 @@ type Track struct {
 	refusal     ReplyClass
 	// pendingSince is when the oldest probe that may still be answered was sent, or zero.
 	pendingSince time.Time
-	connected    bool
 	// refusingSince and lastRefusedAt are the first and the latest time in an unbroken series of
 	// refused connections. refusingSince is zero if the port is not refusing connections.
 	refusingSince, lastRefusedAt time.Time
@@ -68,11 +67,12 @@ type Track struct {
 	// authRejected records, for each probe type, whether its last reply was an authentication or
 	// ACL error.
 	authRejected [probeKinds]bool
-	// tlsFailingSince is the first time in an unbroken series of failed TLS handshakes, or zero.
-	tlsFailingSince time.Time
+	connected    bool
 	// pingFailing is true if the last PING got an error that shows that the instance does not work,
 	// such as -MISCONF. INFO still succeeds in that state.
 	pingFailing bool
+	// tlsFailingSince is the first time in an unbroken series of failed TLS handshakes, or zero.
+	tlsFailingSince time.Time
 
 	// localError is the local error that prevents probing, or "". localErrorSince is when it began.
 	localError      string

@@ -66,8 +66,6 @@ type prober struct {
 	replacedAt     time.Time // When the instance last stopped being the recorded master.
 	began          detector.FirstReading
 	start          *detector.Start
-	// startedSafely is true if this node saw the current process start as a replica of the unused address.
-	startedSafely bool
 	// syncedReplID is the replication ID under which the instance was seen in sync, if it has
 	// reported that ID ever since.
 	syncedReplID  string
@@ -76,6 +74,8 @@ type prober struct {
 	forcedPing    bool      // The last probe was a PING that took priority over INFO.
 	infoFailed    bool      // See [detector.Observation.InfoFailed].
 	infoAwaited   bool      // A caller is waiting for the last requested INFO.
+	// startedSafely is true if this node saw the current process start as a replica of the unused address.
+	startedSafely bool
 	// cancelConn cancels the context of the current connection or connection attempt.
 	cancelConn context.CancelFunc
 	// conn is the current connection, or nil if there is none or it is lent. idling is true during
@@ -92,12 +92,12 @@ type prober struct {
 	spare              *redisconn.Conn
 	secondConnPending  bool
 	secondConnAt       time.Time
-	countedUnreachable bool        // The instance is counted in [Fleet.unreachable].
-	countedDownMaster  bool        // The instance is counted in [Fleet.downMasters].
+	countedUnreachable bool // The instance is counted in [Fleet.unreachable].
+	countedDownMaster  bool // The instance is counted in [Fleet.downMasters].
+	connCheckPending   bool
 	inspection         *inspection // Nil if an inspection is needed.
 	profiler           profiler
 	connCheck          *detector.ConnCheck
-	connCheckPending   bool
 	fullResync         detector.FullResync
 	lastMasterInfo     *detector.Info
 }
