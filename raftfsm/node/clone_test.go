@@ -7,7 +7,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func TestCloneIsToldFromItsOriginal(t *testing.T) {
+func TestCloneIsDistinguishedFromItsOriginal(t *testing.T) {
 	here, there := addr(1, 26479), addr(2, 26479)
 	running := func(raftID, processID string) *peerv1.DescribeResponse {
 		return &peerv1.DescribeResponse{RaftId: raftID, Grpc: here.Proto(), ProcessId: processID}
