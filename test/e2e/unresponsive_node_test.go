@@ -80,6 +80,8 @@ func TestAdviceNamesWhatRunsAtTheAddressOfANode(t *testing.T) {
 	l.waitAdvice(asked, "find the program that listens on the gRPC port of node "+broken.Name())
 	l.must(other.Close())
 
+	// With an intact log, the node would know its cluster, and repair itself.
+	l.truncateLog(broken)
 	l.must(os.Remove(filepath.Join(dataDir(broken), "identity")))
 	l.must(broken.Launch())
 	l.waitAdvice(asked, "empty its data directory")
