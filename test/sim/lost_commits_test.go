@@ -168,7 +168,7 @@ func (w *harness) checkForgottenMastersKept() string {
 			// An ordinary failover to one of its replicas may lose its last writes.
 			source := w.redis.Instance(now.Follows).State()
 			succeeds := source.ReplID == f.last.ReplID || source.ReplID2 == f.last.ReplID
-			if f.last.Master && f.last.Offset >= f.last.Second && !succeeds {
+			if f.last.Master && !f.last.Empty && f.last.Offset >= f.last.Second && !succeeds {
 				return fmt.Sprintf("%s had %+v, and has resynced from %s", f.instance.Addr(), f.last, now.Follows)
 			}
 		}
