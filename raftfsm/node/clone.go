@@ -61,10 +61,26 @@ func (pc *peerClient) findOriginal(ctx context.Context, caller nodeProcess) raft
 	return member.GRPC
 }
 
+// findRestartedOriginal is like findOriginal, but tries a new connection too. If the original has just restarted,
+// the pooled connection still fails. The attempt delays every request whose registered address is unreachable, so
+// it is made only before a repair, which cannot be undone.
+func (pc *peerClient) findRestartedOriginal(ctx context.Context, caller nodeProcess) raftfsm.Addr {
+	member, registered := pc.server.state().Node(string(caller.raftID))
+	if original := pc.findOriginal(ctx, caller); !original.IsZero() || !registered {
+		return original
+	}
+	ctx, cancel := context.WithTimeout(ctx, pc.o.Timing.Response())
+	defer cancel()
+	if slices.ContainsFunc(pc.describeAll(ctx, []string{member.GRPC.String()}), caller.isCloneOf) {
+		return member.GRPC
+	}
+	return raftfsm.Addr{}
+}
+
 // detectOriginal reports whether this node is a clone of the process at a gRPC address, and records that if so.
 func (n *Node) detectOriginal(ctx context.Context, at raftfsm.Addr) bool {
 	self := nodeProcess{n.server.self, n.o.GRPC, n.server.processID}
-	isClone := slices.ContainsFunc(n.describeAll(ctx, []string{at.String()}), self.isCloneOf)
+	isClone := slices.ContainsFunc(n.client.describeAll(ctx, []string{at.String()}), self.isCloneOf)
 	if isClone {
 		n.server.integrity.reportClone(at)
 	}

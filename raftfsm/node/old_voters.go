@@ -66,7 +66,7 @@ func (n *Node) checkStoredCluster(ctx context.Context, st *stores, loaded *raftf
 	if !s.BelowMinLevel() {
 		return nil
 	}
-	peers := n.describeAll(ctx, n.client.peerAddressesIn(ctx, s))
+	peers := n.client.describeAll(ctx, n.client.peerAddressesIn(ctx, s))
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (n *Node) checkNewCluster(ctx context.Context, peers []*peerv1.DescribeResp
 		return nil
 	}
 	addresses := append(n.client.memberAddressesIn(s), leader)
-	return refuseOldVoters(self, s, slices.Concat(peers, n.describeAll(ctx, addresses)))
+	return refuseOldVoters(self, s, slices.Concat(peers, n.client.describeAll(ctx, addresses)))
 }
 
 // readStateAt returns a copy of the state of the node at a gRPC address. The transfer has no time limit, because
@@ -117,15 +117,15 @@ func (n *Node) readStateAt(ctx context.Context, address string) (*raftfsm.State,
 
 // describeAll calls Describe on all addresses concurrently, and returns the responses. It does not use the
 // pool, in which a failed connection would make the next call fail too.
-func (n *Node) describeAll(ctx context.Context, addresses []string) []*peerv1.DescribeResponse {
+func (pc *peerClient) describeAll(ctx context.Context, addresses []string) []*peerv1.DescribeResponse {
 	ctx, cancel := context.WithTimeout(ctx, timing.Request)
 	defer cancel()
-	req := &peerv1.DescribeRequest{ClusterName: n.o.ClusterName, NodeId: n.o.NodeID, RaftId: n.RaftID()}
+	req := &peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)}
 	responses := make([]*peerv1.DescribeResponse, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		wg.Go(func() {
-			if c, conn, err := n.client.conns.Dial(address); err == nil {
+			if c, conn, err := pc.conns.Dial(address); err == nil {
 				responses[i], _ = c.Describe(ctx, req) // A node that does not respond counts as stopped.
 				_ = conn.Close()
 			}

@@ -37,8 +37,8 @@ func (ms *membership) beginRepair(
 	}
 	s := ms.server.state()
 	if isMember(s, id) {
-		original := ms.client.findOriginal(ctx, nodeProcess{id, raftfsm.AddrOf(req.GetGrpc()), req.GetProcessId()})
-		if !original.IsZero() {
+		caller := nodeProcess{id, raftfsm.AddrOf(req.GetGrpc()), req.GetProcessId()}
+		if original := ms.client.findRestartedOriginal(ctx, caller); !original.IsZero() {
 			return &peerv1.BeginRepairResponse{
 				Obstacle: cloneReason(string(id), original),
 				Original: original.Proto(),
