@@ -8,9 +8,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
-// isDamage reports whether err was caused by a damaged file.
-func isDamage(err error) bool { return checksum.IsDamage(err) }
-
 // verify reads the whole log, the term and the vote, and returns a [checksum.DamageError] if any of
 // them is damaged or incomplete. Raft must not run on such stores: the node could vote twice, or
 // help to elect a leader that is missing an entry which the node has acknowledged. The content of
@@ -69,7 +66,7 @@ func (st *stores) verifyTermAndVote() (uint64, error) {
 	_, voteErr := st.stable.GetUint64([]byte(checksum.VoteTermKey))
 	_, candidateErr := st.stable.Get([]byte(checksum.CandidateKey))
 	for _, err := range []error{termErr, voteErr, candidateErr} {
-		if isDamage(err) {
+		if checksum.IsDamage(err) {
 			return term, err
 		}
 	}

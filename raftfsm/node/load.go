@@ -109,7 +109,7 @@ func (st *stores) readEntry(index uint64, l *raft.Log) error {
 	switch err := st.logs.GetLog(index, l); {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return st.missingEntry(index)
-	case err != nil && !isDamage(err):
+	case err != nil && !checksum.IsDamage(err):
 		return fmt.Errorf("read log entry %d: %w", index, err)
 	default:
 		return err

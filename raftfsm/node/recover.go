@@ -109,7 +109,7 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 
 // salvageLog gives the stores the intact entries of a log file that could not be opened.
 func (r *Recovery) salvageLog() error {
-	if r.st.damage == nil || !isDamage(checksum.CheckBoltFile(r.st.logPath)) {
+	if r.st.damage == nil || !checksum.IsDamage(checksum.CheckBoltFile(r.st.logPath)) {
 		return nil
 	}
 	entries, err := checksum.SalvageLog(r.st.logPath, r.st.applied.load().committed)
@@ -127,10 +127,10 @@ func (r *Recovery) readState() error {
 	if err != nil {
 		return err
 	}
-	if r.damage = r.st.verify(r.id.Get().HasState); r.damage != nil && !isDamage(r.damage) {
+	if r.damage = r.st.verify(r.id.Get().HasState); r.damage != nil && !checksum.IsDamage(r.damage) {
 		return r.damage
 	}
-	if r.state, err = r.st.replay(e.last); err != nil && !isDamage(err) {
+	if r.state, err = r.st.replay(e.last); err != nil && !checksum.IsDamage(err) {
 		return err
 	}
 	r.damage = cmp.Or(r.damage, err)

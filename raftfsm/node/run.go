@@ -83,7 +83,7 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 		return ignoreIfCanceled(ctx, err)
 	}
 	defer func() {
-		if err == nil || isDamage(err) { // Unless ctx is done, the process keeps running.
+		if err == nil || checksum.IsDamage(err) { // Unless ctx is done, the process keeps running.
 			n.storage.awaitStallEnd(ctx)
 		}
 		err = errors.Join(err, n.storage.closeStores(st))
@@ -95,7 +95,7 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 		return nil
 	case errors.Is(err, ErrClone):
 		return nil
-	case isDamage(err):
+	case checksum.IsDamage(err):
 		return err
 	case err != nil:
 		return ignoreIfCanceled(ctx, err)

@@ -85,7 +85,7 @@ func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (_ *stores, err
 	}()
 	var disk Disk
 	switch bolt, err := openLog(st.logPath); {
-	case isDamage(err):
+	case checksum.IsDamage(err):
 		empty := raft.NewInmemStore()
 		st.damage, disk.Logs, disk.Stable = err, empty, empty
 	case err != nil:
@@ -97,7 +97,7 @@ func openStoresIn(dir string, log *slog.Logger, wrap WrapStores) (_ *stores, err
 		disk.Stable = checksum.StableStore{StableStore: guarded, Path: st.logPath}
 	}
 	switch disk.Snapshots, err = openSnapshotStore(dir, log); {
-	case isDamage(err):
+	case checksum.IsDamage(err):
 		st.damage = err
 	case err != nil:
 		return nil, fmt.Errorf("snapshots in %s: %w", dir, err)
@@ -137,7 +137,7 @@ func openLog(path string) (bolt *raftboltdb.BoltStore, err error) {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil,
 			fmt.Errorf("%s is locked by another process: is another sentineld running with this data directory?", path)
-	case err != nil && !isDamage(err):
+	case err != nil && !checksum.IsDamage(err):
 		return nil, fmt.Errorf("open log %s: %w", path, err)
 	}
 	return bolt, err
