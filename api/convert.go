@@ -201,7 +201,7 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	if o.Info.Role != raftfsm.RoleReplica {
 		return out
 	}
-	follows, err := raftfsm.NewAddr(o.Info.MasterHost, o.Info.MasterPort)
+	follows, err := o.Info.MasterAddr()
 	if err == nil {
 		out.Follows = message.Address(follows)
 	}

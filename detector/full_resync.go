@@ -45,7 +45,7 @@ func (r FullResync) Next(last, i *Info, at time.Time) FullResync {
 // masterOf returns the address of a replica's master, or zero if there is no valid one.
 func masterOf(i *Info) (a raftfsm.Addr) {
 	if i.Role == raftfsm.RoleReplica {
-		a, _ = raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+		a, _ = i.MasterAddr()
 	}
 	return a
 }

@@ -110,6 +110,9 @@ func (i *Info) HasNoPosition() bool {
 	return i.Role == raftfsm.RoleReplica && i.Offset == 1 && !syncedAtOne
 }
 
+// MasterAddr returns the address that a replica is configured to replicate from. It returns an error for a master.
+func (i *Info) MasterAddr() (raftfsm.Addr, error) { return raftfsm.NewAddr(i.MasterHost, i.MasterPort) }
+
 // InSync reports whether the instance is a replica that has a complete dataset and is connected to
 // its master. Nodes record this in the Raft log as the replication ID under which the replica was
 // last in sync.

@@ -59,7 +59,7 @@ func isWitness(in raftfsm.Instance, o *Observation) bool {
 
 // needsMaster reports whether an instance is a replica that replicates from no other replica of the group.
 func needsMaster(m *raftfsm.Master, i *Info) bool {
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	_, member := m.Instance(at)
 	return i.Role == raftfsm.RoleReplica && (err != nil || at == m.Address || !member)
 }

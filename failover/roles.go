@@ -164,7 +164,7 @@ func divergedSinceBackup(v observed.View, master *detector.Info) []raftfsm.Addr 
 			continue
 		}
 		own, its := master.History(), i.History()
-		at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+		at, err := i.MasterAddr()
 		switch {
 		case err == nil && at == v.Master.Address, its.SameHistory(own), own.HasAllOf(its):
 		case lineage.FollowsReplica(v, i), its.Related(own):
@@ -340,7 +340,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 			For: min(v.ProbePeriod(), gracePeriod-wait),
 		}
 	}
-	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
+	at, _ := master.MasterAddr()
 	if owner, known := v.State.Owner(at); known && owner.Name != m.Name && v.MasterRecord().Replaced {
 		return planFailover(v, v.Memory.Master.ReplicaSince,
 			fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s",
@@ -402,7 +402,7 @@ func describeUnadopted(v observed.View, masters []raftfsm.Addr) string {
 // has made a safe restart, or replicates from another member and does not have the history of a.
 func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	i, _ := v.Info(a)
-	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
+	at, _ := master.MasterAddr()
 	_, member := v.Master.Instance(at)
 	targetsOther := member && at != a && !master.History().SameHistory(i.History())
 	restartedSafely := master.ReplicatesFromUnusedAddr() && restartedAsReplica(v)
@@ -415,7 +415,7 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 // or an operator has decided against it, the committed master is promoted again instead.
 // The result is nil if this is not the situation, or if [adoptionNeedsOperator].
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
-	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
+	at, err := master.MasterAddr()
 	targetsOtherMaster := err == nil && len(masters) == 1 && masters[0] == at
 	if !restartedAsReplica(v) || !targetsOtherMaster || !v.Master.IsMember(at) || v.DownByQuorum(at) {
 		return nil

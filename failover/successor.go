@@ -121,7 +121,7 @@ func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 		if o == nil || !fresh || other.Addr == successor || o.Role != raftfsm.RoleReplica {
 			continue
 		}
-		at, err := raftfsm.NewAddr(o.MasterHost, o.MasterPort)
+		at, err := o.MasterAddr()
 		if err == nil && at == successor || o.MasterLinkUp && o.ReplID == i.ReplID {
 			return true
 		}

@@ -103,7 +103,7 @@ func (c *Checker) checkNewMaster(
 		return nil
 	}
 	if seen.Info.Role == raftfsm.RoleReplica {
-		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
+		next, err := seen.Info.MasterAddr()
 		if err == nil {
 			if _, err = c.Inspector.Inspect(ctx, next, o); err != nil {
 				v.warn(
@@ -179,7 +179,7 @@ func warnLoopback(st *raftfsm.State, v *Report, a raftfsm.Addr) {
 func notMasterError(a raftfsm.Addr, in *detector.Info) *apierror.Error {
 	e := apierror.New(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
 		"%s is a replica of %s:%d; monitor that master instead", a, in.MasterHost, in.MasterPort)
-	if m, err := raftfsm.NewAddr(in.MasterHost, in.MasterPort); err == nil {
+	if m, err := in.MasterAddr(); err == nil {
 		e.Text = fmt.Sprintf("%s is a replica of %s; monitor that master instead", a, m)
 		e.Meta = map[string]string{"master": m.String()}
 	}

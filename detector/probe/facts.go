@@ -334,7 +334,7 @@ func (f *Fleet) replicatesFromMaster(m *raftfsm.Master, a raftfsm.Addr) bool {
 	if o.Down || o.Info == nil || o.Info.Role != raftfsm.RoleReplica {
 		return false
 	}
-	at, err := raftfsm.NewAddr(o.Info.MasterHost, o.Info.MasterPort)
+	at, err := o.Info.MasterAddr()
 	return err == nil && at == m.Address
 }
 

@@ -96,7 +96,7 @@ func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 // checkData rejects an instance whose INFO does not show a replica with a complete copy of the
 // group's data. [checkInfo] overrules the rejection if [lineage.FallbackRelation] accepts the data.
 func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
-	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	follows, err := i.MasterAddr()
 	switch {
 	case i.Role == raftfsm.RoleMaster && lineage.SyncRejectsSuccessor(v, in.Addr):
 		return RejectRole, "it reports that it is a master, and is not adopted because it may be missing acknowledged writes"

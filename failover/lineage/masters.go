@@ -333,7 +333,7 @@ func SteppedDownInAbortedFailover(v observed.View, master *detector.Info) bool {
 	if f == nil {
 		return false
 	}
-	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
+	at, err := master.MasterAddr()
 	targetsCandidate := err == nil && at == f.To
 	parked := master.ReplicatesFromUnusedAddr() && !RestartedAsReplica(v.MasterRecord(), master)
 	keptItsData := observed.IsKnownID(f.OldReplID) && master.ReplID == f.OldReplID && master.Offset >= f.OldOffset

@@ -50,7 +50,7 @@ func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	if i == nil || i.Role != raftfsm.RoleReplica || !ProcessReplaced(v, in, i) {
 		return false
 	}
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	if err != nil {
 		return false
 	}
@@ -91,7 +91,7 @@ func MaintainedByCluster(in raftfsm.Instance) bool {
 // or is resyncing, from a master outside the group.
 func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	if _, member := v.Master.Instance(at); member || err != nil || in.SyncedReplID == "" {
 		return false
 	}
@@ -106,7 +106,7 @@ func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) boo
 // FollowsReplica reports whether a replica is configured to replicate from a member of the group
 // other than the committed master.
 func FollowsReplica(v observed.View, i *detector.Info) bool {
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	_, member := v.Master.Instance(at)
 	return err == nil && member && at != v.Master.Address
 }
@@ -131,7 +131,7 @@ func IsUnassigned(v observed.View, i *detector.Info) bool {
 	if i.Keys != 0 || v.Master.Restored {
 		return false
 	}
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	missedFirstResync := err == nil && neverConnected(i) && FollowsReplica(v, i) && v.Master.IsMember(at)
 	return missedFirstResync || i.ReplicatesFromUnusedAddr()
 }
@@ -140,7 +140,7 @@ func IsUnassigned(v observed.View, i *detector.Info) bool {
 // group, or from the same address as another member. Such an instance belongs to the group,
 // whatever data it has.
 func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	return err == nil && slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 		o, _ := v.Info(in.Addr)
 		otherReplica := in.Addr != a && o != nil && o.Role == raftfsm.RoleReplica
@@ -163,7 +163,7 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 	if !resynced || a != v.Master.Address && v.Master.IsMasterReplID(i.ReplID) {
 		return raftfsm.Addr{}, false
 	}
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	return at, err == nil && at != raftfsm.QuarantineAddr &&
 		!slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 			if in.Addr == at || in.IP == at.Host && in.Addr.Port == at.Port {

@@ -15,7 +15,7 @@ func NamesProxy(v observed.View, i *detector.Info) bool {
 	if !v.Master.AnnouncesProxy() || i.Role != raftfsm.RoleReplica || NamesMaster(v, i) || FollowsReplica(v, i) {
 		return false
 	}
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	if err != nil || i.ReplicatesFromUnusedAddr() {
 		return false
 	}

@@ -181,6 +181,6 @@ func WasLinkedToMaster(m *raftfsm.Master, i *detector.Info) bool {
 // TargetsMaster reports whether an instance is configured as a replica of the committed master,
 // whether or not its link is up.
 func TargetsMaster(m *raftfsm.Master, i *detector.Info) bool {
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	return i.Role == raftfsm.RoleReplica && err == nil && at == m.Address
 }

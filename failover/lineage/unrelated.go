@@ -45,7 +45,7 @@ func hasPlaceInGroup(v observed.View, in raftfsm.Instance, i *detector.Info, sta
 		if other.Addr == in.Addr || o == nil {
 			return false
 		}
-		at, _ := raftfsm.NewAddr(o.MasterHost, o.MasterPort)
+		at, _ := o.MasterAddr()
 		return o.Role == raftfsm.RoleReplica && (at == in.Addr || o.History().Related(i.History()))
 	})
 }

@@ -258,7 +258,7 @@ func repointedRecently(v observed.View, a raftfsm.Addr) bool {
 // down-after to recover.
 func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	m := v.Master
-	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
+	at, err := i.MasterAddr()
 	_, member := m.Instance(at)
 	in, _ := m.Instance(a)
 	justStarted := i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter

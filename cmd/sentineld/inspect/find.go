@@ -72,7 +72,7 @@ func Locate(
 		case seen.Info.Role != raftfsm.RoleReplica:
 			return at, seen, ""
 		}
-		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
+		next, err := seen.Info.MasterAddr()
 		if err != nil {
 			return at, seen, fmt.Sprintf("%sis a replica of an unknown master: %v", chain, err)
 		}
