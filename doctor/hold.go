@@ -22,6 +22,16 @@ func reportHold(rep *reporter, w MasterView) {
 		run = "run CONFIG REWRITE on it, then"
 	}
 	adopt := func(addr string) string { return "sentinelctl resume " + text.Args(m.Name, "--adopt", addr) }
+	if i := w.Seen(m.Address).Info; i != nil {
+		if upstream, err := i.MasterAddr(); err == nil && i.MasterLinkUp && m.InstanceRef(upstream) == nil {
+			choices = []string{
+				fmt.Sprintf(". If applications write to %s, keep it as the master: %s", upstream,
+					adopt(upstream.String())),
+				fmt.Sprintf("to keep %s instead, run %s on it, then: sentinelctl resume %s", m.Address,
+					text.PromotionCommands(rep.allowsConfigRewrite()), text.Args(m.Name, "--enforce")),
+			}
+		}
+	}
 	var b backupPlan
 	var replicas []string
 	for _, in := range m.Instances {

@@ -206,7 +206,7 @@ func groupBlockers(v observed.View) []Blocker {
 			m.Address, i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
 			detail += "; it is not promoted automatically because " + why
-			if outside, is := lineage.OutsideMaster(v, m.Address, i); is {
+			if outside, is := lineage.OutsideMaster(v, m.Address, i); is && m.Hold == nil {
 				// The cluster may have lost the record of a failover to that instance.
 				detail += fmt.Sprintf("; if applications write to %s, a promotion causes a split-brain, so remove %s "+
 					"and monitor it at that address instead", outside, m.Name)

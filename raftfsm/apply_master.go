@@ -380,7 +380,8 @@ func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 }
 
 // resume ends both a pause and a hold. To end a hold, the command must either enforce the committed
-// master or adopt an instance as the master. An instance can also be adopted without a hold. If the
+// master or adopt an instance as the master. An instance can also be adopted without a hold, and only
+// a held group can adopt a master that is not one of its instances yet. If the
 // command changes the master or ends a hold, the replicas may be resynced without a quarantine; see
 // [draft.waiveOthers]. If the command has an end time, it is refused unless the current pause ends
 // at that time.
@@ -392,6 +393,8 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	to := AddrOf(c.GetAdopt())
 	_, member := m.Instance(to)
 	moves := !to.IsZero() && to != m.Address
+	joins := moves && !member && m.Hold != nil && d.s.level >= adoptUnknownLevel && len(m.Instances) < maxInstances
+	owner, taken := d.s.Owner(to)
 	switch until := c.GetUntilMs(); {
 	case until != 0 && (m.Pause == nil || m.Pause.UntilMs != until):
 		return refuse(StaleRevision, "the pause of master %s no longer ends at %d", m.Name, until)
@@ -400,9 +403,11 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	case m.Hold != nil && to.IsZero() && !c.GetEnforce():
 		return refuse(Unsettled, "master %s is held: %s; resume it with --adopt HOST:PORT or --enforce", m.Name,
 			m.Hold.Reason)
-	case !to.IsZero() && !member:
+	case joins && taken:
+		return refuseAddressTaken(to, owner, m.Name)
+	case moves && !member && !joins:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
-	case moves && d.s.level >= membershipLevel && !m.IsMember(to):
+	case moves && member && d.s.level >= membershipLevel && !m.IsMember(to):
 		return refuse(
 			BadCandidate,
 			"%s is listed as a replica of %s but has never been seen with the master's data; only an instance with that data can become the master",
@@ -426,6 +431,9 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	}
 	if c.GetFinishRestore() != "" {
 		d.emitOn(e, EventDataRestored, to, Event{Detail: m.Pause.Reason})
+	}
+	if joins {
+		d.putInstance(e, Instance{Addr: to, SecondOffset: -1, Since: d.index})
 	}
 	if moves {
 		d.adoptMaster(e, to, "adopted by hand")

@@ -38,6 +38,9 @@ const cautiousReasonsLevel = 15
 // lastInSyncLevel is the level from which the state records [Failover.LastInSyncAtMs].
 const lastInSyncLevel = 15
 
+// adoptUnknownLevel lets an operator end a hold by adopting a master that is not an instance of the group yet.
+const adoptUnknownLevel = 15
+
 // RepairEraLevel is the level from which a repair can give the cluster a new [Cluster.PublicID].
 const RepairEraLevel = 15
 

@@ -25,6 +25,9 @@ func (c *Checker) CheckResume(ctx context.Context, st *raftfsm.State, v *Report,
 		if err := c.checkAdopt(ctx, m, master); err != nil {
 			return err
 		}
+		if err := c.checkAdoptUnknown(ctx, m, master); err != nil {
+			return err
+		}
 	}
 	err := c.checkReadyToResume(ctx, v, m, master)
 	r.Overridden = text.Shorten(strings.Join(v.overridden, "; "), MaxReason)
@@ -137,4 +140,23 @@ func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 		why,
 		text.PromotionCommands(m.Options.ConfigRewrite),
 	)
+}
+
+// checkAdoptUnknown refuses to end a hold with a master that is not an instance of the group, unless the
+// recorded master replicates from it. All instances would resync from that master, so a mistyped
+// address could erase the group's data. Force does not override this refusal.
+func (c *Checker) checkAdoptUnknown(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
+	if _, known := m.Instance(a); known || m.Hold == nil || c.Inspector == nil {
+		return nil
+	}
+	ctx, cancel := WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if seen, err := c.Inspector.Inspect(ctx, m.Address, m.Options); err == nil && seen.Info != nil {
+		if upstream, err := seen.Info.MasterAddr(); err == nil && upstream == a {
+			return nil
+		}
+	}
+	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
+		"%s is not an instance of master %s, and the recorded master %s is not seen to replicate from it",
+		a, m.Name, m.Address)
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/internal/private"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
@@ -114,6 +116,43 @@ func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
 			l.waitClusterFinding("committed_changes_lost")
 			l.must(checkFilled(t.Context(), next))
 		})
+	}
+}
+
+// The lost changes include a new replica and a switchover to it, so the restored state does not know
+// the real master.
+func TestGroupIsHeldIfItsMasterIsUnknownAfterARollback(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.newGroup("unknown", groupOptions{replicas: 1})
+	former, stranger := s.Servers[0], l.emptyGroup("other").add(launcher.RedisOptions{Name: "stranger"})
+	ahead, restored := l.leader(), l.follower()
+	down := l.Without(ahead).Without(restored).Nodes[0]
+	image := l.takeImage(restored)
+	l.waitFormed()
+	l.must(down.Kill())
+	added := s.add(launcher.RedisOptions{Name: "added", ReplicaOf: former.At})
+	s.waitSettled(former)
+	l.ctl(ahead, 0, "switchover", s.Name, "--to", added.At)
+	s.fill(added)
+	for _, v := range s.Servers[:2] {
+		s.eventually(v.Name()+" has the new master's data", waitLimit, func(ctx context.Context) error {
+			return checkFilled(ctx, v)
+		})
+	}
+	l.must(ahead.Kill())
+	l.rollBack(restored, image)
+	l.must(down.Start(t.Context()))
+
+	s.waitFinding("held")
+	if out := l.ctl(down, 0, "status"); !strings.Contains(out, "resume unknown --adopt "+added.At) {
+		t.Errorf("status does not offer to adopt %s:\n%s", added.At, out)
+	}
+	l.ctl(down, exit.Refused, "resume", s.Name, "--adopt", stranger.At, "--yes")
+	l.ctl(down, 0, "resume", s.Name, "--adopt", added.At, "--yes")
+	s.waitLookup(down, added)
+	for _, v := range s.Servers {
+		l.must(checkFilled(t.Context(), v))
 	}
 }
 
