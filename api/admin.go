@@ -33,6 +33,7 @@ type adminService struct {
 	access          *access.Gate
 	proxies         Proxies
 	scriptsReconfig bool
+	allowedScripts  []string
 	checkScript     func(path string) error
 	checker         *preflight.Checker
 	errs            *errorMapper

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/api/apierror"
@@ -19,12 +21,16 @@ func (s *adminService) checkScriptChanges(now, wanted raftfsm.Options) error {
 		switch {
 		case o.was == o.is:
 			continue
-		case !s.scriptsReconfig:
+		case !s.scriptsReconfig && !slices.Contains(s.allowedScripts, o.is):
+			remedy := "add this line to the node's configuration file: sentinel deny-scripts-reconfig no"
+			if o.is != "" {
+				remedy = "list the script in allow-scripts on each node, or " + remedy
+			}
 			return apierror.New(
 				codes.PermissionDenied,
 				sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED,
-				"%s cannot be changed at runtime; nothing was changed. To allow it, add this line to the node's configuration file: sentinel deny-scripts-reconfig no",
-				o.name,
+				"%s cannot be changed at runtime; nothing was changed. To allow it, %s",
+				o.name, remedy,
 			)
 		case o.is == "" || s.checkScript == nil:
 			continue

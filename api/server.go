@@ -68,6 +68,8 @@ type Options struct {
 	// every path is accepted.
 	ScriptsReconfig bool
 	CheckScript     func(path string) error
+	// AllowedScripts are the paths that callers may set even without ScriptsReconfig.
+	AllowedScripts []string
 	// Proxies is nil if this node has no proxy support.
 	Proxies Proxies
 	// FromNode reports whether a call arrived on a connection from a node of the cluster. If it is
@@ -173,7 +175,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.admin = &adminService{
 		node: o.Node, failovers: o.Failovers, access: o.Access, proxies: o.Proxies,
-		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript,
+		scriptsReconfig: o.ScriptsReconfig, allowedScripts: o.AllowedScripts, checkScript: o.CheckScript,
 		standalone: standalone,
 		checker:    checker, errs: errs, reader: s.reader, committer: commits,
 		watchLoop: s.watchLoop, starter: s.starter, maintenance: maintenances, users: s.users,

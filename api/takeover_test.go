@@ -168,6 +168,13 @@ func TestScriptPathChangesAreRestricted(t *testing.T) {
 		t.Errorf("no change: got %v; want no error", err)
 	}
 
+	r = newHarness(t, func(o *Options) { o.CheckScript, o.AllowedScripts = check, []string{script} })
+	if err := monitor(r, "m", "10.0.0.1", script); err != nil {
+		t.Errorf("an allowed script: got %v; want no error", err)
+	}
+	wantError(t, update(r, "/other"), codes.PermissionDenied, denied)
+	wantError(t, update(r, ""), codes.PermissionDenied, denied)
+
 	r = newHarness(t, func(o *Options) { o.CheckScript, o.ScriptsReconfig = check, true })
 	if err := monitor(r, "m", "10.0.0.1", script); err != nil {
 		t.Fatal(err)

@@ -81,6 +81,8 @@ type Config struct {
 	// ScriptsDir is the absolute path of the directory that scripts must be in. If it is empty,
 	// scripts may be anywhere.
 	ScriptsDir string
+	// AllowedScripts are absolute paths that any master may use, regardless of ScriptsReconfig and ScriptsDir.
+	AllowedScripts []string
 	// Webhooks lists HTTP or HTTPS URLs, which may contain tokens. If there are any,
 	// WebhookSecretFile is set.
 	Webhooks          []string

@@ -85,6 +85,10 @@ var directiveTable = slices.Concat([]directive{
 	},
 	singleValue("scripts-dir", wantDir, func(c *Config) *string { return &c.ScriptsDir }, setText),
 	{
+		name: "allow-scripts", minArgs: 1, expected: "one or more absolute paths", set: setAllowedScripts,
+		field: func(c *Config) any { return &c.AllowedScripts },
+	},
+	{
 		name: "webhook", minArgs: 1, expected: "http:// or https:// URLs", secret: true, set: setWebhooks,
 		show: func(c *Config) []string { return redactURLs(c.Webhooks) },
 	},
@@ -357,6 +361,14 @@ func setDenyScripts(c *Config, v []string) error {
 	err := setYesNo(&deny, v[0])
 	c.ScriptsReconfig = !deny
 	return err
+}
+
+func setAllowedScripts(c *Config, paths []string) error {
+	if slices.ContainsFunc(paths, func(p string) bool { return !strings.HasPrefix(p, "/") }) {
+		return errInvalidValue
+	}
+	c.AllowedScripts = slices.Clone(paths)
+	return nil
 }
 
 // setWebhooks validates and stores the URLs. Its errors never include a URL, which may contain a

@@ -302,8 +302,10 @@ var manual = []Chapter{
 			entryWithDefault(
 				"deny-scripts-reconfig",
 				"yes",
-				"If set to yes, script paths cannot be changed at runtime.",
+				"If set to yes, script paths cannot be changed at runtime, except to one in allow-scripts.",
 			),
+			entryWithExample("allow-scripts", "/usr/local/bin/move-address",
+				"Absolute paths of scripts that can always be set for a master, and run."),
 			entryWithExample(
 				"webhook",
 				"https://example.org/sentineld",

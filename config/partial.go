@@ -43,11 +43,13 @@ type SentinelAccess struct {
 	Users acl.Users
 	// PeerUser and PeerPassword are the credentials that the Sentinel sends to other Sentinels.
 	PeerUser, PeerPassword string
-	// Lines are the directives that give a node the same protected mode, TLS settings and treatment of host names.
-	// They do not include the ports. Paths are absolute.
+	// Lines are the directives that give a node the same protected mode, TLS settings and treatment of host names,
+	// and that allow the Scripts. They do not include the ports. Paths are absolute.
 	Lines []string
 	// HostSpecific names the directives in the file that announce the Sentinel's own host.
 	HostSpecific []string
+	// Scripts are the absolute paths of the masters' notification and reconfiguration scripts.
+	Scripts []string
 }
 
 var (
@@ -72,6 +74,7 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 	if !strings.EqualFold(p.lastValue("acl-pubsub-default"), "resetchannels") {
 		in.Open = p.allowChannelsByDefault(in.Open)
 	}
+	scripts := p.scriptPaths()
 	p.applyOnly(in, func(name string) bool {
 		return isSharedDirective(name) || slices.Contains(hostDirectives, name) ||
 			slices.Contains([]string{"bind", "port", "tls-port", "dir", "requirepass", "user", "aclfile"}, name)
@@ -91,7 +94,25 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 			access.HostSpecific = append(access.HostSpecific, name)
 		}
 	}
+	for _, script := range scripts {
+		access.Scripts = append(access.Scripts, absolutePath(in.WorkDir, c.Path(script)))
+	}
+	slices.Sort(access.Scripts)
+	if access.Scripts = slices.Compact(access.Scripts); len(access.Scripts) > 0 {
+		access.Lines = append(access.Lines, formatLine(append([]string{"allow-scripts"}, access.Scripts...)...))
+	}
 	return access, warnings, nil
+}
+
+// scriptPaths returns the paths in the lines that give a master a script.
+func (p *parser) scriptPaths() (paths []string) {
+	for _, l := range p.lines {
+		w := l.words
+		if len(w) == 4 && w[0] == "sentinel" && strings.HasSuffix(strings.ToLower(w[1]), "-script") && w[3] != "" {
+			paths = append(paths, w[3])
+		}
+	}
+	return paths
 }
 
 // sentinelBinds returns the addresses of the bind line as Redis reads it. In Redis, "*" stands only for IPv4, and the

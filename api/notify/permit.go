@@ -15,6 +15,8 @@ type Permissions struct {
 	// Configured maps each master to the script paths in this node's own configuration. They may
 	// always run.
 	Configured map[string][]string
+	// Allowed are the paths in allow-scripts. They may run for any master.
+	Allowed []string
 	// Dir is the node's scripts-dir, or empty. If it is set, every other script must be inside it,
 	// and any script inside it may run for any master.
 	Dir string
@@ -27,7 +29,7 @@ type Permissions struct {
 // effect. Any other allowed path is returned unchanged, without checking that the file exists.
 func (p Permissions) Permit(master, path string) (file string, err error) {
 	switch {
-	case slices.Contains(p.Configured[master], path):
+	case slices.Contains(p.Configured[master], path), slices.Contains(p.Allowed, path):
 		return path, nil
 	case p.Dir != "":
 		return resolveInside(p.Dir, path)

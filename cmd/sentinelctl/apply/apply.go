@@ -190,7 +190,7 @@ func refuseFile(faults error) error { return exit.Usagef("%w\nnothing was change
 // A new master that needs the address of a removed master is created after the removal. If that
 // creation fails, the removed master is added back.
 func (a *Applier) applyChanges(ctx context.Context, first, removals []*applyplan.Change, dryRun bool) {
-	a.attemptAll(ctx, a.sendWithScriptFallback, first, dryRun)
+	a.attemptAll(ctx, a.send, first, dryRun)
 	var renamed, failed []*applyplan.Change
 	for _, c := range first {
 		why, _ := exit.Reason(c.Err)
@@ -217,7 +217,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*applyplan
 	if len(renamed) > 0 && !dryRun {
 		defer a.Console.DelayExit("adding back the masters that were removed for a renaming")()
 	}
-	a.attemptAll(ctx, a.sendWithScriptFallback, removals, dryRun)
+	a.attemptAll(ctx, a.send, removals, dryRun)
 	for _, c := range renamed {
 		c.Err, c.Error = nil, ""
 		if dryRun {
@@ -228,7 +228,7 @@ func (a *Applier) applyChanges(ctx context.Context, first, removals []*applyplan
 		if err := ctx.Err(); err != nil {
 			skip(c, err, "the command was interrupted")
 		}
-		_ = a.attempt(ctx, a.sendWithScriptFallback, c, false) // c records the error
+		_ = a.attempt(ctx, a.send, c, false) // c records the error
 		if old := c.FindReplaced(removals); c.Err != nil && (old.Done || outcomeUnknown(old)) {
 			a.undoRemoval(context.WithoutCancel(ctx), c, old)
 		}
@@ -260,7 +260,7 @@ func (a *Applier) validateReplacement(ctx context.Context, c, old *applyplan.Cha
 func (a *Applier) undoRemoval(ctx context.Context, c, old *applyplan.Change) {
 	q, err := c.Recreate(old.Master, time.Now())
 	if err == nil {
-		_, err = a.send(ctx, old, q, false)
+		_, err = a.sendRequest(ctx, old, q, false)
 	}
 	why, _ := exit.Reason(err)
 	switch why {
@@ -269,7 +269,7 @@ func (a *Applier) undoRemoval(ctx context.Context, c, old *applyplan.Change) {
 		// leaving them unmonitored.
 		old.Note("added back despite this error: %s", a.Console.Describe(err))
 		q.Force = true
-		_, err = a.send(ctx, old, q, false)
+		_, err = a.sendRequest(ctx, old, q, false)
 	case "ADDRESS_TAKEN":
 		if present, err := a.Cluster.CommittedMasters(ctx); err == nil && c.ExistsIn(present) {
 			c.Err, c.Error, c.Done = nil, "", true

@@ -21,9 +21,16 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// send sends a request, or only validates it if validate is set, and reports whether it changes
+// send is [Applier.sendRequest] for the change's own request.
+func (a *Applier) send(ctx context.Context, c *applyplan.Change, validate bool) (bool, error) {
+	return a.sendRequest(ctx, c, c.Request, validate)
+}
+
+// sendRequest sends a request, or only validates it if validate is set, and reports whether it changes
 // anything. It adds the warnings of the response to the notes of c.
-func (a *Applier) send(ctx context.Context, c *applyplan.Change, request proto.Message, validate bool) (bool, error) {
+func (a *Applier) sendRequest(
+	ctx context.Context, c *applyplan.Change, request proto.Message, validate bool,
+) (bool, error) {
 	resp, err := a.call(ctx, request, validate)
 	if err != nil {
 		return false, err
@@ -63,21 +70,7 @@ func (a *Applier) call(ctx context.Context, request proto.Message, validate bool
 	return nil, fmt.Errorf("unsupported request type %T", request)
 }
 
-// sendWithScriptFallback sends a change, and reports whether it changes anything. If the cluster
-// rejects the script options of an import, it removes them from c and sends the remaining options.
-func (a *Applier) sendWithScriptFallback(ctx context.Context, c *applyplan.Change, validate bool) (bool, error) {
-	changed, err := a.send(ctx, c, c.Request, validate)
-	if why, meta := exit.Reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") &&
-		c.LeaveOutScripts(a.Console.Describe(err)) {
-		if c.Request == nil {
-			return false, nil
-		}
-		return a.send(ctx, c, c.Request, validate)
-	}
-	return changed, err
-}
-
-// sender sends one change. Tests replace [Applier.sendWithScriptFallback] with their own.
+// sender sends one change. Tests replace [Applier.send] with their own.
 type sender func(ctx context.Context, c *applyplan.Change, validate bool) (changed bool, err error)
 
 // attempt sends a change and records the outcome in c. It skips a change that has no request or

@@ -57,7 +57,7 @@ func (a *Applier) Import(ctx context.Context, from []string, login SentinelLogin
 	if out.Masters, out.Disagreements, err = applyplan.Import(sentinels, file, present, passwords); err != nil {
 		return err
 	}
-	a.attemptAll(ctx, a.sendWithScriptFallback, out.Masters, dryRun)
+	a.attemptAll(ctx, a.send, out.Masters, dryRun)
 	if !a.Console.JSON {
 		for _, d := range out.Disagreements {
 			a.Console.Noticef("%s: %s", d.Master, d)

@@ -46,7 +46,7 @@ func (a *Applier) applyZones(
 		}
 	default:
 		a.releasePatterns(ctx, zones, pending)
-		a.attemptAll(ctx, a.sendWithScriptFallback, pending, false)
+		a.attemptAll(ctx, a.send, pending, false)
 	}
 	for _, c := range pending {
 		c.Request = nil
@@ -63,7 +63,7 @@ func (a *Applier) validateZones(
 	dryRun bool,
 ) bool {
 	for _, c := range pending {
-		if _, err := a.send(ctx, c, zones.ValidationRequest(c), true); err != nil {
+		if _, err := a.sendRequest(ctx, c, zones.ValidationRequest(c), true); err != nil {
 			for _, other := range pending {
 				skip(other, err, "the zone map is not changed if a zone fails")
 			}

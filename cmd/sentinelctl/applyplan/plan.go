@@ -52,8 +52,6 @@ type Change struct {
 	// group is the desired state, and named lists the options that Request sets.
 	group group
 	named []string
-	// mayDropScripts is true if [Change.LeaveOutScripts] may drop the script options.
-	mayDropScripts bool
 }
 
 // Difference is the current and the desired value of one option. Secrets are masked.

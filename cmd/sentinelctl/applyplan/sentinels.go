@@ -136,7 +136,7 @@ func merge(name string, all []Sentinel) *merged {
 			Disagreement{Master: name, What: "whether it exists", Says: known, Taken: "known"})
 	}
 	at, same := m.reconcile(having,
-		"the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, noValue)
+		"the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, func([]string) string { return "" })
 	if !same {
 		m.err = errors.New("the Sentinels disagree on the master's address")
 		return m
@@ -192,8 +192,8 @@ var sentinelOptions = []struct {
 	{"down-after-milliseconds", largest},
 	{"failover-timeout", largest},
 	{"parallel-syncs", smallest},
-	{"notification-script", noValue},
-	{"client-reconfig-script", noValue},
+	{"notification-script", anyScript},
+	{"client-reconfig-script", anyScript},
 }
 
 // largest returns the largest number, which makes a failover later or requires more votes.
@@ -202,8 +202,9 @@ func largest(values []string) string { return slices.MaxFunc(values, compareNumb
 // smallest returns the smallest number, so that fewer replicas resync at a time.
 func smallest(values []string) string { return slices.MinFunc(values, compareNumbers) }
 
-// noValue returns no value, so that a script is not imported unless all Sentinels run it.
-func noValue([]string) string { return "" }
+// anyScript returns a path if any Sentinel has one, so that no script is dropped silently. The nodes
+// refuse a path that they do not allow.
+func anyScript(paths []string) string { return slices.Max(paths) }
 
 // compareNumbers compares two decimal integers. Text that is not a number counts as 0.
 func compareNumbers(a, b string) int {
@@ -324,12 +325,9 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 		return c
 	}
 	if present == nil {
-		c := m.create()
-		c.mayDropScripts = true
-		return c
+		return m.create()
 	}
 	c := m.compare(present, otherPassword)
-	c.mayDropScripts = true
 	if len(c.Differences) > 0 && present.GetPause() == nil {
 		c.Action, c.Request, c.Unresolved = differs, nil, true
 		c.Note("the master is not paused, so it was compared but not updated")
@@ -342,28 +340,6 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 		c.markUnresolved()
 	}
 	return c
-}
-
-// LeaveOutScripts removes the script options from an import after the cluster has rejected them,
-// and adds a note with the reason. It reports whether it removed any, which it never does for a
-// change that is not from [Import]. Request becomes nil if no other option remains.
-func (c *Change) LeaveOutScripts(why string) bool {
-	isScript := func(name string) bool { return strings.HasSuffix(name, "-script") }
-	if !c.mayDropScripts || !slices.ContainsFunc(c.named, isScript) {
-		return false
-	}
-	for _, name := range c.named {
-		if isScript(name) {
-			c.Note("%s %s is not imported: %s", name, c.group.values(name)[0], why)
-		}
-	}
-	c.Differences = slices.DeleteFunc(c.Differences, func(d Difference) bool { return isScript(d.Option) })
-	rest := slices.DeleteFunc(slices.Clone(c.named), isScript)
-	c.Request, c.named = nil, nil
-	if len(rest) > 0 {
-		c.buildRequest(rest)
-	}
-	return true
 }
 
 // pauseReason returns the pause reason for an imported master, which tells the operator to stop the

@@ -25,9 +25,11 @@ are paused, so the Sentinels remain responsible for failovers. After you stop th
 
 The command queries every listed Sentinel and prints any disagreements. If the Sentinels disagree on
 the address of a master, that master is not imported. If they disagree on an option, the import uses
-the highest quorum, down-after-milliseconds and failover-timeout, and the lowest parallel-syncs. If
-they report different paths for notification-script or client-reconfig-script, that option is not
-imported.
+the highest quorum, down-after-milliseconds and failover-timeout, and the lowest parallel-syncs.
+
+A notification-script or client-reconfig-script is imported if any Sentinel runs it. If the nodes do
+not allow or cannot find the script, its master is not imported. To use another path or no script,
+override the option with --with, as in: sentinel notification-script mymaster ""
 
 Redis Sentinel does not report its auth-user, auth-pass and rename-command options. To import these
 options, put them in a file in sentinel.conf syntax and pass --with FILE. Values in the file

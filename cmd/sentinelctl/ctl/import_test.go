@@ -157,7 +157,7 @@ func sentinels(t *testing.T, all ...*fakeSentinel) (from string, plain func(stri
 // from the file, the masters are paused, and a repeat changes nothing.
 func TestImportFromSentinelsThatAgree(t *testing.T) {
 	k := newStatefulNode()
-	k.wants["[fe80::2]:6379"] = true
+	k.scripts, k.wants["[fe80::2]:6379"] = true, true
 	endpoint := serveNode(t, k)
 	from, plain := sentinels(t, newFakeSentinel(), newFakeSentinel(), newFakeSentinel())
 	with := fileOf(
@@ -183,7 +183,7 @@ func TestImportFromSentinelsThatAgree(t *testing.T) {
 	if o := cache.GetOptions(); cache.GetEpoch() != 7 || o.GetQuorum() != 2 || o.GetDownAfterMs() != 3000 ||
 		o.GetFailoverTimeoutMs() != 60000 ||
 		o.GetRenameCommand()["config"] != "GUESSME" || k.passwords["cache"] != "sesame" ||
-		o.GetNotificationScript() != "" {
+		o.GetNotificationScript() != "/opt/notify" {
 		t.Errorf("cache %v; want the epoch, options, password and renamed commands of the file", cache)
 	}
 	if p := plain(
@@ -214,12 +214,6 @@ func TestImportFromSentinelsThatAgree(t *testing.T) {
 		}
 	}
 
-	// Scripts are imported if the node's configuration allows them.
-	k.scripts = true
-	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.OK ||
-		cache.GetOptions().GetNotificationScript() != "/opt/notify" {
-		t.Errorf("got exit %d, %s%s; %v; want %d", r.status, r.stdout, r.stderr, cache, exit.OK)
-	}
 	// A master that is not paused is only compared.
 	cache.Pause, cache.Options.Quorum = nil, new(int32(1))
 	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exit.CheckFailed ||
@@ -264,7 +258,7 @@ func TestImportFromSentinelsThatDisagree(t *testing.T) {
 	}
 	if o := cache.GetOptions(); o.GetQuorum() != 2 || o.GetDownAfterMs() != 90000 || o.GetParallelSyncs() != 1 ||
 		cache.GetEpoch() != 8 ||
-		o.GetNotificationScript() != "" {
+		o.GetNotificationScript() != "/opt/notify" {
 		t.Errorf("cache %v; want the options of the command line, and epoch 8", cache)
 	}
 }
@@ -273,6 +267,7 @@ func TestImportFromSentinelsThatDisagree(t *testing.T) {
 // reported, and that the Sentinels' address wins.
 func TestImportPrefersTheSentinelsAddressToTheFile(t *testing.T) {
 	k := newStatefulNode()
+	k.scripts = true
 	from, _ := sentinels(t, newFakeSentinel(), newFakeSentinel())
 	with := fileOf(t, "sentinel auth-pass cache sesame\nsentinel monitor cache 10.0.0.77 6379 2\n")
 	endpoint := serveNode(t, k)
@@ -339,6 +334,7 @@ func TestImportRequiresValidArgumentsAndAllSentinels(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			k := newStatefulNode()
+			k.scripts = true
 			r := ctl(t.Context(), t, serveNode(t, k), nil, append([]string{"import"}, c.args...)...)
 			if r.status != c.status || !strings.Contains(r.stderr, c.says) || len(k.asked) > 0 {
 				t.Errorf(
@@ -358,6 +354,7 @@ func TestImportRequiresValidArgumentsAndAllSentinels(t *testing.T) {
 	}
 	from, _ = sentinels(t, locked)
 	k := newStatefulNode()
+	k.scripts = true
 	if r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", from, "--sentinel-password-file",
 		pass); r.status != exit.OK {
 		t.Errorf("with the password: got exit %d, %s%s; want %d", r.status, r.stdout, r.stderr, exit.OK)
@@ -407,4 +404,19 @@ func unusedAddr(t *testing.T) string {
 	}
 	defer l.Close()
 	return l.Addr().String()
+}
+
+func TestImportLeavesOutAScriptOnlyIfTheFileSaysSo(t *testing.T) {
+	k := newStatefulNode()
+	endpoint := serveNode(t, k)
+	from, _ := sentinels(t, newFakeSentinel())
+	r := ctl(t.Context(), t, endpoint, nil, "import", "--from-sentinel", from)
+	if _, err := k.find("cache"); err == nil || r.status == exit.OK {
+		t.Fatalf("got exit %d, %s%s; want a failure, and no master without its script", r.status, r.stdout, r.stderr)
+	}
+	r = ctl(t.Context(), t, endpoint, nil,
+		"import", "--from-sentinel", from, "--with", fileOf(t, `sentinel notification-script cache ""`))
+	if _, err := k.find("cache"); err != nil || r.status != exit.OK {
+		t.Errorf("got exit %d, %s%s; want the master to be imported", r.status, r.stdout, r.stderr)
+	}
 }

@@ -245,7 +245,7 @@ func TestAddedHostsOnlyJoin(t *testing.T) {
 }
 
 func TestMigrationKeepsTheAccessOfClients(t *testing.T) {
-	const monitor = "dir /tmp\nsentinel monitor m 127.0.0.1 6379 2\nsentinel notification-script m /missing\n"
+	const monitor = "dir /tmp\nsentinel monitor m 127.0.0.1 6379 2\nsentinel parallel-syncs m invalid\n"
 	aclFile := writeFile(t, filepath.Join(t.TempDir(), "users.acl"), "user default off\nuser app on >of-app +ping\n")
 	for _, c := range []struct {
 		name, conf, warning string

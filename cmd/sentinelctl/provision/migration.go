@@ -56,6 +56,20 @@ const disabledPorts = `# Redis Sentinel still uses the ports. After you have sto
 port 0
 `
 
+// scriptsNotice has the drop-in with which ip and arping work in the sandbox of the packaged unit.
+const scriptsNotice = `warning: the nodes take over the Sentinel's scripts: %s
+They run as the user sentineld, without sudo and without capabilities. If a script moves a floating
+address, it must call ip and arping without sudo, and every host needs this drop-in, which you can
+add with "sudo systemctl edit sentineld":
+
+[Service]
+AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW
+CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW
+RestrictAddressFamilies=AF_PACKET
+SystemCallFilter=capset setuid
+
+For other needs, see docs/guides/systemd.md.`
+
 // localEndpoint is the only endpoint of sentinelctl if protected mode refuses all other addresses.
 const localEndpoint = "127.0.0.1:26479"
 
@@ -219,6 +233,9 @@ func migrationNotices(sentinel *config.SentinelAccess) (notices []string) {
 	case sentinel.Users.Default().Open() && !needsCertificate(sentinel):
 		notices = append(notices, "warning: the Sentinel has no password, so the nodes accept its commands without "+
 			"one too; restrict their ports with a firewall")
+	}
+	if len(sentinel.Scripts) > 0 {
+		notices = append(notices, fmt.Sprintf(scriptsNotice, render.Printable(strings.Join(sentinel.Scripts, ", "))))
 	}
 	if needsCredentials(sentinel) {
 		notices = append(notices, "The HTTP port is disabled, because it serves clients without credentials. For the "+

@@ -42,6 +42,19 @@ func TestMigrationKeepsTheAddressesClosed(t *testing.T) {
 	}
 }
 
+func TestMigrationAllowsOnlyTheSentinelsScripts(t *testing.T) {
+	dir := migrate(t, `dir /var/lib/redis
+sentinel deny-scripts-reconfig no
+sentinel client-reconfig-script a "/opt/move address"
+sentinel client-reconfig-script b "/opt/move address"
+SENTINEL Notification-Script a page.sh`)
+	c := parse(t, readHost(t, dir, "10.0.0.4"))
+	want := []string{"/opt/move address", "/var/lib/redis/page.sh"}
+	if !slices.Equal(c.AllowedScripts, want) || c.ScriptsReconfig {
+		t.Errorf("the node allows %q, and any other script: %v; want only %q", c.AllowedScripts, c.ScriptsReconfig, want)
+	}
+}
+
 func TestMigrationKeepsProtectedMode(t *testing.T) {
 	set := readHost(t, migrate(t, "protected-mode yes\nbind 10.0.0.1"), "10.0.0.4")
 	c, _, err := config.Parse(set.input())

@@ -353,7 +353,8 @@ func (d *Daemon) wire(o Options) error {
 		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: inspector, Classify: classifyNodeError,
 		Access: d.access, Protected: d.config.ProtectedMode, Limiter: d.limiters.GRPC, UsersFile: d.usersFile,
 		Proxies: proxiesAdapter{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
-		Deployment: d.deployment(), ReadMemory: d.fleet.ReadMemory, LocalKey: d.createLocalKey(),
+		AllowedScripts: d.config.AllowedScripts,
+		Deployment:     d.deployment(), ReadMemory: d.fleet.ReadMemory, LocalKey: d.createLocalKey(),
 		FromNode: node.FromNode, Version: version.String(), Log: d.log,
 	})
 	if err != nil {

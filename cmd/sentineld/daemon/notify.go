@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/config"
@@ -59,13 +60,14 @@ func (d webhookCursor) commit(ctx context.Context, c raftfsm.Cursor) error {
 }
 
 // checkScript returns an error unless path is an executable file. If scripts-dir is set, the file
-// must be in that directory.
+// must be in that directory or in allow-scripts.
 func (d *Daemon) checkScript(path string) error {
 	whole, err := filepath.Abs(d.config.Path(path))
 	if err != nil {
 		return err
 	}
-	if err := config.CheckScriptInDir(d.live.Load().ScriptsDir, whole); err != nil {
+	err = config.CheckScriptInDir(d.live.Load().ScriptsDir, whole)
+	if err != nil && !slices.Contains(d.config.AllowedScripts, whole) {
 		return err
 	}
 	return setup.CheckExecutable(whole)

@@ -282,6 +282,7 @@ func restartOnlyChanges(a, b *config.Config) []string {
 		{"metrics-login", a.MetricsLogin, b.MetricsLogin},
 		{"raft-timing", a.RaftTiming, b.RaftTiming},
 		{"deny-scripts-reconfig", a.ScriptsReconfig, b.ScriptsReconfig},
+		{"allow-scripts", a.AllowedScripts, b.AllowedScripts},
 		{"dev", a.Dev, b.Dev},
 	})
 }

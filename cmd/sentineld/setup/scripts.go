@@ -23,7 +23,7 @@ func CheckExecutable(path string) error {
 }
 
 // ScriptPermissions returns the rules for which scripts a node may run, from the scripts that c
-// names for its masters, deny-scripts-reconfig and scriptsDir.
+// names for its masters, allow-scripts, deny-scripts-reconfig and scriptsDir.
 func ScriptPermissions(c *config.Config, scriptsDir string) notify.Permissions {
 	named := map[string][]string{}
 	for _, s := range c.Seeds {
@@ -33,5 +33,5 @@ func ScriptPermissions(c *config.Config, scriptsDir string) notify.Permissions {
 			}
 		}
 	}
-	return notify.Permissions{AllowAny: c.ScriptsReconfig, Configured: named, Dir: scriptsDir}
+	return notify.Permissions{AllowAny: c.ScriptsReconfig, Configured: named, Allowed: c.AllowedScripts, Dir: scriptsDir}
 }
