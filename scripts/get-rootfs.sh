@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 release=${1:-bookworm}
 root=$PWD/bin/rootfs/$release${2:+-${2//,/-}} # a comma would end the path in mount options
 
-inside=${2:-systemd,systemd-sysv,dbus,init-system-helpers,iproute2,procps,redis-server,redis-sentinel,openssh-server,sudo}
+inside=${2:-systemd,systemd-sysv,dbus,init-system-helpers,iproute2,iputils-arping,procps,python3-apt,redis-server,redis-sentinel,openssh-server,sudo}
 programs=(debootstrap)
 [ -n "${2:-}" ] || programs+=(systemd-nspawn:systemd-container nft:nftables ip:iproute2)
 

@@ -19,13 +19,14 @@ const migrationGuide guide = "migrate-from-sentinel.md"
 
 const sentinelConf = "/etc/redis/sentinel.conf"
 
-// migration runs the guide for Sentinels with a password, while a client writes.
+// migration runs the guide for Sentinels with a password and a floating address, while a client writes.
 func migration(t *testing.T, l *lab) {
 	l.replaceHosts(t)
 	l.startGroup(t)
 	l.clients.password = "a password of the Sentinels"
-	l.startSentinels(t, "requirepass "+strconv.Quote(l.clients.password)+"\n")
+	l.startSentinels(t, "requirepass "+strconv.Quote(l.clients.password)+"\n"+l.installAddressScript(t))
 	l.installForMigration(t)
+	l.addPrintedDropIn(t)
 
 	w := l.startWriter(t)
 	awaitWrites(t, w)
@@ -42,6 +43,7 @@ func migration(t *testing.T, l *lab) {
 	if took := time.Since(stopped); took > 15*time.Second {
 		t.Errorf("the failover took %v; want crash detection", took)
 	}
+	l.checkAddressMoved(t, master)
 	l.checkNoWriteLost(t, w, master)
 }
 

@@ -59,6 +59,7 @@ func quickstart(t *testing.T, l *lab) {
 	check := g.blocks(t, "7. Check the setup and test a failover", 2)
 	l.checkDoctorIsClean(t, check[0])
 	checkInstalledFiles(t, first)
+	master = l.checkShippedUnits(t, master, "")
 
 	// The stopped master returns as a replica, which shows that Redis starts with the drop-in.
 	sh(t, master, "systemctl", "stop", redisUnit)
@@ -157,6 +158,7 @@ func initWithTLS(t *testing.T, l *lab) {
 		port: "26380", password: sh(t, first, "cat", "/etc/sentineld/app-password"), tls: store.Client(""),
 	}
 	l.checkLookups(t, first)
+	master := l.checkShippedUnits(t, first, proxyTLSOptions)
 
 	// The last host leaves the cluster, and is added again under its IP address.
 	paste(t, first, "sudo sentinelctl node remove n3 --yes")
@@ -171,5 +173,5 @@ func initWithTLS(t *testing.T, l *lab) {
 		return err
 	})
 	paste(t, last, "sudo sentinelctl status --wait healthy")
-	l.checkLookups(t, first)
+	l.checkLookups(t, master)
 }
