@@ -183,15 +183,17 @@ test-packages: runner ## builds all release artifacts for this architecture twic
 .PHONY: test-systemd
 # Boots three hosts, each with its own systemd. The two packages differ only in their version.
 LAB_ROOTFS ?= bookworm
-test-systemd: runner ## the packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie uses Debian 13
+test-systemd: runner ## the packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie uses Debian 13, and ONLY=Ansible selects chapters
 	@scripts/get-rootfs.sh $(LAB_ROOTFS)
+	@scripts/get-ansible.sh ansible-playbook ssh
+	@GO=$(GO) scripts/get-release-package.sh v0.16.0
 	@rm -rf bin/lab && mkdir -p bin/lab
 	@for n in 1 2; do \
 		$(MAKE) --no-print-directory packages VERSION=$$(cat internal/version/RELEASE)-lab.$$n ARCHES=$$($(GO) env GOARCH) FORMATS=deb && \
 		mv dist/sentineld_*lab.$${n}_*.deb bin/lab/$$n.deb || exit 1; \
 	done
-	$(RUN) -timeout 10m ./test/systemd -args -rootfs $(CURDIR)/bin/rootfs/$(LAB_ROOTFS) \
-		-deb $(CURDIR)/bin/lab/1.deb -newer $(CURDIR)/bin/lab/2.deb
+	$(RUN) -timeout 25m -run 'TestSystemd/$(ONLY)' ./test/systemd -args -rootfs $(CURDIR)/bin/rootfs/$(LAB_ROOTFS) \
+		-deb $(CURDIR)/bin/lab/1.deb -newer $(CURDIR)/bin/lab/2.deb -previous $(CURDIR)/bin/releases/v0.16.0/sentineld.deb
 
 .PHONY: e2e-long
 e2e-long: redis cc nft runner ## all end-to-end tests with 20 rounds, 200 random groups and the race detector
@@ -364,7 +366,7 @@ fmt: ## formats the Go and protobuf code
 	$(BUF) format -w
 
 .PHONY: lint
-lint: ## runs the linters for Go, protobuf, shell and systemd units
+lint: ## runs the linters for Go, protobuf, shell, systemd units and Ansible
 	$(LINT) run ./...
 	$(LINT) fmt --diff ./...
 	$(BUF) lint
@@ -372,6 +374,7 @@ lint: ## runs the linters for Go, protobuf, shell and systemd units
 	@for f in .ci/run scripts/*.sh test/kube/*.sh; do bash -n $$f; done
 	@for f in deploy/packages/preinstall deploy/packages/deb/* deploy/packages/rpm/*; do sh -n $$f; done
 	@scripts/check-units.sh
+	@scripts/check-ansible.sh
 
 .PHONY: proto
 proto: ## regenerates the committed protobuf code

@@ -23,9 +23,10 @@ import (
 )
 
 var (
-	rootfs = flag.String("rootfs", "", "a root file system from scripts/get-rootfs.sh; required")
-	deb    = flag.String("deb", "", "the package to install")
-	newer  = flag.String("newer", "", "a package of a later version, to upgrade to")
+	rootfs   = flag.String("rootfs", "", "a root file system from scripts/get-rootfs.sh; required")
+	deb      = flag.String("deb", "", "the package to install")
+	newer    = flag.String("newer", "", "a package of a later version, to upgrade to")
+	previous = flag.String("previous", "", "the package of the previous release, for the chapter \"Ansible upgrade\"")
 )
 
 // cgroupEnv is the environment variable that passes the name of the lab's cgroup to the child

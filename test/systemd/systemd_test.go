@@ -47,6 +47,9 @@ func TestSystemd(t *testing.T) {
 		{"init with TLS", initWithTLS},
 		{"migration", migration},
 		{"migration with TLS and users", migrationWithTLS},
+		{"Ansible new cluster", ansibleNewCluster},
+		// This chapter must be the last, because it changes the address of a host.
+		{"Ansible upgrade", ansibleUpgrade},
 	} {
 		begun := time.Now()
 		out := t.Run(chapter.name, func(t *testing.T) { chapter.run(t, l) })
