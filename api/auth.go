@@ -48,6 +48,7 @@ var requiredCommands = map[string]string{
 	sentinelv1.AdminService_DrainHost_FullMethodName:         "sentinel|failover",
 	sentinelv1.AdminService_UndrainHost_FullMethodName:       "sentinel|failover",
 	sentinelv1.AdminService_RecordSafeRestart_FullMethodName: "sentinel|set",
+	sentinelv1.AdminService_RecordRotation_FullMethodName:    "sentinel|set",
 	sentinelv1.AdminService_PauseMaster_FullMethodName:       "sentinel|set",
 	sentinelv1.AdminService_ResumeMaster_FullMethodName:      "sentinel|set",
 	sentinelv1.AdminService_CheckQuorum_FullMethodName:       "sentinel|ckquorum",
@@ -83,6 +84,11 @@ var requiredCommands = map[string]string{
 	// A backup contains the passwords of all masters.
 	sentinelv1.ClusterService_CreateBackup_FullMethodName:  "shutdown",
 	sentinelv1.ClusterService_RestoreBackup_FullMethodName: "shutdown",
+
+	sentinelv1.ClusterService_RecordStateBackup_FullMethodName: "shutdown",
+	// An application must not be able to hide a failing backup. FLUSHCONFIG allows a backup user nothing else.
+	sentinelv1.ClusterService_RecordDataBackup_FullMethodName: "sentinel|flushconfig",
+	sentinelv1.ClusterService_DismissBackup_FullMethodName:    "sentinel|set",
 
 	sentinelv1.DiagnoseService_Diagnose_FullMethodName:    "info",
 	sentinelv1.DiagnoseService_ExamineNode_FullMethodName: "info",

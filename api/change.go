@@ -75,6 +75,19 @@ func (cm *committer) Commit(ctx context.Context, base *raftfsm.State, c change.R
 	return change.Result{State: cm.node.State(), Index: res.Index, Changed: res.Changed}, nil
 }
 
+// commitRecord commits a command that depends on nothing but the existence of its master. master is empty if the
+// command has none.
+func (cm *committer) commitRecord(ctx context.Context, master string, c *raftlogv1.Command) (change.Result, error) {
+	base, err := cm.reader.readForChange(ctx)
+	if err != nil {
+		return change.Result{}, err
+	}
+	if _, known := base.Master(master); !known && master != "" {
+		return change.Result{}, masterNotFound(master)
+	}
+	return cm.Commit(ctx, base, change.Request{Command: c, Master: master})
+}
+
 // resolveFailedProposal handles the error of a proposal. If the outcome is unknown, for example
 // because the leader was lost, it reads the state again and reports success if the command would no
 // longer change anything. It never proposes the command again.

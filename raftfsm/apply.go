@@ -167,6 +167,12 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 		return d.setAwait(op.Await)
 	case *raftlogv1.Command_RecordSafeRestart:
 		return d.recordSafeRestart(op.RecordSafeRestart)
+	case *raftlogv1.Command_RecordBackup:
+		return d.recordBackup(op.RecordBackup)
+	case *raftlogv1.Command_DismissBackup:
+		return d.dismissBackup(op.DismissBackup)
+	case *raftlogv1.Command_RecordRotation:
+		return d.recordRotation(op.RecordRotation)
 	case *raftlogv1.Command_MarkDrill:
 		return d.markDrill(op.MarkDrill)
 	case *raftlogv1.Command_Quarantine:
@@ -337,6 +343,12 @@ func (s *State) deleteMaster(m *Master) {
 	s.masters, _, _ = s.masters.Delete([]byte(m.Name))
 	s.withVotes, _, _ = s.withVotes.Delete([]byte(m.Name))
 	s.indexFailback(m.Name, nil)
+}
+
+// deleteRoutineRecords deletes the backup history and the rotations of a master that is no longer monitored.
+func (s *State) deleteRoutineRecords(name string) {
+	s.backups, _, _ = s.backups.Delete([]byte(name))
+	s.rotations, _, _ = s.rotations.Delete([]byte(name))
 }
 
 // reindexInstances updates the address and process indexes after a group has changed from before to

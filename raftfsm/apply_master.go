@@ -170,6 +170,7 @@ func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
 	}
 	d.s.unindexInstances(m)
 	d.s.deleteMaster(m)
+	d.s.deleteRoutineRecords(m.Name)
 	d.addTombstone(m.Name)
 	d.s.archive = d.s.archive.withoutMaster(m, d.s.level)
 	d.changed = true

@@ -102,9 +102,9 @@ func (s *State) Tombstones() []string {
 func (s *State) GivenSettings() []*raftlogv1.OptionValue { return s.settings.values() }
 
 // Restore returns the command that restores the backup under a new public cluster ID. replace
-// allows the command to replace existing masters. The command omits votes, conflicts, events and Redis
-// users, which are out of date, and the nodes, because only Raft determines membership. Users and proxies
-// need separate commands. Restore validates nothing, not even [MaxRestoreBytes].
+// allows the command to replace existing masters. The command omits votes, conflicts, events, Redis users,
+// backup histories and rotations, which are out of date, and the nodes, because only Raft determines
+// membership. Users and proxies need separate commands. Restore validates nothing, not even [MaxRestoreBytes].
 func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, error) {
 	s := b.State
 	c := &raftlogv1.Restore{

@@ -41,6 +41,9 @@ const lastInSyncLevel = 15
 // adoptUnknownLevel lets an operator end a hold by adopting a master that is not an instance of the group yet.
 const adoptUnknownLevel = 15
 
+// routineRecordsLevel is the level from which the state records each [BackupHistory] and [Rotation].
+const routineRecordsLevel = 15
+
 // RepairEraLevel is the level from which a repair can give the cluster a new [Cluster.PublicID].
 const RepairEraLevel = 15
 
@@ -59,6 +62,8 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 		return BaseLevel
 	case *raftlogv1.Command_RecordSafeRestart:
 		return safeRestartSetupLevel
+	case *raftlogv1.Command_RecordBackup, *raftlogv1.Command_DismissBackup, *raftlogv1.Command_RecordRotation:
+		return routineRecordsLevel
 	}
 	if len(c.GetStateFacts().GetLinks()) > 0 {
 		return linksLevel

@@ -17,7 +17,7 @@ func TestOnlyCommandsThatKeepTheClusterRunningAreProposedBelowMinLevel(t *testin
 	allowed := []protoreflect.Name{
 		"mark", "found_cluster", "register_node", "set_feature_level", "report", "expire_reports",
 	}
-	newer := []protoreflect.Name{"record_safe_restart"}
+	newer := []protoreflect.Name{"record_safe_restart", "record_backup", "dismiss_backup", "record_rotation"}
 	below, at := newLogAt(t, raftfsm.MinLevel-1).state, newLogAt(t, raftfsm.MinLevel).state
 	ops := new(raftlogv1.Command).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {

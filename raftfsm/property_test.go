@@ -32,6 +32,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{15, 12, 0, 0, 1, 6, 30, 0, 30, 6, 30, 2, 30, 4, 30, 3, 30, 5, 30, 7, 24, 0, 24, 1, 31, 0, 30, 9})
 	f.Add([]byte{15, 12, 25, 48, 31, 0}) // The survivor of a recovery is drained.
 	f.Add([]byte{15, 12, 0, 0, 30, 24, 25, 1, 25, 2, 30, 6})
+	f.Add([]byte{0, 0, 19, 22, 19, 18, 0, 1, 24, 0, 19, 23, 19, 19, 19, 38, 19, 32, 24, 1, 19, 214, 31, 0, 12, 0})
 	f.Add([]byte{15, 12, 25, 0, 25, 1, 25, 2, 25, 3})
 	f.Add(
 		bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8),
@@ -96,6 +97,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		c.GetConfigure().Seed = x > 200
 		return c
 	case 19:
+		if l.state.FeatureLevel() >= 15 && x >= 16 {
+			return routineVerb(name, x)
+		}
 		return deliver(l.index-min(l.index, uint64(x%8))+1, uint32(x%3))
 	case 25:
 		if x > 128 {
@@ -291,6 +295,7 @@ func (l *log) check(before *raftfsm.State) {
 	if e := l.state.Cluster().PublicID; e != before.Cluster().PublicID && l.state.Epoch() <= before.Epoch() {
 		l.t.Fatalf("era %s does not begin above epoch %d", e, before.Epoch())
 	}
+	l.checkRoutineRecords()
 	voted := slices.DeleteFunc(slices.Collect(l.state.Masters()), func(m *raftfsm.Master) bool {
 		return len(m.Votes) == 0
 	})

@@ -65,6 +65,9 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	d.emit(Event{Kind: EventNewEpoch, Epoch: d.s.epoch})
 	for _, m := range before {
 		d.announceRestored(m, was)
+		if _, stays := d.edited[m.Name]; !stays {
+			d.s.deleteRoutineRecords(m.Name)
+		}
 	}
 	count := text.Count(len(masters), "master")
 	if d.s.level < restoreSingularLevel { // Events are part of the state, so earlier levels keep their wording.

@@ -66,6 +66,15 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 		t := &raftlogv1.TombstoneRecord{Name: string(name), Index: index}
 		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Tombstone{Tombstone: t}})
 	}
+	for h := range s.BackupHistories() {
+		out.writeRecord(
+			&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_BackupHistory{BackupHistory: h.record()}})
+	}
+	for rotations := range treeValues(s.rotations) {
+		for _, r := range rotations {
+			out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Rotation{Rotation: r.record()}})
+		}
+	}
 	for e := range s.events.since(Cursor{}) {
 		if backup != nil { // A restore omits the events, and the name may belong to a removed master.
 			e = e.withoutSecret()
@@ -246,6 +255,12 @@ func (l *snapshotLoader) load(rec *raftlogv1.SnapshotRecord) error {
 		name, index := rec.Tombstone.GetName(), rec.Tombstone.GetIndex()
 		s.tombstones = insert(s.tombstones, name, index)
 		l.changes = append(l.changes, change{name, index})
+	case *raftlogv1.SnapshotRecord_BackupHistory:
+		h := backupHistoryOf(rec.BackupHistory)
+		s.backups = insert(s.backups, h.Master, h)
+	case *raftlogv1.SnapshotRecord_Rotation:
+		r := rotationOf(rec.Rotation)
+		s.rotations = insert(s.rotations, r.Master, append(s.Rotations(r.Master), r))
 	case *raftlogv1.SnapshotRecord_Event:
 		l.events = append(l.events, eventOf(rec.Event))
 	default:

@@ -37,6 +37,10 @@ type State struct {
 	changes    chunks[change]        // oldest first; a name can occur more than once
 	events     eventRing
 	archive    archive
+
+	// These records are not part of a [Master], so that they change no revision and outlast a restore.
+	backups   *iradix.Tree[BackupHistory] // by master name; the cluster state has the empty name
+	rotations *iradix.Tree[[]Rotation]    // by master name, each in user order
 }
 
 // Cluster is the identity of a cluster.
@@ -296,6 +300,8 @@ func New() *State {
 		owners:     iradix.New[string](),
 		processes:  iradix.New[string](),
 		tombstones: iradix.New[uint64](),
+		backups:    iradix.New[BackupHistory](),
+		rotations:  iradix.New[[]Rotation](),
 		archive:    archive{droppable: iradix.New[struct{}]()},
 	}
 }

@@ -834,6 +834,9 @@ type Command struct {
 	//	*Command_SetRedisUsers
 	//	*Command_RevertedRedisUsers
 	//	*Command_RecordSafeRestart
+	//	*Command_RecordBackup
+	//	*Command_DismissBackup
+	//	*Command_RecordRotation
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1295,6 +1298,33 @@ func (x *Command) GetRecordSafeRestart() *RecordSafeRestart {
 	return nil
 }
 
+func (x *Command) GetRecordBackup() *RecordBackup {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RecordBackup); ok {
+			return x.RecordBackup
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDismissBackup() *DismissBackup {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DismissBackup); ok {
+			return x.DismissBackup
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRecordRotation() *RecordRotation {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RecordRotation); ok {
+			return x.RecordRotation
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1479,6 +1509,18 @@ type Command_RecordSafeRestart struct {
 	RecordSafeRestart *RecordSafeRestart `protobuf:"bytes,62,opt,name=record_safe_restart,json=recordSafeRestart,proto3,oneof"`
 }
 
+type Command_RecordBackup struct {
+	RecordBackup *RecordBackup `protobuf:"bytes,63,opt,name=record_backup,json=recordBackup,proto3,oneof"`
+}
+
+type Command_DismissBackup struct {
+	DismissBackup *DismissBackup `protobuf:"bytes,64,opt,name=dismiss_backup,json=dismissBackup,proto3,oneof"`
+}
+
+type Command_RecordRotation struct {
+	RecordRotation *RecordRotation `protobuf:"bytes,65,opt,name=record_rotation,json=recordRotation,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -1568,6 +1610,12 @@ func (*Command_SetRedisUsers) isCommand_Op() {}
 func (*Command_RevertedRedisUsers) isCommand_Op() {}
 
 func (*Command_RecordSafeRestart) isCommand_Op() {}
+
+func (*Command_RecordBackup) isCommand_Op() {}
+
+func (*Command_DismissBackup) isCommand_Op() {}
+
+func (*Command_RecordRotation) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -7391,6 +7439,8 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Tombstone
 	//	*SnapshotRecord_Event
 	//	*SnapshotRecord_Trailer
+	//	*SnapshotRecord_BackupHistory
+	//	*SnapshotRecord_Rotation
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7478,6 +7528,24 @@ func (x *SnapshotRecord) GetTrailer() *SnapshotTrailer {
 	return nil
 }
 
+func (x *SnapshotRecord) GetBackupHistory() *BackupHistoryRecord {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_BackupHistory); ok {
+			return x.BackupHistory
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetRotation() *RecordRotation {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_Rotation); ok {
+			return x.Rotation
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Record interface {
 	isSnapshotRecord_Record()
 }
@@ -7502,6 +7570,16 @@ type SnapshotRecord_Trailer struct {
 	Trailer *SnapshotTrailer `protobuf:"bytes,5,opt,name=trailer,proto3,oneof"`
 }
 
+type SnapshotRecord_BackupHistory struct {
+	// Level 15.
+	BackupHistory *BackupHistoryRecord `protobuf:"bytes,6,opt,name=backup_history,json=backupHistory,proto3,oneof"`
+}
+
+type SnapshotRecord_Rotation struct {
+	// Level 15. An unfinished rotation.
+	Rotation *RecordRotation `protobuf:"bytes,7,opt,name=rotation,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Node) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Master) isSnapshotRecord_Record() {}
@@ -7511,6 +7589,10 @@ func (*SnapshotRecord_Tombstone) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_Event) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Trailer) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_BackupHistory) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_Rotation) isSnapshotRecord_Record() {}
 
 // SnapshotTrailer is the last record; a snapshot without it is truncated.
 type SnapshotTrailer struct {
@@ -8267,6 +8349,287 @@ func (x *RecordSafeRestart) GetEnabled() bool {
 	return false
 }
 
+// RecordBackup records a successful backup. Level 15.
+type RecordBackup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The master whose data was backed up; empty for the cluster state.
+	Master string `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	// Unix milliseconds on the proposer's clock.
+	AtMs int64 `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	// The host that made the backup.
+	Host          string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordBackup) Reset() {
+	*x = RecordBackup{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordBackup) ProtoMessage() {}
+
+func (x *RecordBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordBackup.ProtoReflect.Descriptor instead.
+func (*RecordBackup) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *RecordBackup) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *RecordBackup) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *RecordBackup) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+// DismissBackup deletes the history of a backup. Level 15.
+type DismissBackup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for the cluster state.
+	Master        string `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DismissBackup) Reset() {
+	*x = DismissBackup{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DismissBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DismissBackup) ProtoMessage() {}
+
+func (x *DismissBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DismissBackup.ProtoReflect.Descriptor instead.
+func (*DismissBackup) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *DismissBackup) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+// BackupHistoryRecord is a raftfsm.BackupHistory in a snapshot.
+type BackupHistoryRecord struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Master            string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Host              string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Count             uint64                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	FirstAtMs         int64                  `protobuf:"varint,4,opt,name=first_at_ms,json=firstAtMs,proto3" json:"first_at_ms,omitempty"`
+	LastAtMs          int64                  `protobuf:"varint,5,opt,name=last_at_ms,json=lastAtMs,proto3" json:"last_at_ms,omitempty"`
+	PeriodStartMs     int64                  `protobuf:"varint,6,opt,name=period_start_ms,json=periodStartMs,proto3" json:"period_start_ms,omitempty"`
+	LongestMs         int64                  `protobuf:"varint,7,opt,name=longest_ms,json=longestMs,proto3" json:"longest_ms,omitempty"`
+	PreviousLongestMs int64                  `protobuf:"varint,8,opt,name=previous_longest_ms,json=previousLongestMs,proto3" json:"previous_longest_ms,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *BackupHistoryRecord) Reset() {
+	*x = BackupHistoryRecord{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupHistoryRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupHistoryRecord) ProtoMessage() {}
+
+func (x *BackupHistoryRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupHistoryRecord.ProtoReflect.Descriptor instead.
+func (*BackupHistoryRecord) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *BackupHistoryRecord) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *BackupHistoryRecord) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *BackupHistoryRecord) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *BackupHistoryRecord) GetFirstAtMs() int64 {
+	if x != nil {
+		return x.FirstAtMs
+	}
+	return 0
+}
+
+func (x *BackupHistoryRecord) GetLastAtMs() int64 {
+	if x != nil {
+		return x.LastAtMs
+	}
+	return 0
+}
+
+func (x *BackupHistoryRecord) GetPeriodStartMs() int64 {
+	if x != nil {
+		return x.PeriodStartMs
+	}
+	return 0
+}
+
+func (x *BackupHistoryRecord) GetLongestMs() int64 {
+	if x != nil {
+		return x.LongestMs
+	}
+	return 0
+}
+
+func (x *BackupHistoryRecord) GetPreviousLongestMs() int64 {
+	if x != nil {
+		return x.PreviousLongestMs
+	}
+	return 0
+}
+
+// RecordRotation records the start or the end of the password rotation of a Redis user. Level 15.
+type RecordRotation struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Master string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	User   string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// Unix milliseconds on the proposer's clock.
+	AtMs          int64 `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	Ended         bool  `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordRotation) Reset() {
+	*x = RecordRotation{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordRotation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordRotation) ProtoMessage() {}
+
+func (x *RecordRotation) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordRotation.ProtoReflect.Descriptor instead.
+func (*RecordRotation) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *RecordRotation) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *RecordRotation) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *RecordRotation) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *RecordRotation) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
 // FailoverRecord is an open or past failover.
 type FailoverRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -8315,7 +8678,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8327,7 +8690,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8340,7 +8703,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -8636,7 +8999,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8648,7 +9011,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8661,7 +9024,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -8733,7 +9096,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8745,7 +9108,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8758,7 +9121,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -8845,7 +9208,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8857,7 +9220,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8870,7 +9233,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -9137,7 +9500,7 @@ type RevertedPromotionRecord struct {
 
 func (x *RevertedPromotionRecord) Reset() {
 	*x = RevertedPromotionRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9149,7 +9512,7 @@ func (x *RevertedPromotionRecord) String() string {
 func (*RevertedPromotionRecord) ProtoMessage() {}
 
 func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9162,7 +9525,7 @@ func (x *RevertedPromotionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevertedPromotionRecord.ProtoReflect.Descriptor instead.
 func (*RevertedPromotionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RevertedPromotionRecord) GetInstance() *Address {
@@ -9191,7 +9554,7 @@ var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xb6\x14\n" +
+	"raftlog.v1\"\x82\x16\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
 	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
@@ -9247,7 +9610,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x11set_compatibility\x18; \x01(\v2\x1c.raftlog.v1.SetCompatibilityH\x00R\x10setCompatibility\x12C\n" +
 	"\x0fset_redis_users\x18< \x01(\v2\x19.raftlog.v1.SetRedisUsersH\x00R\rsetRedisUsers\x12R\n" +
 	"\x14reverted_redis_users\x18= \x01(\v2\x1e.raftlog.v1.RevertedRedisUsersH\x00R\x12revertedRedisUsers\x12O\n" +
-	"\x13record_safe_restart\x18> \x01(\v2\x1d.raftlog.v1.RecordSafeRestartH\x00R\x11recordSafeRestartB\x04\n" +
+	"\x13record_safe_restart\x18> \x01(\v2\x1d.raftlog.v1.RecordSafeRestartH\x00R\x11recordSafeRestart\x12?\n" +
+	"\rrecord_backup\x18? \x01(\v2\x18.raftlog.v1.RecordBackupH\x00R\frecordBackup\x12B\n" +
+	"\x0edismiss_backup\x18@ \x01(\v2\x19.raftlog.v1.DismissBackupH\x00R\rdismissBackup\x12E\n" +
+	"\x0frecord_rotation\x18A \x01(\v2\x1a.raftlog.v1.RecordRotationH\x00R\x0erecordRotationB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -9778,13 +10144,15 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"RaftServer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xa3\x02\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"\xa7\x03\n" +
 	"\x0eSnapshotRecord\x12,\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.raftlog.v1.NodeRecordH\x00R\x04node\x122\n" +
 	"\x06master\x18\x02 \x01(\v2\x18.raftlog.v1.MasterRecordH\x00R\x06master\x12;\n" +
 	"\ttombstone\x18\x03 \x01(\v2\x1b.raftlog.v1.TombstoneRecordH\x00R\ttombstone\x12/\n" +
 	"\x05event\x18\x04 \x01(\v2\x17.raftlog.v1.EventRecordH\x00R\x05event\x127\n" +
-	"\atrailer\x18\x05 \x01(\v2\x1b.raftlog.v1.SnapshotTrailerH\x00R\atrailerB\b\n" +
+	"\atrailer\x18\x05 \x01(\v2\x1b.raftlog.v1.SnapshotTrailerH\x00R\atrailer\x12H\n" +
+	"\x0ebackup_history\x18\x06 \x01(\v2\x1f.raftlog.v1.BackupHistoryRecordH\x00R\rbackupHistory\x128\n" +
+	"\brotation\x18\a \x01(\v2\x1a.raftlog.v1.RecordRotationH\x00R\brotationB\b\n" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
@@ -9862,7 +10230,29 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x11RecordSafeRestart\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12/\n" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x18\n" +
-	"\aenabled\x18\x03 \x01(\bR\aenabled\"\xf6\n" +
+	"\aenabled\x18\x03 \x01(\bR\aenabled\"O\n" +
+	"\fRecordBackup\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x13\n" +
+	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\"'\n" +
+	"\rDismissBackup\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\"\x8c\x02\n" +
+	"\x13BackupHistoryRecord\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x1e\n" +
+	"\vfirst_at_ms\x18\x04 \x01(\x03R\tfirstAtMs\x12\x1c\n" +
+	"\n" +
+	"last_at_ms\x18\x05 \x01(\x03R\blastAtMs\x12&\n" +
+	"\x0fperiod_start_ms\x18\x06 \x01(\x03R\rperiodStartMs\x12\x1d\n" +
+	"\n" +
+	"longest_ms\x18\a \x01(\x03R\tlongestMs\x12.\n" +
+	"\x13previous_longest_ms\x18\b \x01(\x03R\x11previousLongestMs\"g\n" +
+	"\x0eRecordRotation\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x13\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x14\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"\xf6\n" +
 	"\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
@@ -10069,7 +10459,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),                      // 0: raftlog.v1.Cause
 	(ZoneSource)(0),                 // 1: raftlog.v1.ZoneSource
@@ -10165,11 +10555,15 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*VoteRecord)(nil),              // 91: raftlog.v1.VoteRecord
 	(*InstanceRecord)(nil),          // 92: raftlog.v1.InstanceRecord
 	(*RecordSafeRestart)(nil),       // 93: raftlog.v1.RecordSafeRestart
-	(*FailoverRecord)(nil),          // 94: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),             // 95: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),          // 96: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),            // 97: raftlog.v1.MasterRecord
-	(*RevertedPromotionRecord)(nil), // 98: raftlog.v1.RevertedPromotionRecord
+	(*RecordBackup)(nil),            // 94: raftlog.v1.RecordBackup
+	(*DismissBackup)(nil),           // 95: raftlog.v1.DismissBackup
+	(*BackupHistoryRecord)(nil),     // 96: raftlog.v1.BackupHistoryRecord
+	(*RecordRotation)(nil),          // 97: raftlog.v1.RecordRotation
+	(*FailoverRecord)(nil),          // 98: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),             // 99: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),          // 100: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),            // 101: raftlog.v1.MasterRecord
+	(*RevertedPromotionRecord)(nil), // 102: raftlog.v1.RevertedPromotionRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	14,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -10219,160 +10613,165 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	69,  // 44: raftlog.v1.Command.set_redis_users:type_name -> raftlog.v1.SetRedisUsers
 	73,  // 45: raftlog.v1.Command.reverted_redis_users:type_name -> raftlog.v1.RevertedRedisUsers
 	93,  // 46: raftlog.v1.Command.record_safe_restart:type_name -> raftlog.v1.RecordSafeRestart
-	16,  // 47: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	16,  // 48: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	16,  // 49: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	16,  // 50: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	21,  // 51: raftlog.v1.RegisterNode.repair:type_name -> raftlog.v1.NodeRepair
-	17,  // 52: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	35,  // 53: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
-	16,  // 54: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	17,  // 55: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	16,  // 56: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	17,  // 57: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	16,  // 58: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	16,  // 59: raftlog.v1.Pause.restore_instance:type_name -> raftlog.v1.Address
-	16,  // 60: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	16,  // 61: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	16,  // 62: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	17,  // 63: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	16,  // 64: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 65: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	41,  // 66: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	41,  // 67: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	16,  // 68: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	2,   // 69: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	44,  // 70: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	16,  // 71: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	63,  // 72: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	46,  // 73: raftlog.v1.StateFacts.links:type_name -> raftlog.v1.ReplicaLink
-	16,  // 74: raftlog.v1.ReplicaLink.address:type_name -> raftlog.v1.Address
-	16,  // 75: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	47,  // 76: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	16,  // 77: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	16,  // 78: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	3,   // 79: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	16,  // 80: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	16,  // 81: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	49,  // 82: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	16,  // 83: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	16,  // 84: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	50,  // 85: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	44,  // 86: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	63,  // 87: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	50,  // 88: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	5,   // 89: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	4,   // 90: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	55,  // 91: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	16,  // 92: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	63,  // 93: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
-	16,  // 94: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	6,   // 95: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	55,  // 96: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	59,  // 97: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	16,  // 98: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	61,  // 99: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	16,  // 100: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	16,  // 101: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	16,  // 102: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	16,  // 103: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	64,  // 104: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
-	7,   // 105: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	16,  // 106: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	65,  // 107: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	16,  // 108: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	8,   // 109: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	16,  // 110: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
-	71,  // 111: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
-	72,  // 112: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
-	70,  // 113: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
-	74,  // 114: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	16,  // 115: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
-	74,  // 116: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	16,  // 117: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
-	71,  // 118: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
-	72,  // 119: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
-	70,  // 120: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
-	74,  // 121: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
-	16,  // 122: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	78,  // 123: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
-	16,  // 124: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
-	16,  // 125: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
-	80,  // 126: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
-	16,  // 127: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
-	81,  // 128: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
-	9,   // 129: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
-	85,  // 130: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	90,  // 131: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	17,  // 132: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	82,  // 133: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	84,  // 134: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	39,  // 135: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	40,  // 136: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	35,  // 137: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
-	95,  // 138: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
-	40,  // 139: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
-	88,  // 140: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	97,  // 141: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	89,  // 142: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	90,  // 143: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	87,  // 144: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	20,  // 145: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	95,  // 146: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	2,   // 147: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	16,  // 148: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	16,  // 149: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	16,  // 150: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	16,  // 151: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 152: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	2,   // 153: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	16,  // 154: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 155: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	44,  // 156: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	95,  // 157: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	2,   // 158: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	65,  // 159: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 160: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	1,   // 161: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
-	81,  // 162: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
-	12,  // 163: raftlog.v1.InstanceRecord.safe_restart_setup:type_name -> raftlog.v1.SafeRestartSetup
-	16,  // 164: raftlog.v1.RecordSafeRestart.instance:type_name -> raftlog.v1.Address
-	3,   // 165: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	16,  // 166: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	16,  // 167: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	91,  // 168: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	49,  // 169: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	50,  // 170: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	4,   // 171: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	55,  // 172: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	59,  // 173: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	10,  // 174: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
-	16,  // 175: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
-	16,  // 176: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	16,  // 177: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	17,  // 178: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	16,  // 179: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	92,  // 180: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	91,  // 181: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	94,  // 182: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	94,  // 183: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	95,  // 184: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	95,  // 185: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	96,  // 186: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	60,  // 187: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	61,  // 188: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	62,  // 189: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	63,  // 190: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	77,  // 191: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
-	95,  // 192: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
-	75,  // 193: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
-	98,  // 194: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
-	16,  // 195: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
-	196, // [196:196] is the sub-list for method output_type
-	196, // [196:196] is the sub-list for method input_type
-	196, // [196:196] is the sub-list for extension type_name
-	196, // [196:196] is the sub-list for extension extendee
-	0,   // [0:196] is the sub-list for field type_name
+	94,  // 47: raftlog.v1.Command.record_backup:type_name -> raftlog.v1.RecordBackup
+	95,  // 48: raftlog.v1.Command.dismiss_backup:type_name -> raftlog.v1.DismissBackup
+	97,  // 49: raftlog.v1.Command.record_rotation:type_name -> raftlog.v1.RecordRotation
+	16,  // 50: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	16,  // 51: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	16,  // 52: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	16,  // 53: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	21,  // 54: raftlog.v1.RegisterNode.repair:type_name -> raftlog.v1.NodeRepair
+	17,  // 55: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	35,  // 56: raftlog.v1.Restore.zones:type_name -> raftlog.v1.SetZone
+	16,  // 57: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	17,  // 58: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	16,  // 59: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	17,  // 60: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	16,  // 61: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	16,  // 62: raftlog.v1.Pause.restore_instance:type_name -> raftlog.v1.Address
+	16,  // 63: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	16,  // 64: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	16,  // 65: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	17,  // 66: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	16,  // 67: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 68: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	41,  // 69: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	41,  // 70: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	16,  // 71: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	2,   // 72: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	44,  // 73: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	16,  // 74: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	63,  // 75: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	46,  // 76: raftlog.v1.StateFacts.links:type_name -> raftlog.v1.ReplicaLink
+	16,  // 77: raftlog.v1.ReplicaLink.address:type_name -> raftlog.v1.Address
+	16,  // 78: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	47,  // 79: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	16,  // 80: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	16,  // 81: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	3,   // 82: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	16,  // 83: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	16,  // 84: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	49,  // 85: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	16,  // 86: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	16,  // 87: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	50,  // 88: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	44,  // 89: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	63,  // 90: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	50,  // 91: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	5,   // 92: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	4,   // 93: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	55,  // 94: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	16,  // 95: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	63,  // 96: raftlog.v1.Adopt.branch:type_name -> raftlog.v1.Branch
+	16,  // 97: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	6,   // 98: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	55,  // 99: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	59,  // 100: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	16,  // 101: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	61,  // 102: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	16,  // 103: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	16,  // 104: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	16,  // 105: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	16,  // 106: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	64,  // 107: raftlog.v1.Branch.tail:type_name -> raftlog.v1.Tail
+	7,   // 108: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	16,  // 109: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	65,  // 110: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	16,  // 111: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	8,   // 112: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	16,  // 113: raftlog.v1.Detach.instance:type_name -> raftlog.v1.Address
+	71,  // 114: raftlog.v1.SetRedisUsers.changes:type_name -> raftlog.v1.RedisUser
+	72,  // 115: raftlog.v1.SetRedisUsers.deviations:type_name -> raftlog.v1.UserDeviation
+	70,  // 116: raftlog.v1.SetRedisUsers.command_rules:type_name -> raftlog.v1.CommandRules
+	74,  // 117: raftlog.v1.SetRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 118: raftlog.v1.RevertedRedisUsers.instance:type_name -> raftlog.v1.Address
+	74,  // 119: raftlog.v1.RevertedRedisUsers.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 120: raftlog.v1.ReinstatedUser.instance:type_name -> raftlog.v1.Address
+	71,  // 121: raftlog.v1.RedisUsersRecord.users:type_name -> raftlog.v1.RedisUser
+	72,  // 122: raftlog.v1.RedisUsersRecord.deviations:type_name -> raftlog.v1.UserDeviation
+	70,  // 123: raftlog.v1.RedisUsersRecord.command_rules:type_name -> raftlog.v1.CommandRules
+	74,  // 124: raftlog.v1.RedisUsersRecord.reinstated:type_name -> raftlog.v1.ReinstatedUser
+	16,  // 125: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	78,  // 126: raftlog.v1.SyncSet.replicas:type_name -> raftlog.v1.SyncReplica
+	16,  // 127: raftlog.v1.SyncReplica.address:type_name -> raftlog.v1.Address
+	16,  // 128: raftlog.v1.SyncReplica.listed:type_name -> raftlog.v1.Address
+	80,  // 129: raftlog.v1.SetCompatibility.instances:type_name -> raftlog.v1.InstanceCompatibility
+	16,  // 130: raftlog.v1.InstanceCompatibility.address:type_name -> raftlog.v1.Address
+	81,  // 131: raftlog.v1.InstanceCompatibility.compatibility:type_name -> raftlog.v1.Compatibility
+	9,   // 132: raftlog.v1.Compatibility.skipped:type_name -> raftlog.v1.SkippedWrites
+	85,  // 133: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	90,  // 134: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	17,  // 135: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	82,  // 136: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	84,  // 137: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	39,  // 138: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	40,  // 139: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	35,  // 140: raftlog.v1.SnapshotHeader.zones:type_name -> raftlog.v1.SetZone
+	99,  // 141: raftlog.v1.SnapshotHeader.zone_drains:type_name -> raftlog.v1.PauseRecord
+	40,  // 142: raftlog.v1.SnapshotHeader.legacy_proxies:type_name -> raftlog.v1.SetProxy
+	88,  // 143: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	101, // 144: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	89,  // 145: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	90,  // 146: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	87,  // 147: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	96,  // 148: raftlog.v1.SnapshotRecord.backup_history:type_name -> raftlog.v1.BackupHistoryRecord
+	97,  // 149: raftlog.v1.SnapshotRecord.rotation:type_name -> raftlog.v1.RecordRotation
+	20,  // 150: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	99,  // 151: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	2,   // 152: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	16,  // 153: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	16,  // 154: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	16,  // 155: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	16,  // 156: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 157: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	2,   // 158: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	16,  // 159: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 160: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	44,  // 161: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	99,  // 162: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	2,   // 163: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	65,  // 164: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 165: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	1,   // 166: raftlog.v1.InstanceRecord.zone_source:type_name -> raftlog.v1.ZoneSource
+	81,  // 167: raftlog.v1.InstanceRecord.compatibility:type_name -> raftlog.v1.Compatibility
+	12,  // 168: raftlog.v1.InstanceRecord.safe_restart_setup:type_name -> raftlog.v1.SafeRestartSetup
+	16,  // 169: raftlog.v1.RecordSafeRestart.instance:type_name -> raftlog.v1.Address
+	3,   // 170: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	16,  // 171: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	16,  // 172: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	91,  // 173: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	49,  // 174: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	50,  // 175: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	4,   // 176: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	55,  // 177: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	59,  // 178: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	10,  // 179: raftlog.v1.FailoverRecord.durability:type_name -> raftlog.v1.Durability
+	16,  // 180: raftlog.v1.PauseRecord.restore_instance:type_name -> raftlog.v1.Address
+	16,  // 181: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	16,  // 182: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	17,  // 183: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	16,  // 184: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	92,  // 185: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	91,  // 186: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	98,  // 187: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	98,  // 188: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	99,  // 189: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	99,  // 190: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	100, // 191: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	60,  // 192: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	61,  // 193: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	62,  // 194: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	63,  // 195: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	77,  // 196: raftlog.v1.MasterRecord.sync_set:type_name -> raftlog.v1.SyncSet
+	99,  // 197: raftlog.v1.MasterRecord.failback_suspensions:type_name -> raftlog.v1.PauseRecord
+	75,  // 198: raftlog.v1.MasterRecord.redis_users:type_name -> raftlog.v1.RedisUsersRecord
+	102, // 199: raftlog.v1.MasterRecord.reverted_promotion:type_name -> raftlog.v1.RevertedPromotionRecord
+	16,  // 200: raftlog.v1.RevertedPromotionRecord.instance:type_name -> raftlog.v1.Address
+	201, // [201:201] is the sub-list for method output_type
+	201, // [201:201] is the sub-list for method input_type
+	201, // [201:201] is the sub-list for extension type_name
+	201, // [201:201] is the sub-list for extension extendee
+	0,   // [0:201] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -10426,6 +10825,9 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_SetRedisUsers)(nil),
 		(*Command_RevertedRedisUsers)(nil),
 		(*Command_RecordSafeRestart)(nil),
+		(*Command_RecordBackup)(nil),
+		(*Command_DismissBackup)(nil),
+		(*Command_RecordRotation)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
@@ -10439,15 +10841,17 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
+		(*SnapshotRecord_BackupHistory)(nil),
+		(*SnapshotRecord_Rotation)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[81].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      13,
-			NumMessages:   86,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

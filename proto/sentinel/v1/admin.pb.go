@@ -953,6 +953,130 @@ func (x *RecordSafeRestartResponse) GetChanged() bool {
 	return false
 }
 
+// RecordRotationRequest names a Redis user of a master.
+type RecordRotationRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Up to 255 bytes.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// True if the rotation has finished, or is dismissed.
+	Ended         bool `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordRotationRequest) Reset() {
+	*x = RecordRotationRequest{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordRotationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordRotationRequest) ProtoMessage() {}
+
+func (x *RecordRotationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordRotationRequest.ProtoReflect.Descriptor instead.
+func (*RecordRotationRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RecordRotationRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RecordRotationRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *RecordRotationRequest) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+// RecordRotationResponse reports whether the record has changed.
+type RecordRotationResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordRotationResponse) Reset() {
+	*x = RecordRotationResponse{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordRotationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordRotationResponse) ProtoMessage() {}
+
+func (x *RecordRotationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordRotationResponse.ProtoReflect.Descriptor instead.
+func (*RecordRotationResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RecordRotationResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *RecordRotationResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *RecordRotationResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // FailoverMasterRequest requests a failover.
 type FailoverMasterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -979,7 +1103,7 @@ type FailoverMasterRequest struct {
 
 func (x *FailoverMasterRequest) Reset() {
 	*x = FailoverMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1115,7 @@ func (x *FailoverMasterRequest) String() string {
 func (*FailoverMasterRequest) ProtoMessage() {}
 
 func (x *FailoverMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1128,7 @@ func (x *FailoverMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverMasterRequest.ProtoReflect.Descriptor instead.
 func (*FailoverMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FailoverMasterRequest) GetName() string {
@@ -1079,7 +1203,7 @@ type FailoverMasterResponse struct {
 
 func (x *FailoverMasterResponse) Reset() {
 	*x = FailoverMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1215,7 @@ func (x *FailoverMasterResponse) String() string {
 func (*FailoverMasterResponse) ProtoMessage() {}
 
 func (x *FailoverMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1228,7 @@ func (x *FailoverMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverMasterResponse.ProtoReflect.Descriptor instead.
 func (*FailoverMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FailoverMasterResponse) GetClusterId() string {
@@ -1177,7 +1301,7 @@ type SwitchoverMasterRequest struct {
 
 func (x *SwitchoverMasterRequest) Reset() {
 	*x = SwitchoverMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1313,7 @@ func (x *SwitchoverMasterRequest) String() string {
 func (*SwitchoverMasterRequest) ProtoMessage() {}
 
 func (x *SwitchoverMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[14]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1326,7 @@ func (x *SwitchoverMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverMasterRequest.ProtoReflect.Descriptor instead.
 func (*SwitchoverMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SwitchoverMasterRequest) GetName() string {
@@ -1290,7 +1414,7 @@ type SwitchoverMasterResponse struct {
 
 func (x *SwitchoverMasterResponse) Reset() {
 	*x = SwitchoverMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1426,7 @@ func (x *SwitchoverMasterResponse) String() string {
 func (*SwitchoverMasterResponse) ProtoMessage() {}
 
 func (x *SwitchoverMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[15]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1439,7 @@ func (x *SwitchoverMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchoverMasterResponse.ProtoReflect.Descriptor instead.
 func (*SwitchoverMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SwitchoverMasterResponse) GetClusterId() string {
@@ -1384,7 +1508,7 @@ type WatchOperationRequest struct {
 
 func (x *WatchOperationRequest) Reset() {
 	*x = WatchOperationRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1520,7 @@ func (x *WatchOperationRequest) String() string {
 func (*WatchOperationRequest) ProtoMessage() {}
 
 func (x *WatchOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[16]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1533,7 @@ func (x *WatchOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOperationRequest.ProtoReflect.Descriptor instead.
 func (*WatchOperationRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchOperationRequest) GetOperationId() string {
@@ -1431,7 +1555,7 @@ type WatchOperationResponse struct {
 
 func (x *WatchOperationResponse) Reset() {
 	*x = WatchOperationResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1567,7 @@ func (x *WatchOperationResponse) String() string {
 func (*WatchOperationResponse) ProtoMessage() {}
 
 func (x *WatchOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[17]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1580,7 @@ func (x *WatchOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchOperationResponse.ProtoReflect.Descriptor instead.
 func (*WatchOperationResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchOperationResponse) GetClusterId() string {
@@ -1499,7 +1623,7 @@ type StartMaintenanceRequest struct {
 
 func (x *StartMaintenanceRequest) Reset() {
 	*x = StartMaintenanceRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1635,7 @@ func (x *StartMaintenanceRequest) String() string {
 func (*StartMaintenanceRequest) ProtoMessage() {}
 
 func (x *StartMaintenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[18]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1648,7 @@ func (x *StartMaintenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMaintenanceRequest.ProtoReflect.Descriptor instead.
 func (*StartMaintenanceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StartMaintenanceRequest) GetInstance() *Address {
@@ -1582,7 +1706,7 @@ type StartMaintenanceResponse struct {
 
 func (x *StartMaintenanceResponse) Reset() {
 	*x = StartMaintenanceResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1718,7 @@ func (x *StartMaintenanceResponse) String() string {
 func (*StartMaintenanceResponse) ProtoMessage() {}
 
 func (x *StartMaintenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[19]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1731,7 @@ func (x *StartMaintenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMaintenanceResponse.ProtoReflect.Descriptor instead.
 func (*StartMaintenanceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StartMaintenanceResponse) GetClusterId() string {
@@ -1651,7 +1775,7 @@ type EndMaintenanceRequest struct {
 
 func (x *EndMaintenanceRequest) Reset() {
 	*x = EndMaintenanceRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1787,7 @@ func (x *EndMaintenanceRequest) String() string {
 func (*EndMaintenanceRequest) ProtoMessage() {}
 
 func (x *EndMaintenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1800,7 @@ func (x *EndMaintenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMaintenanceRequest.ProtoReflect.Descriptor instead.
 func (*EndMaintenanceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EndMaintenanceRequest) GetInstance() *Address {
@@ -1713,7 +1837,7 @@ type EndMaintenanceResponse struct {
 
 func (x *EndMaintenanceResponse) Reset() {
 	*x = EndMaintenanceResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1849,7 @@ func (x *EndMaintenanceResponse) String() string {
 func (*EndMaintenanceResponse) ProtoMessage() {}
 
 func (x *EndMaintenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1862,7 @@ func (x *EndMaintenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMaintenanceResponse.ProtoReflect.Descriptor instead.
 func (*EndMaintenanceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EndMaintenanceResponse) GetClusterId() string {
@@ -1784,7 +1908,7 @@ type DiscardQuarantineRequest struct {
 
 func (x *DiscardQuarantineRequest) Reset() {
 	*x = DiscardQuarantineRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1920,7 @@ func (x *DiscardQuarantineRequest) String() string {
 func (*DiscardQuarantineRequest) ProtoMessage() {}
 
 func (x *DiscardQuarantineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1933,7 @@ func (x *DiscardQuarantineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardQuarantineRequest.ProtoReflect.Descriptor instead.
 func (*DiscardQuarantineRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DiscardQuarantineRequest) GetName() string {
@@ -1853,7 +1977,7 @@ type DiscardQuarantineResponse struct {
 
 func (x *DiscardQuarantineResponse) Reset() {
 	*x = DiscardQuarantineResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +1989,7 @@ func (x *DiscardQuarantineResponse) String() string {
 func (*DiscardQuarantineResponse) ProtoMessage() {}
 
 func (x *DiscardQuarantineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2002,7 @@ func (x *DiscardQuarantineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardQuarantineResponse.ProtoReflect.Descriptor instead.
 func (*DiscardQuarantineResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DiscardQuarantineResponse) GetClusterId() string {
@@ -1929,7 +2053,7 @@ type DrainHostRequest struct {
 
 func (x *DrainHostRequest) Reset() {
 	*x = DrainHostRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2065,7 @@ func (x *DrainHostRequest) String() string {
 func (*DrainHostRequest) ProtoMessage() {}
 
 func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2078,7 @@ func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostRequest.ProtoReflect.Descriptor instead.
 func (*DrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainHostRequest) GetHost() string {
@@ -2018,7 +2142,7 @@ type DrainHostResponse struct {
 
 func (x *DrainHostResponse) Reset() {
 	*x = DrainHostResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2030,7 +2154,7 @@ func (x *DrainHostResponse) String() string {
 func (*DrainHostResponse) ProtoMessage() {}
 
 func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2043,7 +2167,7 @@ func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostResponse.ProtoReflect.Descriptor instead.
 func (*DrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainHostResponse) GetClusterId() string {
@@ -2115,7 +2239,7 @@ type UndrainHostRequest struct {
 
 func (x *UndrainHostRequest) Reset() {
 	*x = UndrainHostRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2251,7 @@ func (x *UndrainHostRequest) String() string {
 func (*UndrainHostRequest) ProtoMessage() {}
 
 func (x *UndrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2264,7 @@ func (x *UndrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainHostRequest.ProtoReflect.Descriptor instead.
 func (*UndrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UndrainHostRequest) GetHost() string {
@@ -2177,7 +2301,7 @@ type UndrainHostResponse struct {
 
 func (x *UndrainHostResponse) Reset() {
 	*x = UndrainHostResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2313,7 @@ func (x *UndrainHostResponse) String() string {
 func (*UndrainHostResponse) ProtoMessage() {}
 
 func (x *UndrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2326,7 @@ func (x *UndrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainHostResponse.ProtoReflect.Descriptor instead.
 func (*UndrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UndrainHostResponse) GetClusterId() string {
@@ -2251,7 +2375,7 @@ type PauseMasterRequest struct {
 
 func (x *PauseMasterRequest) Reset() {
 	*x = PauseMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2387,7 @@ func (x *PauseMasterRequest) String() string {
 func (*PauseMasterRequest) ProtoMessage() {}
 
 func (x *PauseMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2400,7 @@ func (x *PauseMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMasterRequest.ProtoReflect.Descriptor instead.
 func (*PauseMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PauseMasterRequest) GetName() string {
@@ -2334,7 +2458,7 @@ type PauseMasterResponse struct {
 
 func (x *PauseMasterResponse) Reset() {
 	*x = PauseMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2470,7 @@ func (x *PauseMasterResponse) String() string {
 func (*PauseMasterResponse) ProtoMessage() {}
 
 func (x *PauseMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2483,7 @@ func (x *PauseMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMasterResponse.ProtoReflect.Descriptor instead.
 func (*PauseMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PauseMasterResponse) GetClusterId() string {
@@ -2414,7 +2538,7 @@ type ResumeMasterRequest struct {
 
 func (x *ResumeMasterRequest) Reset() {
 	*x = ResumeMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2550,7 @@ func (x *ResumeMasterRequest) String() string {
 func (*ResumeMasterRequest) ProtoMessage() {}
 
 func (x *ResumeMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2563,7 @@ func (x *ResumeMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMasterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResumeMasterRequest) GetName() string {
@@ -2517,7 +2641,7 @@ type ResumeMasterResponse struct {
 
 func (x *ResumeMasterResponse) Reset() {
 	*x = ResumeMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2653,7 @@ func (x *ResumeMasterResponse) String() string {
 func (*ResumeMasterResponse) ProtoMessage() {}
 
 func (x *ResumeMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2666,7 @@ func (x *ResumeMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMasterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResumeMasterResponse) GetClusterId() string {
@@ -2608,7 +2732,7 @@ type CheckQuorumRequest struct {
 
 func (x *CheckQuorumRequest) Reset() {
 	*x = CheckQuorumRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2744,7 @@ func (x *CheckQuorumRequest) String() string {
 func (*CheckQuorumRequest) ProtoMessage() {}
 
 func (x *CheckQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2757,7 @@ func (x *CheckQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQuorumRequest.ProtoReflect.Descriptor instead.
 func (*CheckQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CheckQuorumRequest) GetName() string {
@@ -2681,7 +2805,7 @@ type CheckQuorumResponse struct {
 
 func (x *CheckQuorumResponse) Reset() {
 	*x = CheckQuorumResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2817,7 @@ func (x *CheckQuorumResponse) String() string {
 func (*CheckQuorumResponse) ProtoMessage() {}
 
 func (x *CheckQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2830,7 @@ func (x *CheckQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQuorumResponse.ProtoReflect.Descriptor instead.
 func (*CheckQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CheckQuorumResponse) GetClusterId() string {
@@ -2798,7 +2922,7 @@ type CheckFailoversRequest struct {
 
 func (x *CheckFailoversRequest) Reset() {
 	*x = CheckFailoversRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2934,7 @@ func (x *CheckFailoversRequest) String() string {
 func (*CheckFailoversRequest) ProtoMessage() {}
 
 func (x *CheckFailoversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +2947,7 @@ func (x *CheckFailoversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFailoversRequest.ProtoReflect.Descriptor instead.
 func (*CheckFailoversRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CheckFailoversRequest) GetNames() []string {
@@ -2856,7 +2980,7 @@ type CheckFailoversResponse struct {
 
 func (x *CheckFailoversResponse) Reset() {
 	*x = CheckFailoversResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +2992,7 @@ func (x *CheckFailoversResponse) String() string {
 func (*CheckFailoversResponse) ProtoMessage() {}
 
 func (x *CheckFailoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +3005,7 @@ func (x *CheckFailoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFailoversResponse.ProtoReflect.Descriptor instead.
 func (*CheckFailoversResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CheckFailoversResponse) GetClusterId() string {
@@ -2941,7 +3065,7 @@ type FailoverCheck struct {
 
 func (x *FailoverCheck) Reset() {
 	*x = FailoverCheck{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3077,7 @@ func (x *FailoverCheck) String() string {
 func (*FailoverCheck) ProtoMessage() {}
 
 func (x *FailoverCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3090,7 @@ func (x *FailoverCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverCheck.ProtoReflect.Descriptor instead.
 func (*FailoverCheck) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FailoverCheck) GetName() string {
@@ -3001,7 +3125,7 @@ type ExplainMasterRequest struct {
 
 func (x *ExplainMasterRequest) Reset() {
 	*x = ExplainMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3137,7 @@ func (x *ExplainMasterRequest) String() string {
 func (*ExplainMasterRequest) ProtoMessage() {}
 
 func (x *ExplainMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3150,7 @@ func (x *ExplainMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainMasterRequest.ProtoReflect.Descriptor instead.
 func (*ExplainMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainMasterRequest) GetName() string {
@@ -3092,7 +3216,7 @@ type ExplainMasterResponse struct {
 
 func (x *ExplainMasterResponse) Reset() {
 	*x = ExplainMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3228,7 @@ func (x *ExplainMasterResponse) String() string {
 func (*ExplainMasterResponse) ProtoMessage() {}
 
 func (x *ExplainMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3241,7 @@ func (x *ExplainMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainMasterResponse.ProtoReflect.Descriptor instead.
 func (*ExplainMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExplainMasterResponse) GetClusterId() string {
@@ -3289,7 +3413,7 @@ type Blocker struct {
 
 func (x *Blocker) Reset() {
 	*x = Blocker{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3425,7 @@ func (x *Blocker) String() string {
 func (*Blocker) ProtoMessage() {}
 
 func (x *Blocker) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3438,7 @@ func (x *Blocker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
 func (*Blocker) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Blocker) GetCode() string {
@@ -3348,7 +3472,7 @@ type ListFailoversRequest struct {
 
 func (x *ListFailoversRequest) Reset() {
 	*x = ListFailoversRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3484,7 @@ func (x *ListFailoversRequest) String() string {
 func (*ListFailoversRequest) ProtoMessage() {}
 
 func (x *ListFailoversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3497,7 @@ func (x *ListFailoversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailoversRequest.ProtoReflect.Descriptor instead.
 func (*ListFailoversRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListFailoversRequest) GetName() string {
@@ -3425,7 +3549,7 @@ type ListFailoversResponse struct {
 
 func (x *ListFailoversResponse) Reset() {
 	*x = ListFailoversResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3561,7 @@ func (x *ListFailoversResponse) String() string {
 func (*ListFailoversResponse) ProtoMessage() {}
 
 func (x *ListFailoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3574,7 @@ func (x *ListFailoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailoversResponse.ProtoReflect.Descriptor instead.
 func (*ListFailoversResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListFailoversResponse) GetClusterId() string {
@@ -3499,7 +3623,7 @@ type MarkDrillRequest struct {
 
 func (x *MarkDrillRequest) Reset() {
 	*x = MarkDrillRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3635,7 @@ func (x *MarkDrillRequest) String() string {
 func (*MarkDrillRequest) ProtoMessage() {}
 
 func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3648,7 @@ func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrillRequest.ProtoReflect.Descriptor instead.
 func (*MarkDrillRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MarkDrillRequest) GetName() string {
@@ -3553,7 +3677,7 @@ type MarkDrillResponse struct {
 
 func (x *MarkDrillResponse) Reset() {
 	*x = MarkDrillResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3565,7 +3689,7 @@ func (x *MarkDrillResponse) String() string {
 func (*MarkDrillResponse) ProtoMessage() {}
 
 func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3578,7 +3702,7 @@ func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrillResponse.ProtoReflect.Descriptor instead.
 func (*MarkDrillResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *MarkDrillResponse) GetClusterId() string {
@@ -3624,7 +3748,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3636,7 +3760,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3649,7 +3773,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Settings) GetResolveHostnames() bool {
@@ -3690,7 +3814,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3826,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3839,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetSettingsRequest) GetConsistency() Consistency {
@@ -3738,7 +3862,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3874,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3887,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetSettingsResponse) GetClusterId() string {
@@ -3805,7 +3929,7 @@ type UpdateSettingsRequest struct {
 
 func (x *UpdateSettingsRequest) Reset() {
 	*x = UpdateSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +3941,7 @@ func (x *UpdateSettingsRequest) String() string {
 func (*UpdateSettingsRequest) ProtoMessage() {}
 
 func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +3954,7 @@ func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *UpdateSettingsRequest) GetSettings() *Settings {
@@ -3860,7 +3984,7 @@ type UpdateSettingsResponse struct {
 
 func (x *UpdateSettingsResponse) Reset() {
 	*x = UpdateSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3996,7 @@ func (x *UpdateSettingsResponse) String() string {
 func (*UpdateSettingsResponse) ProtoMessage() {}
 
 func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +4009,7 @@ func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UpdateSettingsResponse) GetClusterId() string {
@@ -3930,7 +4054,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3942,7 +4066,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3955,7 +4079,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *User) GetName() string {
@@ -3988,7 +4112,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4124,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4137,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 // ListUsersResponse lists the users, sorted by name.
@@ -4028,7 +4152,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4040,7 +4164,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4053,7 +4177,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListUsersResponse) GetClusterId() string {
@@ -4090,7 +4214,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4102,7 +4226,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4115,7 +4239,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -4152,7 +4276,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4288,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4301,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetUserResponse) GetClusterId() string {
@@ -4219,7 +4343,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4231,7 +4355,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4244,7 +4368,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -4273,7 +4397,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4285,7 +4409,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4298,7 +4422,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveUserResponse) GetClusterId() string {
@@ -4349,7 +4473,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4485,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4498,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Proxy) GetName() string {
@@ -4449,7 +4573,7 @@ type ListProxiesRequest struct {
 
 func (x *ListProxiesRequest) Reset() {
 	*x = ListProxiesRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4585,7 @@ func (x *ListProxiesRequest) String() string {
 func (*ListProxiesRequest) ProtoMessage() {}
 
 func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4598,7 @@ func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesRequest.ProtoReflect.Descriptor instead.
 func (*ListProxiesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 // ListProxiesResponse lists the proxies, sorted by name.
@@ -4493,7 +4617,7 @@ type ListProxiesResponse struct {
 
 func (x *ListProxiesResponse) Reset() {
 	*x = ListProxiesResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4505,7 +4629,7 @@ func (x *ListProxiesResponse) String() string {
 func (*ListProxiesResponse) ProtoMessage() {}
 
 func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4518,7 +4642,7 @@ func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesResponse.ProtoReflect.Descriptor instead.
 func (*ListProxiesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListProxiesResponse) GetClusterId() string {
@@ -4567,7 +4691,7 @@ type AddProxyRequest struct {
 
 func (x *AddProxyRequest) Reset() {
 	*x = AddProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4703,7 @@ func (x *AddProxyRequest) String() string {
 func (*AddProxyRequest) ProtoMessage() {}
 
 func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4716,7 @@ func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyRequest.ProtoReflect.Descriptor instead.
 func (*AddProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AddProxyRequest) GetProxy() *Proxy {
@@ -4623,7 +4747,7 @@ type AddProxyResponse struct {
 
 func (x *AddProxyResponse) Reset() {
 	*x = AddProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4759,7 @@ func (x *AddProxyResponse) String() string {
 func (*AddProxyResponse) ProtoMessage() {}
 
 func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4772,7 @@ func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyResponse.ProtoReflect.Descriptor instead.
 func (*AddProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AddProxyResponse) GetClusterId() string {
@@ -4691,7 +4815,7 @@ type RemoveProxyRequest struct {
 
 func (x *RemoveProxyRequest) Reset() {
 	*x = RemoveProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[61]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +4827,7 @@ func (x *RemoveProxyRequest) String() string {
 func (*RemoveProxyRequest) ProtoMessage() {}
 
 func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[61]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +4840,7 @@ func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyRequest.ProtoReflect.Descriptor instead.
 func (*RemoveProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RemoveProxyRequest) GetHost() string {
@@ -4754,7 +4878,7 @@ type RemoveProxyResponse struct {
 
 func (x *RemoveProxyResponse) Reset() {
 	*x = RemoveProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[62]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +4890,7 @@ func (x *RemoveProxyResponse) String() string {
 func (*RemoveProxyResponse) ProtoMessage() {}
 
 func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[62]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +4903,7 @@ func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyResponse.ProtoReflect.Descriptor instead.
 func (*RemoveProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RemoveProxyResponse) GetClusterId() string {
@@ -4891,6 +5015,15 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\aenabled\x18\x02 \x01(\bR\aenabled\x12#\n" +
 	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"p\n" +
 	"\x19RecordSafeRestartResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"U\n" +
+	"\x15RecordRotationRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
+	"\x05ended\x18\x03 \x01(\bR\x05ended\"m\n" +
+	"\x16RecordRotationResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
@@ -5229,7 +5362,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\x9f\x14\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xfa\x14\n" +
 	"\fAdminService\x12V\n" +
 	"\rMonitorMaster\x12!.sentinel.v1.MonitorMasterRequest\x1a\".sentinel.v1.MonitorMasterResponse\x12S\n" +
 	"\fUpdateMaster\x12 .sentinel.v1.UpdateMasterRequest\x1a!.sentinel.v1.UpdateMasterResponse\x12S\n" +
@@ -5244,7 +5377,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x11DiscardQuarantine\x12%.sentinel.v1.DiscardQuarantineRequest\x1a&.sentinel.v1.DiscardQuarantineResponse\x12L\n" +
 	"\tDrainHost\x12\x1d.sentinel.v1.DrainHostRequest\x1a\x1e.sentinel.v1.DrainHostResponse0\x01\x12P\n" +
 	"\vUndrainHost\x12\x1f.sentinel.v1.UndrainHostRequest\x1a .sentinel.v1.UndrainHostResponse\x12b\n" +
-	"\x11RecordSafeRestart\x12%.sentinel.v1.RecordSafeRestartRequest\x1a&.sentinel.v1.RecordSafeRestartResponse\x12P\n" +
+	"\x11RecordSafeRestart\x12%.sentinel.v1.RecordSafeRestartRequest\x1a&.sentinel.v1.RecordSafeRestartResponse\x12Y\n" +
+	"\x0eRecordRotation\x12\".sentinel.v1.RecordRotationRequest\x1a#.sentinel.v1.RecordRotationResponse\x12P\n" +
 	"\vPauseMaster\x12\x1f.sentinel.v1.PauseMasterRequest\x1a .sentinel.v1.PauseMasterResponse\x12S\n" +
 	"\fResumeMaster\x12 .sentinel.v1.ResumeMasterRequest\x1a!.sentinel.v1.ResumeMasterResponse\x12P\n" +
 	"\vCheckQuorum\x12\x1f.sentinel.v1.CheckQuorumRequest\x1a .sentinel.v1.CheckQuorumResponse\x12V\n" +
@@ -5275,7 +5409,7 @@ func file_proto_sentinel_v1_admin_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_admin_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(*MonitorMasterRequest)(nil),      // 0: sentinel.v1.MonitorMasterRequest
 	(*MonitorMasterResponse)(nil),     // 1: sentinel.v1.MonitorMasterResponse
@@ -5289,195 +5423,199 @@ var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(*ForgetReplicaResponse)(nil),     // 9: sentinel.v1.ForgetReplicaResponse
 	(*RecordSafeRestartRequest)(nil),  // 10: sentinel.v1.RecordSafeRestartRequest
 	(*RecordSafeRestartResponse)(nil), // 11: sentinel.v1.RecordSafeRestartResponse
-	(*FailoverMasterRequest)(nil),     // 12: sentinel.v1.FailoverMasterRequest
-	(*FailoverMasterResponse)(nil),    // 13: sentinel.v1.FailoverMasterResponse
-	(*SwitchoverMasterRequest)(nil),   // 14: sentinel.v1.SwitchoverMasterRequest
-	(*SwitchoverMasterResponse)(nil),  // 15: sentinel.v1.SwitchoverMasterResponse
-	(*WatchOperationRequest)(nil),     // 16: sentinel.v1.WatchOperationRequest
-	(*WatchOperationResponse)(nil),    // 17: sentinel.v1.WatchOperationResponse
-	(*StartMaintenanceRequest)(nil),   // 18: sentinel.v1.StartMaintenanceRequest
-	(*StartMaintenanceResponse)(nil),  // 19: sentinel.v1.StartMaintenanceResponse
-	(*EndMaintenanceRequest)(nil),     // 20: sentinel.v1.EndMaintenanceRequest
-	(*EndMaintenanceResponse)(nil),    // 21: sentinel.v1.EndMaintenanceResponse
-	(*DiscardQuarantineRequest)(nil),  // 22: sentinel.v1.DiscardQuarantineRequest
-	(*DiscardQuarantineResponse)(nil), // 23: sentinel.v1.DiscardQuarantineResponse
-	(*DrainHostRequest)(nil),          // 24: sentinel.v1.DrainHostRequest
-	(*DrainHostResponse)(nil),         // 25: sentinel.v1.DrainHostResponse
-	(*UndrainHostRequest)(nil),        // 26: sentinel.v1.UndrainHostRequest
-	(*UndrainHostResponse)(nil),       // 27: sentinel.v1.UndrainHostResponse
-	(*PauseMasterRequest)(nil),        // 28: sentinel.v1.PauseMasterRequest
-	(*PauseMasterResponse)(nil),       // 29: sentinel.v1.PauseMasterResponse
-	(*ResumeMasterRequest)(nil),       // 30: sentinel.v1.ResumeMasterRequest
-	(*ResumeMasterResponse)(nil),      // 31: sentinel.v1.ResumeMasterResponse
-	(*CheckQuorumRequest)(nil),        // 32: sentinel.v1.CheckQuorumRequest
-	(*CheckQuorumResponse)(nil),       // 33: sentinel.v1.CheckQuorumResponse
-	(*CheckFailoversRequest)(nil),     // 34: sentinel.v1.CheckFailoversRequest
-	(*CheckFailoversResponse)(nil),    // 35: sentinel.v1.CheckFailoversResponse
-	(*FailoverCheck)(nil),             // 36: sentinel.v1.FailoverCheck
-	(*ExplainMasterRequest)(nil),      // 37: sentinel.v1.ExplainMasterRequest
-	(*ExplainMasterResponse)(nil),     // 38: sentinel.v1.ExplainMasterResponse
-	(*Blocker)(nil),                   // 39: sentinel.v1.Blocker
-	(*ListFailoversRequest)(nil),      // 40: sentinel.v1.ListFailoversRequest
-	(*ListFailoversResponse)(nil),     // 41: sentinel.v1.ListFailoversResponse
-	(*MarkDrillRequest)(nil),          // 42: sentinel.v1.MarkDrillRequest
-	(*MarkDrillResponse)(nil),         // 43: sentinel.v1.MarkDrillResponse
-	(*Settings)(nil),                  // 44: sentinel.v1.Settings
-	(*GetSettingsRequest)(nil),        // 45: sentinel.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),       // 46: sentinel.v1.GetSettingsResponse
-	(*UpdateSettingsRequest)(nil),     // 47: sentinel.v1.UpdateSettingsRequest
-	(*UpdateSettingsResponse)(nil),    // 48: sentinel.v1.UpdateSettingsResponse
-	(*User)(nil),                      // 49: sentinel.v1.User
-	(*ListUsersRequest)(nil),          // 50: sentinel.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),         // 51: sentinel.v1.ListUsersResponse
-	(*SetUserRequest)(nil),            // 52: sentinel.v1.SetUserRequest
-	(*SetUserResponse)(nil),           // 53: sentinel.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),         // 54: sentinel.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),        // 55: sentinel.v1.RemoveUserResponse
-	(*Proxy)(nil),                     // 56: sentinel.v1.Proxy
-	(*ListProxiesRequest)(nil),        // 57: sentinel.v1.ListProxiesRequest
-	(*ListProxiesResponse)(nil),       // 58: sentinel.v1.ListProxiesResponse
-	(*AddProxyRequest)(nil),           // 59: sentinel.v1.AddProxyRequest
-	(*AddProxyResponse)(nil),          // 60: sentinel.v1.AddProxyResponse
-	(*RemoveProxyRequest)(nil),        // 61: sentinel.v1.RemoveProxyRequest
-	(*RemoveProxyResponse)(nil),       // 62: sentinel.v1.RemoveProxyResponse
-	(*Address)(nil),                   // 63: sentinel.v1.Address
-	(*MasterOptions)(nil),             // 64: sentinel.v1.MasterOptions
-	(*timestamppb.Timestamp)(nil),     // 65: google.protobuf.Timestamp
-	(*Master)(nil),                    // 66: sentinel.v1.Master
-	(*fieldmaskpb.FieldMask)(nil),     // 67: google.protobuf.FieldMask
-	(*Quarantine)(nil),                // 68: sentinel.v1.Quarantine
-	(*Failover)(nil),                  // 69: sentinel.v1.Failover
-	(Consistency)(0),                  // 70: sentinel.v1.Consistency
-	(*Candidate)(nil),                 // 71: sentinel.v1.Candidate
-	(LossKind)(0),                     // 72: sentinel.v1.LossKind
-	(*SyncSet)(nil),                   // 73: sentinel.v1.SyncSet
-	(*StandaloneProxy)(nil),           // 74: sentinel.v1.StandaloneProxy
-	(*ListInstancesRequest)(nil),      // 75: sentinel.v1.ListInstancesRequest
-	(*ListInstancesResponse)(nil),     // 76: sentinel.v1.ListInstancesResponse
+	(*RecordRotationRequest)(nil),     // 12: sentinel.v1.RecordRotationRequest
+	(*RecordRotationResponse)(nil),    // 13: sentinel.v1.RecordRotationResponse
+	(*FailoverMasterRequest)(nil),     // 14: sentinel.v1.FailoverMasterRequest
+	(*FailoverMasterResponse)(nil),    // 15: sentinel.v1.FailoverMasterResponse
+	(*SwitchoverMasterRequest)(nil),   // 16: sentinel.v1.SwitchoverMasterRequest
+	(*SwitchoverMasterResponse)(nil),  // 17: sentinel.v1.SwitchoverMasterResponse
+	(*WatchOperationRequest)(nil),     // 18: sentinel.v1.WatchOperationRequest
+	(*WatchOperationResponse)(nil),    // 19: sentinel.v1.WatchOperationResponse
+	(*StartMaintenanceRequest)(nil),   // 20: sentinel.v1.StartMaintenanceRequest
+	(*StartMaintenanceResponse)(nil),  // 21: sentinel.v1.StartMaintenanceResponse
+	(*EndMaintenanceRequest)(nil),     // 22: sentinel.v1.EndMaintenanceRequest
+	(*EndMaintenanceResponse)(nil),    // 23: sentinel.v1.EndMaintenanceResponse
+	(*DiscardQuarantineRequest)(nil),  // 24: sentinel.v1.DiscardQuarantineRequest
+	(*DiscardQuarantineResponse)(nil), // 25: sentinel.v1.DiscardQuarantineResponse
+	(*DrainHostRequest)(nil),          // 26: sentinel.v1.DrainHostRequest
+	(*DrainHostResponse)(nil),         // 27: sentinel.v1.DrainHostResponse
+	(*UndrainHostRequest)(nil),        // 28: sentinel.v1.UndrainHostRequest
+	(*UndrainHostResponse)(nil),       // 29: sentinel.v1.UndrainHostResponse
+	(*PauseMasterRequest)(nil),        // 30: sentinel.v1.PauseMasterRequest
+	(*PauseMasterResponse)(nil),       // 31: sentinel.v1.PauseMasterResponse
+	(*ResumeMasterRequest)(nil),       // 32: sentinel.v1.ResumeMasterRequest
+	(*ResumeMasterResponse)(nil),      // 33: sentinel.v1.ResumeMasterResponse
+	(*CheckQuorumRequest)(nil),        // 34: sentinel.v1.CheckQuorumRequest
+	(*CheckQuorumResponse)(nil),       // 35: sentinel.v1.CheckQuorumResponse
+	(*CheckFailoversRequest)(nil),     // 36: sentinel.v1.CheckFailoversRequest
+	(*CheckFailoversResponse)(nil),    // 37: sentinel.v1.CheckFailoversResponse
+	(*FailoverCheck)(nil),             // 38: sentinel.v1.FailoverCheck
+	(*ExplainMasterRequest)(nil),      // 39: sentinel.v1.ExplainMasterRequest
+	(*ExplainMasterResponse)(nil),     // 40: sentinel.v1.ExplainMasterResponse
+	(*Blocker)(nil),                   // 41: sentinel.v1.Blocker
+	(*ListFailoversRequest)(nil),      // 42: sentinel.v1.ListFailoversRequest
+	(*ListFailoversResponse)(nil),     // 43: sentinel.v1.ListFailoversResponse
+	(*MarkDrillRequest)(nil),          // 44: sentinel.v1.MarkDrillRequest
+	(*MarkDrillResponse)(nil),         // 45: sentinel.v1.MarkDrillResponse
+	(*Settings)(nil),                  // 46: sentinel.v1.Settings
+	(*GetSettingsRequest)(nil),        // 47: sentinel.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),       // 48: sentinel.v1.GetSettingsResponse
+	(*UpdateSettingsRequest)(nil),     // 49: sentinel.v1.UpdateSettingsRequest
+	(*UpdateSettingsResponse)(nil),    // 50: sentinel.v1.UpdateSettingsResponse
+	(*User)(nil),                      // 51: sentinel.v1.User
+	(*ListUsersRequest)(nil),          // 52: sentinel.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),         // 53: sentinel.v1.ListUsersResponse
+	(*SetUserRequest)(nil),            // 54: sentinel.v1.SetUserRequest
+	(*SetUserResponse)(nil),           // 55: sentinel.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),         // 56: sentinel.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),        // 57: sentinel.v1.RemoveUserResponse
+	(*Proxy)(nil),                     // 58: sentinel.v1.Proxy
+	(*ListProxiesRequest)(nil),        // 59: sentinel.v1.ListProxiesRequest
+	(*ListProxiesResponse)(nil),       // 60: sentinel.v1.ListProxiesResponse
+	(*AddProxyRequest)(nil),           // 61: sentinel.v1.AddProxyRequest
+	(*AddProxyResponse)(nil),          // 62: sentinel.v1.AddProxyResponse
+	(*RemoveProxyRequest)(nil),        // 63: sentinel.v1.RemoveProxyRequest
+	(*RemoveProxyResponse)(nil),       // 64: sentinel.v1.RemoveProxyResponse
+	(*Address)(nil),                   // 65: sentinel.v1.Address
+	(*MasterOptions)(nil),             // 66: sentinel.v1.MasterOptions
+	(*timestamppb.Timestamp)(nil),     // 67: google.protobuf.Timestamp
+	(*Master)(nil),                    // 68: sentinel.v1.Master
+	(*fieldmaskpb.FieldMask)(nil),     // 69: google.protobuf.FieldMask
+	(*Quarantine)(nil),                // 70: sentinel.v1.Quarantine
+	(*Failover)(nil),                  // 71: sentinel.v1.Failover
+	(Consistency)(0),                  // 72: sentinel.v1.Consistency
+	(*Candidate)(nil),                 // 73: sentinel.v1.Candidate
+	(LossKind)(0),                     // 74: sentinel.v1.LossKind
+	(*SyncSet)(nil),                   // 75: sentinel.v1.SyncSet
+	(*StandaloneProxy)(nil),           // 76: sentinel.v1.StandaloneProxy
+	(*ListInstancesRequest)(nil),      // 77: sentinel.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),     // 78: sentinel.v1.ListInstancesResponse
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
-	63, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
-	64, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	63, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
-	65, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
-	66, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
-	64, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	67, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
-	66, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
-	63, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
-	66, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
-	68, // 10: sentinel.v1.ForgetReplicaResponse.quarantine:type_name -> sentinel.v1.Quarantine
-	63, // 11: sentinel.v1.RecordSafeRestartRequest.instance:type_name -> sentinel.v1.Address
-	63, // 12: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
-	63, // 13: sentinel.v1.FailoverMasterRequest.expected_master:type_name -> sentinel.v1.Address
-	69, // 14: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	63, // 15: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
-	63, // 16: sentinel.v1.SwitchoverMasterRequest.expected_master:type_name -> sentinel.v1.Address
-	69, // 17: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	69, // 18: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
-	63, // 19: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	66, // 20: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	63, // 21: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	66, // 22: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	63, // 23: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
-	66, // 24: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
-	63, // 25: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
-	69, // 26: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
-	63, // 27: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
-	63, // 28: sentinel.v1.PauseMasterRequest.restore_instance:type_name -> sentinel.v1.Address
-	66, // 29: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
-	63, // 30: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
-	66, // 31: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
-	70, // 32: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
-	39, // 33: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
-	70, // 34: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	36, // 35: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
-	39, // 36: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
-	39, // 37: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
-	70, // 38: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
-	63, // 39: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
-	71, // 40: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
-	39, // 41: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
-	39, // 42: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
-	72, // 43: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
-	63, // 44: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
-	71, // 45: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
-	39, // 46: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
-	63, // 47: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
-	73, // 48: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
-	70, // 49: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	69, // 50: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
-	70, // 51: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
-	44, // 52: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	44, // 53: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
-	44, // 54: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	49, // 55: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
-	49, // 56: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
-	56, // 57: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	74, // 58: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
-	56, // 59: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	65, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
+	66, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	65, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
+	67, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
+	68, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
+	66, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	69, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
+	68, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
+	65, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
+	68, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
+	70, // 10: sentinel.v1.ForgetReplicaResponse.quarantine:type_name -> sentinel.v1.Quarantine
+	65, // 11: sentinel.v1.RecordSafeRestartRequest.instance:type_name -> sentinel.v1.Address
+	65, // 12: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
+	65, // 13: sentinel.v1.FailoverMasterRequest.expected_master:type_name -> sentinel.v1.Address
+	71, // 14: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	65, // 15: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
+	65, // 16: sentinel.v1.SwitchoverMasterRequest.expected_master:type_name -> sentinel.v1.Address
+	71, // 17: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	71, // 18: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
+	65, // 19: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	68, // 20: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	65, // 21: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	68, // 22: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	65, // 23: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
+	68, // 24: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
+	65, // 25: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
+	71, // 26: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
+	65, // 27: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
+	65, // 28: sentinel.v1.PauseMasterRequest.restore_instance:type_name -> sentinel.v1.Address
+	68, // 29: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
+	65, // 30: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
+	68, // 31: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
+	72, // 32: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
+	41, // 33: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
+	72, // 34: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	38, // 35: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
+	41, // 36: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
+	41, // 37: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
+	72, // 38: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
+	65, // 39: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
+	73, // 40: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
+	41, // 41: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
+	41, // 42: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
+	74, // 43: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
+	65, // 44: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
+	73, // 45: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
+	41, // 46: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
+	65, // 47: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
+	75, // 48: sentinel.v1.ExplainMasterResponse.sync_set:type_name -> sentinel.v1.SyncSet
+	72, // 49: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	71, // 50: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
+	72, // 51: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
+	46, // 52: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	46, // 53: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
+	46, // 54: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	51, // 55: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
+	51, // 56: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
+	58, // 57: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
+	76, // 58: sentinel.v1.ListProxiesResponse.standalone_proxies:type_name -> sentinel.v1.StandaloneProxy
+	58, // 59: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
 	0,  // 60: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
 	2,  // 61: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
 	4,  // 62: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
 	6,  // 63: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
 	8,  // 64: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
-	12, // 65: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
-	14, // 66: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
-	16, // 67: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
-	18, // 68: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
-	20, // 69: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
-	22, // 70: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
-	24, // 71: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
-	26, // 72: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
+	14, // 65: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
+	16, // 66: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
+	18, // 67: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
+	20, // 68: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
+	22, // 69: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
+	24, // 70: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
+	26, // 71: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
+	28, // 72: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
 	10, // 73: sentinel.v1.AdminService.RecordSafeRestart:input_type -> sentinel.v1.RecordSafeRestartRequest
-	28, // 74: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
-	30, // 75: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
-	32, // 76: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
-	37, // 77: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
-	34, // 78: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
-	40, // 79: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	42, // 80: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
-	45, // 81: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	47, // 82: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	50, // 83: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	52, // 84: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	54, // 85: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	75, // 86: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
-	57, // 87: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	59, // 88: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	61, // 89: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 90: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 91: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 92: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 93: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 94: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	13, // 95: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	15, // 96: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	17, // 97: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	19, // 98: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	21, // 99: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	23, // 100: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
-	25, // 101: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	27, // 102: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	11, // 103: sentinel.v1.AdminService.RecordSafeRestart:output_type -> sentinel.v1.RecordSafeRestartResponse
-	29, // 104: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	31, // 105: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	33, // 106: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	38, // 107: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	35, // 108: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	41, // 109: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	43, // 110: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	46, // 111: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	48, // 112: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	51, // 113: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	53, // 114: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	55, // 115: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	76, // 116: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
-	58, // 117: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	60, // 118: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	62, // 119: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	90, // [90:120] is the sub-list for method output_type
-	60, // [60:90] is the sub-list for method input_type
+	12, // 74: sentinel.v1.AdminService.RecordRotation:input_type -> sentinel.v1.RecordRotationRequest
+	30, // 75: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
+	32, // 76: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
+	34, // 77: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
+	39, // 78: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
+	36, // 79: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
+	42, // 80: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
+	44, // 81: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	47, // 82: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	49, // 83: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	52, // 84: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	54, // 85: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	56, // 86: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	77, // 87: sentinel.v1.AdminService.ListInstances:input_type -> sentinel.v1.ListInstancesRequest
+	59, // 88: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	61, // 89: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	63, // 90: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 91: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 92: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 93: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 94: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 95: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	15, // 96: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	17, // 97: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	19, // 98: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	21, // 99: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	23, // 100: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	25, // 101: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	27, // 102: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	29, // 103: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	11, // 104: sentinel.v1.AdminService.RecordSafeRestart:output_type -> sentinel.v1.RecordSafeRestartResponse
+	13, // 105: sentinel.v1.AdminService.RecordRotation:output_type -> sentinel.v1.RecordRotationResponse
+	31, // 106: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	33, // 107: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	35, // 108: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	40, // 109: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	37, // 110: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	43, // 111: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	45, // 112: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	48, // 113: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	50, // 114: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	53, // 115: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	55, // 116: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	57, // 117: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	78, // 118: sentinel.v1.AdminService.ListInstances:output_type -> sentinel.v1.ListInstancesResponse
+	60, // 119: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	62, // 120: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	64, // 121: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	91, // [91:122] is the sub-list for method output_type
+	60, // [60:91] is the sub-list for method input_type
 	60, // [60:60] is the sub-list for extension type_name
 	60, // [60:60] is the sub-list for extension extendee
 	0,  // [0:60] is the sub-list for field type_name
@@ -5492,18 +5630,18 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_instances_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
-	file_proto_sentinel_v1_admin_proto_msgTypes[15].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[20].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[26].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[38].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[44].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[17].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[28].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_admin_proto_rawDesc), len(file_proto_sentinel_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,7 @@ const (
 	AdminService_DrainHost_FullMethodName         = "/sentinel.v1.AdminService/DrainHost"
 	AdminService_UndrainHost_FullMethodName       = "/sentinel.v1.AdminService/UndrainHost"
 	AdminService_RecordSafeRestart_FullMethodName = "/sentinel.v1.AdminService/RecordSafeRestart"
+	AdminService_RecordRotation_FullMethodName    = "/sentinel.v1.AdminService/RecordRotation"
 	AdminService_PauseMaster_FullMethodName       = "/sentinel.v1.AdminService/PauseMaster"
 	AdminService_ResumeMaster_FullMethodName      = "/sentinel.v1.AdminService/ResumeMaster"
 	AdminService_CheckQuorum_FullMethodName       = "/sentinel.v1.AdminService/CheckQuorum"
@@ -95,6 +96,9 @@ type AdminServiceClient interface {
 	// It does not change the instance. Enabling is refused while Redis Sentinels monitor the group. It needs feature
 	// level 15.
 	RecordSafeRestart(ctx context.Context, in *RecordSafeRestartRequest, opts ...grpc.CallOption) (*RecordSafeRestartResponse, error)
+	// RecordRotation records that the password rotation of a Redis user has started or ended. It changes no password.
+	// It needs feature level 15.
+	RecordRotation(ctx context.Context, in *RecordRotationRequest, opts ...grpc.CallOption) (*RecordRotationResponse, error)
 	// PauseMaster pauses a master: the cluster keeps monitoring it, but takes no automatic action.
 	PauseMaster(ctx context.Context, in *PauseMasterRequest, opts ...grpc.CallOption) (*PauseMasterResponse, error)
 	// ResumeMaster resumes a paused master, or resolves a held master.
@@ -307,6 +311,16 @@ func (c *adminServiceClient) RecordSafeRestart(ctx context.Context, in *RecordSa
 	return out, nil
 }
 
+func (c *adminServiceClient) RecordRotation(ctx context.Context, in *RecordRotationRequest, opts ...grpc.CallOption) (*RecordRotationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordRotationResponse)
+	err := c.cc.Invoke(ctx, AdminService_RecordRotation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) PauseMaster(ctx context.Context, in *PauseMasterRequest, opts ...grpc.CallOption) (*PauseMasterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PauseMasterResponse)
@@ -511,6 +525,9 @@ type AdminServiceServer interface {
 	// It does not change the instance. Enabling is refused while Redis Sentinels monitor the group. It needs feature
 	// level 15.
 	RecordSafeRestart(context.Context, *RecordSafeRestartRequest) (*RecordSafeRestartResponse, error)
+	// RecordRotation records that the password rotation of a Redis user has started or ended. It changes no password.
+	// It needs feature level 15.
+	RecordRotation(context.Context, *RecordRotationRequest) (*RecordRotationResponse, error)
 	// PauseMaster pauses a master: the cluster keeps monitoring it, but takes no automatic action.
 	PauseMaster(context.Context, *PauseMasterRequest) (*PauseMasterResponse, error)
 	// ResumeMaster resumes a paused master, or resolves a held master.
@@ -597,6 +614,9 @@ func (UnimplementedAdminServiceServer) UndrainHost(context.Context, *UndrainHost
 }
 func (UnimplementedAdminServiceServer) RecordSafeRestart(context.Context, *RecordSafeRestartRequest) (*RecordSafeRestartResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordSafeRestart not implemented")
+}
+func (UnimplementedAdminServiceServer) RecordRotation(context.Context, *RecordRotationRequest) (*RecordRotationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordRotation not implemented")
 }
 func (UnimplementedAdminServiceServer) PauseMaster(context.Context, *PauseMasterRequest) (*PauseMasterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseMaster not implemented")
@@ -894,6 +914,24 @@ func _AdminService_RecordSafeRestart_Handler(srv interface{}, ctx context.Contex
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).RecordSafeRestart(ctx, req.(*RecordSafeRestartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_RecordRotation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordRotationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).RecordRotation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_RecordRotation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).RecordRotation(ctx, req.(*RecordRotationRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1236,6 +1274,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RecordSafeRestart",
 			Handler:    _AdminService_RecordSafeRestart_Handler,
+		},
+		{
+			MethodName: "RecordRotation",
+			Handler:    _AdminService_RecordRotation_Handler,
 		},
 		{
 			MethodName: "PauseMaster",

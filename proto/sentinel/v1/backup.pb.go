@@ -9,6 +9,7 @@ package sentinelv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -293,11 +294,414 @@ func (x *RestoreBackupResponse) GetEpoch() uint64 {
 	return 0
 }
 
+// BackupStatus summarizes the successful backups of the cluster state, or of one master's data.
+type BackupStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The master whose data is backed up; empty for the cluster state.
+	Master      string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	LastSuccess *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_success,json=lastSuccess,proto3" json:"last_success,omitempty"`
+	// The host that made the last backup, as it reported itself.
+	Host string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	// The number of recorded backups. Backups from several hosts within the first hour count as one.
+	Count uint64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// The longest recent interval between two backups; 0 after the first backup.
+	LongestIntervalMs int64 `protobuf:"varint,5,opt,name=longest_interval_ms,json=longestIntervalMs,proto3" json:"longest_interval_ms,omitempty"`
+	// When the backup is or was overdue; unset before the third backup.
+	OverdueAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=overdue_at,json=overdueAt,proto3" json:"overdue_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupStatus) Reset() {
+	*x = BackupStatus{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupStatus) ProtoMessage() {}
+
+func (x *BackupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
+func (*BackupStatus) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BackupStatus) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetLastSuccess() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastSuccess
+	}
+	return nil
+}
+
+func (x *BackupStatus) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetLongestIntervalMs() int64 {
+	if x != nil {
+		return x.LongestIntervalMs
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetOverdueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OverdueAt
+	}
+	return nil
+}
+
+// RecordStateBackupRequest reports a successful backup of the cluster state.
+type RecordStateBackupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The host that made the backup; up to 255 bytes.
+	Host          string `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordStateBackupRequest) Reset() {
+	*x = RecordStateBackupRequest{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordStateBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordStateBackupRequest) ProtoMessage() {}
+
+func (x *RecordStateBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordStateBackupRequest.ProtoReflect.Descriptor instead.
+func (*RecordStateBackupRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RecordStateBackupRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+// RecordStateBackupResponse confirms the record.
+type RecordStateBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordStateBackupResponse) Reset() {
+	*x = RecordStateBackupResponse{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordStateBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordStateBackupResponse) ProtoMessage() {}
+
+func (x *RecordStateBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordStateBackupResponse.ProtoReflect.Descriptor instead.
+func (*RecordStateBackupResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RecordStateBackupResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *RecordStateBackupResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+// RecordDataBackupRequest reports a successful backup of a master's data.
+type RecordDataBackupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The host that made the backup; up to 255 bytes.
+	Host          string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordDataBackupRequest) Reset() {
+	*x = RecordDataBackupRequest{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordDataBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordDataBackupRequest) ProtoMessage() {}
+
+func (x *RecordDataBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordDataBackupRequest.ProtoReflect.Descriptor instead.
+func (*RecordDataBackupRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *RecordDataBackupRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RecordDataBackupRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+// RecordDataBackupResponse confirms the record.
+type RecordDataBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordDataBackupResponse) Reset() {
+	*x = RecordDataBackupResponse{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordDataBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordDataBackupResponse) ProtoMessage() {}
+
+func (x *RecordDataBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordDataBackupResponse.ProtoReflect.Descriptor instead.
+func (*RecordDataBackupResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RecordDataBackupResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *RecordDataBackupResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+// DismissBackupRequest names a backup that is no longer expected.
+type DismissBackupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The master whose data was backed up; empty for the cluster state.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DismissBackupRequest) Reset() {
+	*x = DismissBackupRequest{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DismissBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DismissBackupRequest) ProtoMessage() {}
+
+func (x *DismissBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DismissBackupRequest.ProtoReflect.Descriptor instead.
+func (*DismissBackupRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DismissBackupRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// DismissBackupResponse reports whether a backup had been recorded.
+type DismissBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DismissBackupResponse) Reset() {
+	*x = DismissBackupResponse{}
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DismissBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DismissBackupResponse) ProtoMessage() {}
+
+func (x *DismissBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_backup_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DismissBackupResponse.ProtoReflect.Descriptor instead.
+func (*DismissBackupResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_backup_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DismissBackupResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *DismissBackupResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *DismissBackupResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 var File_proto_sentinel_v1_backup_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/sentinel/v1/backup.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/common.proto\"Q\n" +
+	"\x1eproto/sentinel/v1/backup.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"Q\n" +
 	"\x13CreateBackupRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"|\n" +
 	"\x14CreateBackupResponse\x12\x1d\n" +
@@ -317,7 +721,35 @@ const file_proto_sentinel_v1_backup_proto_rawDesc = "" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x18\n" +
 	"\amasters\x18\x04 \x01(\rR\amasters\x12\x18\n" +
 	"\aremoved\x18\x05 \x03(\tR\aremoved\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epochBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xfa\x01\n" +
+	"\fBackupStatus\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12=\n" +
+	"\flast_success\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vlastSuccess\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\x04R\x05count\x12.\n" +
+	"\x13longest_interval_ms\x18\x05 \x01(\x03R\x11longestIntervalMs\x129\n" +
+	"\n" +
+	"overdue_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\toverdueAt\".\n" +
+	"\x18RecordStateBackupRequest\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\"V\n" +
+	"\x19RecordStateBackupResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"A\n" +
+	"\x17RecordDataBackupRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\"U\n" +
+	"\x18RecordDataBackupResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"*\n" +
+	"\x14DismissBackupRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"l\n" +
+	"\x15DismissBackupResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achangedBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_backup_proto_rawDescOnce sync.Once
@@ -331,21 +763,31 @@ func file_proto_sentinel_v1_backup_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_backup_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_proto_sentinel_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_proto_sentinel_v1_backup_proto_goTypes = []any{
-	(*CreateBackupRequest)(nil),   // 0: sentinel.v1.CreateBackupRequest
-	(*CreateBackupResponse)(nil),  // 1: sentinel.v1.CreateBackupResponse
-	(*RestoreBackupRequest)(nil),  // 2: sentinel.v1.RestoreBackupRequest
-	(*RestoreBackupResponse)(nil), // 3: sentinel.v1.RestoreBackupResponse
-	(Consistency)(0),              // 4: sentinel.v1.Consistency
+	(*CreateBackupRequest)(nil),       // 0: sentinel.v1.CreateBackupRequest
+	(*CreateBackupResponse)(nil),      // 1: sentinel.v1.CreateBackupResponse
+	(*RestoreBackupRequest)(nil),      // 2: sentinel.v1.RestoreBackupRequest
+	(*RestoreBackupResponse)(nil),     // 3: sentinel.v1.RestoreBackupResponse
+	(*BackupStatus)(nil),              // 4: sentinel.v1.BackupStatus
+	(*RecordStateBackupRequest)(nil),  // 5: sentinel.v1.RecordStateBackupRequest
+	(*RecordStateBackupResponse)(nil), // 6: sentinel.v1.RecordStateBackupResponse
+	(*RecordDataBackupRequest)(nil),   // 7: sentinel.v1.RecordDataBackupRequest
+	(*RecordDataBackupResponse)(nil),  // 8: sentinel.v1.RecordDataBackupResponse
+	(*DismissBackupRequest)(nil),      // 9: sentinel.v1.DismissBackupRequest
+	(*DismissBackupResponse)(nil),     // 10: sentinel.v1.DismissBackupResponse
+	(Consistency)(0),                  // 11: sentinel.v1.Consistency
+	(*timestamppb.Timestamp)(nil),     // 12: google.protobuf.Timestamp
 }
 var file_proto_sentinel_v1_backup_proto_depIdxs = []int32{
-	4, // 0: sentinel.v1.CreateBackupRequest.consistency:type_name -> sentinel.v1.Consistency
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	11, // 0: sentinel.v1.CreateBackupRequest.consistency:type_name -> sentinel.v1.Consistency
+	12, // 1: sentinel.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
+	12, // 2: sentinel.v1.BackupStatus.overdue_at:type_name -> google.protobuf.Timestamp
+	3,  // [3:3] is the sub-list for method output_type
+	3,  // [3:3] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_backup_proto_init() }
@@ -360,7 +802,7 @@ func file_proto_sentinel_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_backup_proto_rawDesc), len(file_proto_sentinel_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -224,7 +224,9 @@ type GetStatusResponse struct {
 	// The node's Raft log or snapshot is damaged.
 	Damaged bool `protobuf:"varint,43,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	// Set only in a response to another node.
-	Evidence      *NodeEvidence `protobuf:"bytes,44,opt,name=evidence,proto3" json:"evidence,omitempty"`
+	Evidence *NodeEvidence `protobuf:"bytes,44,opt,name=evidence,proto3" json:"evidence,omitempty"`
+	// The recorded backups: that of the cluster state first, then those of the masters in name order.
+	Backups       []*BackupStatus `protobuf:"bytes,45,rep,name=backups,proto3" json:"backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -563,6 +565,13 @@ func (x *GetStatusResponse) GetDamaged() bool {
 func (x *GetStatusResponse) GetEvidence() *NodeEvidence {
 	if x != nil {
 		return x.Evidence
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetBackups() []*BackupStatus {
+	if x != nil {
+		return x.Backups
 	}
 	return nil
 }
@@ -1586,7 +1595,7 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\x10GetStatusRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12!\n" +
-	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\x92\f\n" +
+	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\xc7\f\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -1635,7 +1644,8 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\x10last_verified_ms\x18) \x01(\x03H\x00R\x0elastVerifiedMs\x88\x01\x01\x12\x1a\n" +
 	"\bdiverged\x18* \x01(\bR\bdiverged\x12\x18\n" +
 	"\adamaged\x18+ \x01(\bR\adamaged\x125\n" +
-	"\bevidence\x18, \x01(\v2\x19.sentinel.v1.NodeEvidenceR\bevidenceB\x13\n" +
+	"\bevidence\x18, \x01(\v2\x19.sentinel.v1.NodeEvidenceR\bevidence\x123\n" +
+	"\abackups\x18- \x03(\v2\x19.sentinel.v1.BackupStatusR\abackupsB\x13\n" +
 	"\x11_last_verified_ms\"y\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -1740,7 +1750,7 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\x0eNODE_ROLE_NONE\x10\x04\x12\x15\n" +
 	"\x11NODE_ROLE_JOINING\x10\x05\x12\x16\n" +
 	"\x12NODE_ROLE_OBSERVER\x10\x06\x12\x15\n" +
-	"\x11NODE_ROLE_REMOVED\x10\a2\xad\x05\n" +
+	"\x11NODE_ROLE_REMOVED\x10\a2\xca\a\n" +
 	"\x0eClusterService\x12J\n" +
 	"\tGetStatus\x12\x1d.sentinel.v1.GetStatusRequest\x1a\x1e.sentinel.v1.GetStatusResponse\x12J\n" +
 	"\tListNodes\x12\x1d.sentinel.v1.ListNodesRequest\x1a\x1e.sentinel.v1.ListNodesResponse\x12M\n" +
@@ -1750,7 +1760,10 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\tDrainNode\x12\x1d.sentinel.v1.DrainNodeRequest\x1a\x1e.sentinel.v1.DrainNodeResponse\x12P\n" +
 	"\vUndrainNode\x12\x1f.sentinel.v1.UndrainNodeRequest\x1a .sentinel.v1.UndrainNodeResponse\x12U\n" +
 	"\fCreateBackup\x12 .sentinel.v1.CreateBackupRequest\x1a!.sentinel.v1.CreateBackupResponse0\x01\x12X\n" +
-	"\rRestoreBackup\x12!.sentinel.v1.RestoreBackupRequest\x1a\".sentinel.v1.RestoreBackupResponse(\x01BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\rRestoreBackup\x12!.sentinel.v1.RestoreBackupRequest\x1a\".sentinel.v1.RestoreBackupResponse(\x01\x12b\n" +
+	"\x11RecordStateBackup\x12%.sentinel.v1.RecordStateBackupRequest\x1a&.sentinel.v1.RecordStateBackupResponse\x12_\n" +
+	"\x10RecordDataBackup\x12$.sentinel.v1.RecordDataBackupRequest\x1a%.sentinel.v1.RecordDataBackupResponse\x12V\n" +
+	"\rDismissBackup\x12!.sentinel.v1.DismissBackupRequest\x1a\".sentinel.v1.DismissBackupResponseBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_cluster_proto_rawDescOnce sync.Once
@@ -1786,12 +1799,19 @@ var file_proto_sentinel_v1_cluster_proto_goTypes = []any{
 	(Consistency)(0),                   // 16: sentinel.v1.Consistency
 	(*Verdict)(nil),                    // 17: sentinel.v1.Verdict
 	(*NodeEvidence)(nil),               // 18: sentinel.v1.NodeEvidence
-	(*Address)(nil),                    // 19: sentinel.v1.Address
-	(*Pause)(nil),                      // 20: sentinel.v1.Pause
-	(*CreateBackupRequest)(nil),        // 21: sentinel.v1.CreateBackupRequest
-	(*RestoreBackupRequest)(nil),       // 22: sentinel.v1.RestoreBackupRequest
-	(*CreateBackupResponse)(nil),       // 23: sentinel.v1.CreateBackupResponse
-	(*RestoreBackupResponse)(nil),      // 24: sentinel.v1.RestoreBackupResponse
+	(*BackupStatus)(nil),               // 19: sentinel.v1.BackupStatus
+	(*Address)(nil),                    // 20: sentinel.v1.Address
+	(*Pause)(nil),                      // 21: sentinel.v1.Pause
+	(*CreateBackupRequest)(nil),        // 22: sentinel.v1.CreateBackupRequest
+	(*RestoreBackupRequest)(nil),       // 23: sentinel.v1.RestoreBackupRequest
+	(*RecordStateBackupRequest)(nil),   // 24: sentinel.v1.RecordStateBackupRequest
+	(*RecordDataBackupRequest)(nil),    // 25: sentinel.v1.RecordDataBackupRequest
+	(*DismissBackupRequest)(nil),       // 26: sentinel.v1.DismissBackupRequest
+	(*CreateBackupResponse)(nil),       // 27: sentinel.v1.CreateBackupResponse
+	(*RestoreBackupResponse)(nil),      // 28: sentinel.v1.RestoreBackupResponse
+	(*RecordStateBackupResponse)(nil),  // 29: sentinel.v1.RecordStateBackupResponse
+	(*RecordDataBackupResponse)(nil),   // 30: sentinel.v1.RecordDataBackupResponse
+	(*DismissBackupResponse)(nil),      // 31: sentinel.v1.DismissBackupResponse
 }
 var file_proto_sentinel_v1_cluster_proto_depIdxs = []int32{
 	16, // 0: sentinel.v1.GetStatusRequest.consistency:type_name -> sentinel.v1.Consistency
@@ -1800,35 +1820,42 @@ var file_proto_sentinel_v1_cluster_proto_depIdxs = []int32{
 	3,  // 3: sentinel.v1.GetStatusResponse.problem_details:type_name -> sentinel.v1.Problem
 	17, // 4: sentinel.v1.GetStatusResponse.verdict:type_name -> sentinel.v1.Verdict
 	18, // 5: sentinel.v1.GetStatusResponse.evidence:type_name -> sentinel.v1.NodeEvidence
-	16, // 6: sentinel.v1.ListNodesRequest.consistency:type_name -> sentinel.v1.Consistency
-	7,  // 7: sentinel.v1.ListNodesResponse.nodes:type_name -> sentinel.v1.Node
-	19, // 8: sentinel.v1.Node.raft:type_name -> sentinel.v1.Address
-	19, // 9: sentinel.v1.Node.grpc:type_name -> sentinel.v1.Address
-	19, // 10: sentinel.v1.Node.resp:type_name -> sentinel.v1.Address
-	19, // 11: sentinel.v1.Node.http:type_name -> sentinel.v1.Address
-	0,  // 12: sentinel.v1.Node.role:type_name -> sentinel.v1.NodeRole
-	20, // 13: sentinel.v1.Node.drain:type_name -> sentinel.v1.Pause
-	1,  // 14: sentinel.v1.ClusterService.GetStatus:input_type -> sentinel.v1.GetStatusRequest
-	5,  // 15: sentinel.v1.ClusterService.ListNodes:input_type -> sentinel.v1.ListNodesRequest
-	8,  // 16: sentinel.v1.ClusterService.RemoveNode:input_type -> sentinel.v1.RemoveNodeRequest
-	10, // 17: sentinel.v1.ClusterService.TransferLeadership:input_type -> sentinel.v1.TransferLeadershipRequest
-	12, // 18: sentinel.v1.ClusterService.DrainNode:input_type -> sentinel.v1.DrainNodeRequest
-	14, // 19: sentinel.v1.ClusterService.UndrainNode:input_type -> sentinel.v1.UndrainNodeRequest
-	21, // 20: sentinel.v1.ClusterService.CreateBackup:input_type -> sentinel.v1.CreateBackupRequest
-	22, // 21: sentinel.v1.ClusterService.RestoreBackup:input_type -> sentinel.v1.RestoreBackupRequest
-	2,  // 22: sentinel.v1.ClusterService.GetStatus:output_type -> sentinel.v1.GetStatusResponse
-	6,  // 23: sentinel.v1.ClusterService.ListNodes:output_type -> sentinel.v1.ListNodesResponse
-	9,  // 24: sentinel.v1.ClusterService.RemoveNode:output_type -> sentinel.v1.RemoveNodeResponse
-	11, // 25: sentinel.v1.ClusterService.TransferLeadership:output_type -> sentinel.v1.TransferLeadershipResponse
-	13, // 26: sentinel.v1.ClusterService.DrainNode:output_type -> sentinel.v1.DrainNodeResponse
-	15, // 27: sentinel.v1.ClusterService.UndrainNode:output_type -> sentinel.v1.UndrainNodeResponse
-	23, // 28: sentinel.v1.ClusterService.CreateBackup:output_type -> sentinel.v1.CreateBackupResponse
-	24, // 29: sentinel.v1.ClusterService.RestoreBackup:output_type -> sentinel.v1.RestoreBackupResponse
-	22, // [22:30] is the sub-list for method output_type
-	14, // [14:22] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	19, // 6: sentinel.v1.GetStatusResponse.backups:type_name -> sentinel.v1.BackupStatus
+	16, // 7: sentinel.v1.ListNodesRequest.consistency:type_name -> sentinel.v1.Consistency
+	7,  // 8: sentinel.v1.ListNodesResponse.nodes:type_name -> sentinel.v1.Node
+	20, // 9: sentinel.v1.Node.raft:type_name -> sentinel.v1.Address
+	20, // 10: sentinel.v1.Node.grpc:type_name -> sentinel.v1.Address
+	20, // 11: sentinel.v1.Node.resp:type_name -> sentinel.v1.Address
+	20, // 12: sentinel.v1.Node.http:type_name -> sentinel.v1.Address
+	0,  // 13: sentinel.v1.Node.role:type_name -> sentinel.v1.NodeRole
+	21, // 14: sentinel.v1.Node.drain:type_name -> sentinel.v1.Pause
+	1,  // 15: sentinel.v1.ClusterService.GetStatus:input_type -> sentinel.v1.GetStatusRequest
+	5,  // 16: sentinel.v1.ClusterService.ListNodes:input_type -> sentinel.v1.ListNodesRequest
+	8,  // 17: sentinel.v1.ClusterService.RemoveNode:input_type -> sentinel.v1.RemoveNodeRequest
+	10, // 18: sentinel.v1.ClusterService.TransferLeadership:input_type -> sentinel.v1.TransferLeadershipRequest
+	12, // 19: sentinel.v1.ClusterService.DrainNode:input_type -> sentinel.v1.DrainNodeRequest
+	14, // 20: sentinel.v1.ClusterService.UndrainNode:input_type -> sentinel.v1.UndrainNodeRequest
+	22, // 21: sentinel.v1.ClusterService.CreateBackup:input_type -> sentinel.v1.CreateBackupRequest
+	23, // 22: sentinel.v1.ClusterService.RestoreBackup:input_type -> sentinel.v1.RestoreBackupRequest
+	24, // 23: sentinel.v1.ClusterService.RecordStateBackup:input_type -> sentinel.v1.RecordStateBackupRequest
+	25, // 24: sentinel.v1.ClusterService.RecordDataBackup:input_type -> sentinel.v1.RecordDataBackupRequest
+	26, // 25: sentinel.v1.ClusterService.DismissBackup:input_type -> sentinel.v1.DismissBackupRequest
+	2,  // 26: sentinel.v1.ClusterService.GetStatus:output_type -> sentinel.v1.GetStatusResponse
+	6,  // 27: sentinel.v1.ClusterService.ListNodes:output_type -> sentinel.v1.ListNodesResponse
+	9,  // 28: sentinel.v1.ClusterService.RemoveNode:output_type -> sentinel.v1.RemoveNodeResponse
+	11, // 29: sentinel.v1.ClusterService.TransferLeadership:output_type -> sentinel.v1.TransferLeadershipResponse
+	13, // 30: sentinel.v1.ClusterService.DrainNode:output_type -> sentinel.v1.DrainNodeResponse
+	15, // 31: sentinel.v1.ClusterService.UndrainNode:output_type -> sentinel.v1.UndrainNodeResponse
+	27, // 32: sentinel.v1.ClusterService.CreateBackup:output_type -> sentinel.v1.CreateBackupResponse
+	28, // 33: sentinel.v1.ClusterService.RestoreBackup:output_type -> sentinel.v1.RestoreBackupResponse
+	29, // 34: sentinel.v1.ClusterService.RecordStateBackup:output_type -> sentinel.v1.RecordStateBackupResponse
+	30, // 35: sentinel.v1.ClusterService.RecordDataBackup:output_type -> sentinel.v1.RecordDataBackupResponse
+	31, // 36: sentinel.v1.ClusterService.DismissBackup:output_type -> sentinel.v1.DismissBackupResponse
+	26, // [26:37] is the sub-list for method output_type
+	15, // [15:26] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_cluster_proto_init() }

@@ -27,6 +27,9 @@ const (
 	ClusterService_UndrainNode_FullMethodName        = "/sentinel.v1.ClusterService/UndrainNode"
 	ClusterService_CreateBackup_FullMethodName       = "/sentinel.v1.ClusterService/CreateBackup"
 	ClusterService_RestoreBackup_FullMethodName      = "/sentinel.v1.ClusterService/RestoreBackup"
+	ClusterService_RecordStateBackup_FullMethodName  = "/sentinel.v1.ClusterService/RecordStateBackup"
+	ClusterService_RecordDataBackup_FullMethodName   = "/sentinel.v1.ClusterService/RecordDataBackup"
+	ClusterService_DismissBackup_FullMethodName      = "/sentinel.v1.ClusterService/DismissBackup"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -53,6 +56,12 @@ type ClusterServiceClient interface {
 	CreateBackup(ctx context.Context, in *CreateBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CreateBackupResponse], error)
 	// RestoreBackup restores a backup atomically and assigns a new cluster_id. The restored masters start paused.
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
+	// RecordStateBackup records that a backup of the cluster state has been saved. It needs feature level 15.
+	RecordStateBackup(ctx context.Context, in *RecordStateBackupRequest, opts ...grpc.CallOption) (*RecordStateBackupResponse, error)
+	// RecordDataBackup records that a backup of a master's data has been saved. It needs feature level 15.
+	RecordDataBackup(ctx context.Context, in *RecordDataBackupRequest, opts ...grpc.CallOption) (*RecordDataBackupResponse, error)
+	// DismissBackup deletes the record of a backup, so that the backup is no longer reported as overdue.
+	DismissBackup(ctx context.Context, in *DismissBackupRequest, opts ...grpc.CallOption) (*DismissBackupResponse, error)
 }
 
 type clusterServiceClient struct {
@@ -155,6 +164,36 @@ func (c *clusterServiceClient) RestoreBackup(ctx context.Context, opts ...grpc.C
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ClusterService_RestoreBackupClient = grpc.ClientStreamingClient[RestoreBackupRequest, RestoreBackupResponse]
 
+func (c *clusterServiceClient) RecordStateBackup(ctx context.Context, in *RecordStateBackupRequest, opts ...grpc.CallOption) (*RecordStateBackupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordStateBackupResponse)
+	err := c.cc.Invoke(ctx, ClusterService_RecordStateBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) RecordDataBackup(ctx context.Context, in *RecordDataBackupRequest, opts ...grpc.CallOption) (*RecordDataBackupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordDataBackupResponse)
+	err := c.cc.Invoke(ctx, ClusterService_RecordDataBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) DismissBackup(ctx context.Context, in *DismissBackupRequest, opts ...grpc.CallOption) (*DismissBackupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DismissBackupResponse)
+	err := c.cc.Invoke(ctx, ClusterService_DismissBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -179,6 +218,12 @@ type ClusterServiceServer interface {
 	CreateBackup(*CreateBackupRequest, grpc.ServerStreamingServer[CreateBackupResponse]) error
 	// RestoreBackup restores a backup atomically and assigns a new cluster_id. The restored masters start paused.
 	RestoreBackup(grpc.ClientStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
+	// RecordStateBackup records that a backup of the cluster state has been saved. It needs feature level 15.
+	RecordStateBackup(context.Context, *RecordStateBackupRequest) (*RecordStateBackupResponse, error)
+	// RecordDataBackup records that a backup of a master's data has been saved. It needs feature level 15.
+	RecordDataBackup(context.Context, *RecordDataBackupRequest) (*RecordDataBackupResponse, error)
+	// DismissBackup deletes the record of a backup, so that the backup is no longer reported as overdue.
+	DismissBackup(context.Context, *DismissBackupRequest) (*DismissBackupResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -212,6 +257,15 @@ func (UnimplementedClusterServiceServer) CreateBackup(*CreateBackupRequest, grpc
 }
 func (UnimplementedClusterServiceServer) RestoreBackup(grpc.ClientStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error {
 	return status.Error(codes.Unimplemented, "method RestoreBackup not implemented")
+}
+func (UnimplementedClusterServiceServer) RecordStateBackup(context.Context, *RecordStateBackupRequest) (*RecordStateBackupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordStateBackup not implemented")
+}
+func (UnimplementedClusterServiceServer) RecordDataBackup(context.Context, *RecordDataBackupRequest) (*RecordDataBackupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordDataBackup not implemented")
+}
+func (UnimplementedClusterServiceServer) DismissBackup(context.Context, *DismissBackupRequest) (*DismissBackupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DismissBackup not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -360,6 +414,60 @@ func _ClusterService_RestoreBackup_Handler(srv interface{}, stream grpc.ServerSt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ClusterService_RestoreBackupServer = grpc.ClientStreamingServer[RestoreBackupRequest, RestoreBackupResponse]
 
+func _ClusterService_RecordStateBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordStateBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).RecordStateBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_RecordStateBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).RecordStateBackup(ctx, req.(*RecordStateBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_RecordDataBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordDataBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).RecordDataBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_RecordDataBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).RecordDataBackup(ctx, req.(*RecordDataBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_DismissBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DismissBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).DismissBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_DismissBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).DismissBackup(ctx, req.(*DismissBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -390,6 +498,18 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UndrainNode",
 			Handler:    _ClusterService_UndrainNode_Handler,
+		},
+		{
+			MethodName: "RecordStateBackup",
+			Handler:    _ClusterService_RecordStateBackup_Handler,
+		},
+		{
+			MethodName: "RecordDataBackup",
+			Handler:    _ClusterService_RecordDataBackup_Handler,
+		},
+		{
+			MethodName: "DismissBackup",
+			Handler:    _ClusterService_DismissBackup_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
