@@ -11,6 +11,7 @@ import (
 func initCmd(a *app) *cobra.Command {
 	var request provision.Request
 	var install string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "init HOST... | --install DIR",
 		Short: "Create the configuration and secrets of a new cluster, or install them",
@@ -29,6 +30,9 @@ With --tls, the command also creates the files of "sentinelctl tls init". Every 
 and Sentinel clients connect to port 26380. To renew the certificates, pass the same --dir to
 "sentinelctl tls init --renew".
 
+With --secrets, the files secret, password and app-password come from DIR, and the same arguments
+always give the same files, except for certificates. A migration needs no app-password.
+
 With --from-sentinel-conf, the nodes take over the password, users, TLS settings and ports of a
 Redis Sentinel, and admit no client that it refused. Its users keep their SENTINEL commands, but
 cannot get the Redis passwords. The nodes read the certificates from the Sentinel's paths, so the
@@ -41,8 +45,12 @@ secrets and settings in --dir, so first update any secret that you have rotated.
 
 With --install, the command copies the files of one host to /etc/sentineld. It sets the owners and
 modes, and keeps each replaced file as FILE.bak.N. If the configuration is invalid, it restores the
-previous files. It needs root, and is refused if the node is running or belongs to a cluster. It
-starts no service, and does not change redis.conf.`,
+previous files. It needs root, starts no service, and does not change redis.conf.
+
+If the node is running or has a cluster, --install accepts only files with its cluster secret, CA and
+identity. It warns about each line that it replaces, keeps the ports of a finished migration, and
+reports whether the node needs a restart (restart_needed in JSON). A change of cluster-peers needs
+none. --dry-run does not check the files that the configuration names, such as certificates.`,
 		Example: `  sentinelctl init 10.0.0.1 10.0.0.2 10.0.0.3
 
   # On each host, install the directory that you have copied there
@@ -64,17 +72,21 @@ starts no service, and does not change redis.conf.`,
 			case request.TLS && request.SentinelConf != "":
 				return exit.Usagef("--tls cannot be combined with --from-sentinel-conf, which takes over the " +
 					"Sentinel's TLS settings; enable TLS after the migration, as described in docs/guides/security.md")
+			case given("secrets") && request.SecretsDir == "":
+				return exit.Usagef("--secrets needs the path of a directory")
+			case install == "" && dryRun:
+				return exit.Usagef("--dry-run needs --install")
 			case install == "":
 				request.Hosts = hosts
 				return provision.Generate(a.console, request)
-			case given("dir") || request.TLS || request.SentinelConf != "":
-				return exit.Usagef("--install cannot be combined with --dir, --tls or --from-sentinel-conf")
+			case given("dir") || request.TLS || request.SentinelConf != "" || request.SecretsDir != "":
+				return exit.Usagef("--install cannot be combined with --dir, --tls, --secrets or --from-sentinel-conf")
 			}
 			machine, err := provision.ThisMachine()
 			if err != nil {
 				return err
 			}
-			return provision.Install(cmd.Context(), a.console, machine, install)
+			return provision.Install(cmd.Context(), a.console, machine, install, dryRun)
 		},
 	}
 	f := cmd.Flags()
@@ -84,5 +96,7 @@ starts no service, and does not change redis.conf.`,
 	f.StringVar(&request.SentinelConf, "from-sentinel-conf", "",
 		"take over the password, users, TLS settings and ports from the sentinel.conf `FILE`")
 	f.StringVar(&install, "install", "", "install the files in `DIR` on this host")
+	f.StringVar(&request.SecretsDir, "secrets", "", "take the cluster secret and the passwords from the files in `DIR`")
+	f.BoolVar(&dryRun, "dry-run", false, "with --install, show the changes without applying them")
 	return cmd
 }

@@ -34,6 +34,8 @@ type Request struct {
 	TLS bool
 	// SentinelConf optionally names the configuration file of a Redis Sentinel that the cluster replaces.
 	SentinelConf string
+	// SecretsDir optionally has the secret and the passwords, which are random otherwise.
+	SecretsDir string
 }
 
 // cluster is the starting point for new host directories.
@@ -117,14 +119,28 @@ func checkHosts(hosts []string) error {
 // openCluster returns the cluster in r.Dir, or else a new one.
 func openCluster(out *console.Console, r Request) (*cluster, error) {
 	c, err := readCluster(r.Dir)
+	isNew := c == nil
 	switch {
 	case err != nil:
 		return nil, err
-	case c == nil:
-		return newCluster(out, r)
+	case isNew:
+		c, err = newCluster(out, r)
 	case r.SentinelConf != "" || r.TLS && !c.tls:
 		return nil, exit.With(exit.Refused, fmt.Errorf("%s already has the files of a cluster, and added hosts get "+
 			"the same settings; omit --tls and --from-sentinel-conf, or choose another --dir for a new cluster", r.Dir))
+	}
+	if err != nil || r.SecretsDir == "" {
+		return c, err
+	}
+	given, err := readSecrets(out, r.SecretsDir, c.files.has(appPasswordFile))
+	switch {
+	case err != nil:
+		return nil, exit.Usagef("--secrets: %w", err)
+	case isNew:
+		c.files.setSecrets(given)
+	case !c.files.hasSecrets(given):
+		return nil, exit.With(exit.Refused, fmt.Errorf("%s already has the files of a cluster, with other secrets "+
+			"than those in %s; nothing was written; choose an empty --dir", r.Dir, r.SecretsDir))
 	}
 	return c, nil
 }

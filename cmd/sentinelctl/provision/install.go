@@ -13,19 +13,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/text"
-	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
-// installed is the result of [Install], and its JSON output.
-type installed struct {
-	Files []installedFile `json:"files"`
-}
-
 // Install puts the files of a host's directory in place on machine m, and lets sentineld check them. If anything
-// fails, it restores the previous files. It starts no service, and does not change redis.conf.
-func Install(ctx context.Context, out *console.Console, m *Machine, dir string) error {
+// fails, it restores the previous files. It starts no service, and does not change redis.conf. A dry run only parses
+// the configuration, because sentineld can check only files that are in place.
+func Install(ctx context.Context, out *console.Console, m *Machine, dir string, dryRun bool) error {
 	set, err := readHostDirectory(dir)
 	if err != nil {
 		return err
@@ -34,23 +28,38 @@ func Install(ctx context.Context, out *console.Console, m *Machine, dir string) 
 	if err != nil {
 		return exit.Usagef("%s: %w", dir, err)
 	}
-	if err := errors.Join(m.checkUnused(settings.Dir), m.checkHost(dir, settings)); err != nil {
+	node, err := m.findNode(settings.Dir)
+	if err == nil {
+		err = errors.Join(m.checkHost(dir, settings), node.checkAccepts(set))
+	}
+	if err != nil {
 		return exit.With(exit.Refused, err)
 	}
-
-	defer out.DelayExit("finishing the installation")()
-	var change replacement
-	warnings, err := m.place(context.WithoutCancel(ctx), &change, set)
+	if node != nil {
+		m.keepPorts(set)
+	}
+	plan, err := m.plan(set)
 	if err != nil {
-		if undoErr := change.undo(); undoErr != nil {
-			return exit.Failedf("%w\nthe previous files could not be restored: %w", err, undoErr)
-		}
-		return fmt.Errorf("%w\nnothing was changed", err)
+		return err
+	}
+	var warnings string
+	if dryRun {
+		warnings, err = checkSyntax(set, node != nil)
+	} else {
+		defer out.DelayExit("finishing the installation")()
+		warnings, err = m.place(context.WithoutCancel(ctx), plan)
+	}
+	if err != nil {
+		return err
 	}
 	for line := range strings.Lines(warnings) {
 		out.Noticef("%s", strings.TrimSpace(line))
 	}
-	return installed{change.files}.print(out, dir)
+	result := installed{
+		Files: plan, RestartNeeded: slices.ContainsFunc(plan, installedFile.needsRestart),
+		dryRun: dryRun, hadNode: node != nil,
+	}
+	return result.print(out, dir)
 }
 
 // readHostDirectory is [readFileSet] with errors for an operator who has named the wrong directory.
@@ -66,33 +75,6 @@ func readHostDirectory(dir string) (fileSet, error) {
 	return set, nil
 }
 
-// checkUnused returns an error if a node is running or has a cluster. It checks the data directory of the new
-// configuration, that of the present one, and the default.
-func (m *Machine) checkUnused(newDataDir string) error {
-	dirs := []string{dataDir, newDataDir}
-	present, err := config.ParseOnly(nodeInput(func(name string) ([]config.File, error) {
-		return files.Open(m.path(name))
-	}), "dir")
-	if err == nil { // No node can run with an unreadable configuration.
-		dirs = append(dirs, present.Dir)
-	}
-	for _, dir := range dirs {
-		switch err := identity.CheckUnused(m.path(dir)); {
-		case errors.Is(err, identity.ErrInUse):
-			return errors.New("a node is running on this host, although it has no cluster yet; nothing was changed; " +
-				"stop it first: sudo systemctl stop sentineld")
-		case errors.Is(err, identity.ErrHasCluster):
-			return fmt.Errorf("this node already belongs to a cluster, and new secrets would disconnect it; nothing "+
-				"was changed. To move it to another cluster, remove it with sentinelctl node remove, stop it, and "+
-				"empty %s, which deletes its copy of the cluster state", dir)
-		case err != nil:
-			return fmt.Errorf("cannot tell whether this node belongs to a cluster: %w; nothing was changed; "+
-				"if the node's state is not needed, move the contents of %s away", err, dir)
-		}
-	}
-	return nil
-}
-
 // checkHost returns an error if the files are for another host of the cluster. A host may not know its own address,
 // for example behind NAT, so the error needs a match with another peer.
 func (m *Machine) checkHost(dir string, c *config.Config) error {
@@ -105,18 +87,66 @@ func (m *Machine) checkHost(dir string, c *config.Config) error {
 	return nil
 }
 
-// place writes the files, and returns the warnings of the configuration check.
-func (m *Machine) place(ctx context.Context, change *replacement, set fileSet) (warnings string, err error) {
+// keepPorts keeps the installed ports.conf of a migration. The host's directory still disables the Sentinel ports after
+// the node has taken them over.
+func (m *Machine) keepPorts(set fileSet) {
+	if set[portsConf] != disabledPorts {
+		return
+	}
+	if ports, ok := m.read(path.Join(configDir, portsConf)); ok {
+		set[portsConf] = ports
+	}
+}
+
+// plan compares the files with the installed ones.
+func (m *Machine) plan(set fileSet) (plan []installedFile, err error) {
 	for _, f := range hostFiles {
 		if !set.has(f.name) {
 			continue
 		}
-		owner, mode := m.ownership(f)
-		if err := change.put(m.path(f.installedPath()), set[f.name], owner, mode); err != nil {
-			return "", err
+		file := installedFile{Path: m.path(f.installedPath()), file: f, content: set[f.name]}
+		file.owner, file.mode = m.ownership(f)
+		if err := file.compare(); err != nil {
+			return nil, err
+		}
+		plan = append(plan, file)
+	}
+	return plan, nil
+}
+
+// checkSyntax returns the parser's warnings about the files.
+func checkSyntax(set fileSet, hasCluster bool) (warnings string, err error) {
+	in := set.input()
+	in.HasCluster = func(string) bool { return hasCluster }
+	_, found, err := config.Parse(in)
+	if err != nil {
+		return "", exit.Usagef("invalid configuration: %w", err)
+	}
+	var lines strings.Builder
+	for _, w := range found {
+		fmt.Fprintf(&lines, "warning: %s\n", w)
+	}
+	return lines.String(), nil
+}
+
+// place writes the files, and returns the warnings of the configuration check. After an error, it restores the files.
+func (m *Machine) place(ctx context.Context, plan []installedFile) (warnings string, err error) {
+	var change replacement
+	for _, f := range plan {
+		if err = change.put(f); err != nil {
+			break
 		}
 	}
-	return m.CheckConfig(ctx, path.Join(configDir, nodeConf))
+	if err == nil {
+		warnings, err = m.CheckConfig(ctx, path.Join(configDir, nodeConf))
+	}
+	if err == nil {
+		return warnings, nil
+	}
+	if undoErr := change.undo(); undoErr != nil {
+		return "", exit.Failedf("%w\nthe previous files could not be restored: %w", err, undoErr)
+	}
+	return "", fmt.Errorf("%w\nnothing was changed", err)
 }
 
 // ownership returns the owner and the mode of an installed file. sentineld.conf keeps those of the package, because
@@ -129,23 +159,4 @@ func (m *Machine) ownership(f hostFile) (Account, fs.FileMode) {
 		return Account{UID: m.Admin.UID, GID: m.Service.GID}, 0o640
 	}
 	return m.Admin, f.mode()
-}
-
-func (r installed) print(out *console.Console, dir string) error {
-	if out.JSON {
-		return out.WriteValue(r)
-	}
-	for _, f := range r.Files {
-		switch {
-		case !f.Changed:
-			out.Linef("%s is up to date", f.Path)
-		case f.Backup != "":
-			out.Linef("installed %s; the previous file is %s", f.Path, f.Backup)
-		default:
-			out.Linef("installed %s", f.Path)
-		}
-	}
-	out.Linef("\nThe configuration is valid. This host no longer needs %s, which contains secrets.\n"+
-		"Start the node:\n\n%s", dir, startCommand)
-	return nil
 }

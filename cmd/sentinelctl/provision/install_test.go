@@ -33,7 +33,7 @@ func newMachine(t *testing.T) (m *Machine, cluster string) {
 
 func install(t *testing.T, m *Machine, dir string) error {
 	t.Helper()
-	_, err := capture(func(out *console.Console) error { return Install(t.Context(), out, m, dir) })
+	_, err := capture(func(out *console.Console) error { return Install(t.Context(), out, m, dir, false) })
 	return err
 }
 

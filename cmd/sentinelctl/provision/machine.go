@@ -103,6 +103,12 @@ func checkConfig(ctx context.Context, program string, service *syscall.Credentia
 // path returns the path at which this process finds a file of the machine.
 func (m *Machine) path(name string) string { return filepath.Join(m.Root, name) }
 
+// read returns the content of a file of the machine, if it is readable.
+func (m *Machine) read(name string) (content string, ok bool) {
+	data, err := os.ReadFile(m.path(name))
+	return string(data), err == nil
+}
+
 // hasAddress reports whether host is an IP address of the machine, or its name with or without a domain. It resolves
 // no names.
 func (m *Machine) hasAddress(host string) bool {

@@ -18,6 +18,8 @@ const safeRestartCommand = "sudo sentinelctl safe-restart enable"
 
 const startCommand = "sudo systemctl enable --now sentineld"
 
+const restartCommand = "sudo systemctl restart sentineld"
+
 // generated is the result of [Generate], and its JSON output.
 type generated struct {
 	Dir string `json:"dir"`

@@ -7,17 +7,53 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
 )
 
-// installedFile is a file that [replacement.put] has handled.
+// installedFile is the planned change of a file.
 type installedFile struct {
 	Path string `json:"path"`
-	// Changed is false if the file already had the right content.
+	// Changed is false if the file already has the right content, owner and mode.
 	Changed bool `json:"changed"`
-	// Backup is the path of the previous version, if there was a different one.
+	// Backup is the path of the previous version, if there is a different one.
 	Backup string `json:"backup,omitempty"`
+
+	file              hostFile
+	previous, content string
+	isNew             bool
+	owner             Account
+	mode              fs.FileMode
+}
+
+// compare sets the fields that depend on the present file. It changes nothing on disk.
+func (f *installedFile) compare() error {
+	info, err := os.Lstat(f.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		f.Changed, f.isNew = true, true
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	previous, err := os.ReadFile(f.Path)
+	f.previous = string(previous)
+	if err != nil || f.previous != f.content {
+		f.Backup = freeBackupPath(f.Path)
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	f.Changed = f.Backup != "" || info.Mode() != f.mode || !ok || f.owner != Account{int(stat.Uid), int(stat.Gid)}
+	return nil
+}
+
+// freeBackupPath returns the first PATH.bak.N that does not exist.
+func freeBackupPath(path string) string {
+	for n := 1; ; n++ {
+		if backup := fmt.Sprintf("%s.bak.%d", path, n); !exists(backup) {
+			return backup
+		}
+	}
 }
 
 // replacement replaces files, each of them atomically, and can restore the previous ones.
@@ -27,30 +63,30 @@ type replacement struct {
 	dirs []string
 }
 
-// put gives the file at path a content, an owner and a mode. It keeps a different previous content as PATH.bak.N.
-func (r *replacement) put(path, content string, owner Account, mode fs.FileMode) error {
-	if err := r.makeDir(filepath.Dir(path)); err != nil {
+// put carries out the change of a file.
+func (r *replacement) put(f installedFile) error {
+	if !f.Changed {
+		return nil
+	}
+	if err := r.makeDir(filepath.Dir(f.Path)); err != nil {
 		return err
 	}
-	file := installedFile{Path: path}
-	previous, err := os.ReadFile(path)
-	file.Changed = err != nil || string(previous) != content
-	// The rename also corrects the owner and mode of an unchanged file, and never follows a symbolic link.
-	tmp, err := writeTemp(path, content, owner, mode)
+	// Unlike chown and chmod, a rename never follows a symbolic link.
+	tmp, err := writeTemp(f.Path, f.content, f.owner, f.mode)
 	if err != nil {
 		return err
 	}
-	if file.Changed && exists(path) {
-		file.Backup, err = linkBackup(path)
+	if f.Backup != "" {
+		err = os.Link(f.Path, f.Backup) // Unlike a copy, a link keeps the owner and the mode.
 	}
 	if err == nil {
-		err = os.Rename(tmp, path)
+		err = os.Rename(tmp, f.Path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(tmp))
 	}
-	r.files = append(r.files, file)
-	return atomicfile.SyncDir(filepath.Dir(path))
+	r.files = append(r.files, f)
+	return atomicfile.SyncDir(filepath.Dir(f.Path))
 }
 
 // makeDir creates a directory that every user may enter, regardless of the umask. Its parent must exist.
@@ -79,16 +115,6 @@ func writeTemp(path, content string, owner Account, mode fs.FileMode) (string, e
 	return f.Name(), nil
 }
 
-// linkBackup gives a file a second name that is still free. Unlike a copy, a link keeps the owner and the mode.
-func linkBackup(path string) (string, error) {
-	for n := 1; ; n++ {
-		backup := fmt.Sprintf("%s.bak.%d", path, n)
-		if err := os.Link(path, backup); !errors.Is(err, fs.ErrExist) {
-			return backup, err
-		}
-	}
-}
-
 // undo restores the previous contents, and removes the new files and directories.
 func (r *replacement) undo() error {
 	var errs []error
@@ -96,7 +122,7 @@ func (r *replacement) undo() error {
 		switch {
 		case f.Backup != "":
 			errs = append(errs, os.Rename(f.Backup, f.Path))
-		case f.Changed:
+		case f.isNew:
 			errs = append(errs, os.Remove(f.Path))
 		}
 	}

@@ -1,0 +1,36 @@
+package files
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// ReadSecret reads a secret of at least 16 characters from a file. An empty path gives the zero
+// secret. It rejects a file that is accessible to all users, because the cluster secret is enough
+// to act as a node.
+func ReadSecret(path string) (raftfsm.Secret, error) {
+	if path == "" {
+		return raftfsm.Secret{}, nil
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return raftfsm.Secret{}, err
+	}
+	if info.Mode().Perm()&0o007 != 0 {
+		return raftfsm.Secret{},
+			fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path,
+				info.Mode().Perm())
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return raftfsm.Secret{}, err
+	}
+	secret := strings.TrimSpace(string(text))
+	if len(secret) < 16 {
+		return raftfsm.Secret{}, fmt.Errorf("%s: the secret must have at least 16 characters", path)
+	}
+	return raftfsm.NewSecret(secret), nil
+}
