@@ -48,6 +48,7 @@ stage() {
 	done
 	gzip -9n "$tree"/man/*
 	cp -R deploy/systemd/. "$tree/systemd"
+	cp -R deploy/grafana deploy/webhooks deploy/prometheus/sentineld.rules.yml "$tree"
 	cp -R docs/*.md docs/concepts docs/guides docs/reference "$tree/docs"
 	mkdir "$tree/docs/images"
 	cp docs/images/*.png "$tree/docs/images"

@@ -38,7 +38,9 @@ contents:
   - {src: deploy/packages/sentineld.preset, dst: /usr/lib/systemd/system-preset/80-sentineld.preset}
   - {src: "${TREE}/systemd/sentineld.sysusers.conf", dst: /usr/lib/sysusers.d/sentineld.conf, expand: true}
 
-  - {src: deploy/prometheus/sentineld.rules.yml, dst: /usr/share/sentineld/sentineld.rules.yml}
+  - {src: "${TREE}/sentineld.rules.yml", dst: /usr/share/sentineld/sentineld.rules.yml, expand: true}
+  - {src: "${TREE}/grafana/", dst: /usr/share/sentineld/grafana, type: tree, expand: true}
+  - {src: "${TREE}/webhooks/", dst: /usr/share/sentineld/webhooks, type: tree, expand: true}
 
   - {src: "${TREE}/man/sentineld.8.gz", dst: /usr/share/man/man8/sentineld.8.gz, expand: true}
   - {src: "${TREE}/man/sentineld.conf.5.gz", dst: /usr/share/man/man5/sentineld.conf.5.gz, expand: true}

@@ -55,6 +55,10 @@ var common = map[string]string{
 	"/usr/lib/sysusers.d/sentineld.conf":                     "",
 	"/usr/share/sentineld/notify-reload.conf":                "",
 	"/usr/share/sentineld/sentineld.rules.yml":               "",
+	"/usr/share/sentineld/grafana/cluster.json":              "",
+	"/usr/share/sentineld/grafana/masters.json":              "",
+	"/usr/share/sentineld/webhooks/alertmanager.tmpl":        "",
+	"/usr/share/sentineld/webhooks/slack.tmpl":               "",
 	"/usr/share/man/man8/sentineld.8.gz":                     "",
 	"/usr/share/man/man5/sentineld.conf.5.gz":                "",
 	"/usr/share/man/man1/sentinelctl.1.gz":                   "",
@@ -285,6 +289,8 @@ func testTarball(t *testing.T, tarball string) {
 		"man/sentineld.conf.5.gz", "man/sentinelctl.1.gz", "completions/sentinelctl.bash",
 		"completions/sentinelctl.zsh",
 		"completions/sentinelctl.fish", "systemd/sentineld.service", "systemd/sentineld.sysusers.conf",
+		"sentineld.rules.yml", "grafana/cluster.json", "grafana/masters.json", "webhooks/alertmanager.tmpl",
+		"webhooks/slack.tmpl",
 	} {
 		if len(files[root+"/"+name].content) == 0 {
 			t.Errorf("no %s", name)
