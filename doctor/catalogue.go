@@ -121,7 +121,7 @@ var supersededBy = map[string][]string{
 // change.
 var Catalogue = mergeEntries(
 	clusterEntries, nodeEntries, masterEntries, settingsEntries, clientEntries, instanceEntries, syncEntries,
-	zoneEntries, userEntries, integrityEntries, serviceEntries,
+	zoneEntries, userEntries, integrityEntries, serviceEntries, backupEntries,
 )
 
 // mergeEntries returns the entries of all subjects in one map.

@@ -37,6 +37,16 @@ var userEntries = map[string]Entry{
 			"outdated users, give it a writable aclfile",
 		Commands: run(deleteUserCommand),
 	},
+	"rotation_unfinished": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "`sentinelctl rotate-password` has added a new password, and has not been run with `--finish`. " +
+			"This raises no alert.",
+		Why: "the old password is still valid",
+		Advice: "give the new password to every application and backup job, and repeat the rotate-password command " +
+			"with --finish. If you have removed a password in another way, or want to keep both, repeat it with " +
+			"--dismiss instead",
+	},
 	"users_commands_kept": {
 		Severity: Warning,
 		Effect:   effectAfterFailover,

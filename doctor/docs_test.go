@@ -88,6 +88,10 @@ var guides = map[string][]string{
 	"[Restore a backup](../guides/data-backup.md#undo-a-flushall-restore-a-backup)": {
 		"keys_vanished",
 	},
+	"[Overdue backups](backups.md#overdue-backups)": slices.Collect(maps.Keys(backupEntries)),
+	"[Rotate a Redis password](../guides/security.md#rotate-a-redis-password)": {
+		"rotation_unfinished",
+	},
 	"[Quarantine](../guides/quarantine.md)": {"quarantined"},
 	"[Resolve a held master](../concepts/operator-waits.md#resolve-a-held-master)": {
 		"held",
@@ -171,6 +175,7 @@ var subjects = []struct {
 	{"Access to Redis", instanceEntries},
 	{"Redis settings and versions", settingsEntries},
 	{"Redis users", userEntries},
+	{"Backups", backupEntries},
 	{"Synchronous mode", syncEntries},
 	{"Zones", zoneEntries},
 	{"The cluster", clusterEntries},

@@ -92,6 +92,8 @@ func CheckMaster(w MasterView) []Finding {
 		checkMasterZones(rep, w)
 		checkReinstatedUsers(rep, m, w.Now)
 		checkRevertedPromotion(rep, w)
+		checkDataBackup(rep, w)
+		checkRotations(rep, w)
 	}
 	needsReplica := slices.ContainsFunc(rep.report.findings, func(f Finding) bool {
 		return f.Code == "sync_strict_no_member"

@@ -1,7 +1,6 @@
 package raftfsm_test
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,7 +84,7 @@ func TestBackupIsOverdueAfterTwiceItsLongestRecentInterval(t *testing.T) {
 			at += interval
 			l.ok(recordBackup("", fmt.Sprint("host", i%c.hosts), at))
 		}
-		h, _ := must(raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))).BackupHistory("")
+		h, _ := l.backup().State.BackupHistory("")
 		if before, _ := l.state.BackupHistory(""); h != before {
 			t.Errorf("%s: a snapshot turns %+v into %+v", name, before, h)
 		}
@@ -111,7 +110,7 @@ func TestBackupsAndRotationsAreRecordedOnceWithoutANewRevision(t *testing.T) {
 		}
 	}
 	l.ok(recordRotation("m", "a", 5, false))
-	got := must(raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))).Rotations("m")
+	got := l.backup().State.Rotations("m")
 	want := []raftfsm.Rotation{{Master: "m", User: "a", SinceMs: 2}, {Master: "m", User: "c", SinceMs: 3}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got the rotations %v; want %v", got, want)

@@ -59,6 +59,7 @@ func (r *Reporter) localReport(status doctor.NodeStatus, checkReadiness bool, na
 	}
 	if checkReadiness && trusted {
 		found = append(found, doctor.CheckZones(st, r.Deployment.Platform)...)
+		found = append(found, doctor.CheckStateBackup(st, now)...)
 	}
 	logins := r.Logins()
 	found = append(found, doctor.CheckLogins(status.NodeID, logins)...)

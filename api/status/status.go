@@ -93,6 +93,7 @@ func (r *Reporter) Status(
 	} else {
 		list.Judge(report.Evidence)
 		r.Explain(list, req.GetNames())
+		out.Backups = backupStatuses(r.Node.State(), req.GetNames())
 	}
 	if !req.GetAllFindings() {
 		list.Truncate()

@@ -18,7 +18,7 @@ var roles = []string{"candidate", "follower", "joining", "leader", "none", "obse
 
 // families lists all metrics, which docs/reference/metrics.md describes. A metric must never be
 // renamed or change its meaning.
-var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies, zoneFamilies)
+var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies, zoneFamilies, backupFamilies)
 
 var nodeFamilies = []*family{
 	nodeMetric("sentineld_build_info", "Always 1. The labels show the running version.",

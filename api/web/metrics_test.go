@@ -87,6 +87,9 @@ func scrapeText(t testing.TB, s http.Handler) (samples map[string]string, text s
 func TestMetricsMatchTheGoldenFileAndTheDocs(t *testing.T) {
 	n, o := exposed(t)
 	n.addZones(t)
+	n.MustCommit(t, &raftlogv1.Command{
+		Op: &raftlogv1.Command_RecordBackup{RecordBackup: &raftlogv1.RecordBackup{Master: "m", AtMs: 1}},
+	})
 	n.begin(t, "m", raftfsm.KindForced, two)
 	n.finish(t, "m", raftfsm.OutcomeCompleted, raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 12})
 	s := newServer(t, o)

@@ -206,6 +206,20 @@ groups:
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-but-no-failover-happens
           findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#paused
 
+      # The master label is absent for the cluster state. In its first two days, a backup may have no schedule yet:
+      # a few manual backups make the finding appear within minutes. max_over_time covers the gap after a leader change.
+      - alert: SentineldBackupOverdue
+        expr: |
+          max by (job, code, master) (max_over_time(job:sentineld_finding:max{code=~"state_backup_overdue|data_backup_overdue"}[2m]))
+          unless on (job, master) time() - max_over_time(sentineld_backup_first_success_timestamp_seconds[5m]) < 2 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }}: the {{ if eq $labels.code "state_backup_overdue" }}backup of the cluster state{{ else }}data backup of {{ with $labels.master }}Redis master {{ . }}{{ else }}more Redis masters{{ end }}{{ end }} is overdue'
+          description: 'Check the log of the timer or CronJob. To see the last success, and how to dismiss a backup that you no longer make, run: sentinelctl doctor'
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/backups.md#overdue-backups
+          findings_url: 'https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#{{ $labels.code }}'
+
       - alert: SentineldNodeMissing
         expr: count by (job) (group by (job, node) (job:sentineld_finding:max{code=~"node_silent|node_unheard"}))
         for: 15m
@@ -276,8 +290,8 @@ groups:
         expr: |
           sum by (job, code) (job:sentineld_finding:max{
             severity="warning",
-            code!~"versions_differ|node_certificate_ends|replica_syncing",
-            code!~"no_replica|node_drained|instance_silent_maintained|recent_failover|sync_reset|sync_restart_unsafe"
+            code!~"versions_differ|node_certificate_ends|replica_syncing|state_backup_overdue|data_backup_overdue",
+            code!~"no_replica|node_drained|instance_silent_maintained|recent_failover|sync_reset|sync_restart_unsafe|rotation_unfinished"
           })
         for: 1h
         labels: {severity: warning}

@@ -441,3 +441,53 @@ tests:
       - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
         eval_time: 80m
         exp_samples: [{labels: '{alertname="SentineldWarning", code="node_repaired"}', value: 1}]
+
+  # Time starts at 0. The state and m have had backups for ten days, and the first backup of "new" is 47 hours old.
+  - name: an overdue backup raises one warning, except in its first two days
+    interval: 1m
+    input_series:
+      - {series: 'sentineld_node_info{job="s", instance="a"}', values: '1x120'}
+      - {series: 'sentineld_raft_has_leader{job="s", instance="a"}', values: '1x120'}
+      - series: 'sentineld_backup_first_success_timestamp_seconds{job="s", instance="a", kind="state"}'
+        values: '-864000x120'
+      - series: 'sentineld_backup_first_success_timestamp_seconds{job="s", instance="a", kind="data", master="m"}'
+        values: '-864000x120'
+      - series: 'sentineld_backup_first_success_timestamp_seconds{job="s", instance="a", kind="data", master="new"}'
+        values: '-169200x120'
+      - series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="false", code="state_backup_overdue"}'
+        values: '1x40 stale'
+      - series: >-
+          sentineld_finding{job="s", instance="a", severity="warning", settling="false",
+          code="data_backup_overdue", master="m"}
+        values: '1x120'
+      - series: >-
+          sentineld_finding{job="s", instance="a", severity="warning", settling="false",
+          code="data_backup_overdue", master="new"}
+        values: '1x120'
+      - series: >-
+          sentineld_finding{job="s", instance="a", severity="warning", settling="false",
+          code="rotation_unfinished", master="m"}
+        values: '1x120'
+    alert_rule_test:
+      - {alertname: SentineldBackupOverdue, eval_time: 10m, exp_alerts: []}
+      - alertname: SentineldBackupOverdue
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: s, severity: warning, code: state_backup_overdue}
+            exp_annotations:
+              summary: 's: the backup of the cluster state is overdue'
+              description: &overdue 'Check the log of the timer or CronJob. To see the last success, and how to dismiss a backup that you no longer make, run: sentinelctl doctor'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/backups.md#overdue-backups
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#state_backup_overdue
+          - exp_labels: {job: s, severity: warning, code: data_backup_overdue, master: m}
+            exp_annotations:
+              summary: 's: the data backup of Redis master m is overdue'
+              description: *overdue
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/backups.md#overdue-backups
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#data_backup_overdue
+    promql_expr_test:
+      - expr: count by (alertname, master) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="SentineldBackupOverdue", master="m"}', value: 1}
+          - {labels: '{alertname="SentineldBackupOverdue", master="new"}', value: 1}

@@ -178,7 +178,9 @@ func (w *harness) randomCommand(r rng, id int) *command {
 		return switchover(g.name, text)
 	case 3, 4:
 		return forceFailover(g.name, text)
-	case 5, 6, 7:
+	case 7:
+		return recordRoutine(g.name, text, id)
+	case 5, 6:
 		return setTimeout(g.name, failoverTimeout+time.Duration(id)*time.Millisecond)
 	case 8, 9:
 		if _, there := w.state().Master(spare); there {
@@ -198,6 +200,23 @@ func (w *harness) randomCommand(r rng, id int) *command {
 		return open[r.IntN(len(open))]
 	}
 	return switchover(g.name, text)
+}
+
+// recordRoutine returns a command that records a backup or a rotation, or dismisses a backup.
+func recordRoutine(name, text string, id int) *command {
+	o := &command{kind: "record", subject: "routine records of " + name}
+	o.send = func(ctx context.Context, s services) (revisioned, error) {
+		switch id % 4 {
+		case 0:
+			return s.RecordStateBackup(ctx, &sentinelv1.RecordStateBackupRequest{Host: text})
+		case 1:
+			return s.RecordDataBackup(ctx, &sentinelv1.RecordDataBackupRequest{Name: name, Host: text})
+		case 2:
+			return s.DismissBackup(ctx, &sentinelv1.DismissBackupRequest{Name: name})
+		}
+		return s.RecordRotation(ctx, &sentinelv1.RecordRotationRequest{Name: name, User: "app", Ended: id%8 == 3})
+	}
+	return o
 }
 
 // pendingCommands returns the commands that operators still need to submit to clean up. They end
