@@ -4,14 +4,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/backup"
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 )
 
 // backupCmd returns "backup", which saves the cluster state, including passwords in plain text, to
 // a file. The backup contains no Redis data.
 func backupCmd(a *app) *cobra.Command {
-	var force bool
+	var force, dismiss bool
 	cmd := &cobra.Command{
-		Use:   "backup FILE",
+		Use:   "backup FILE | --dismiss",
 		Short: "Back up the cluster state to a file",
 		Long: `Back up the cluster state: the masters with their options and passwords, replicas, epochs, failover
 history and settings. Use - as FILE to write to stdout. The backup does not include Redis data; for
@@ -21,16 +22,29 @@ The backup contains passwords in plain text, so the file is created with mode 06
 verified first and then written atomically. An existing file is replaced only if you use --force.
 
 Any node can provide a backup. If no leader responds, the backup contains the contacted node's local
-copy of the cluster state, which may be stale. The command reports when it has used a local copy.`,
+copy of the cluster state, which may be stale. The command reports when it has used a local copy.
+
+The cluster records each backup, and warns if the next one is overdue. --dismiss deletes that record.`,
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
-		Args:              argsBetween(1, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: completeFile,
 		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return backup.Save(cmd.Context(), a.session.Reader(), a.console, args[0], force)
+			if dismiss != (len(args) == 0) {
+				return exit.Usagef("usage: %s", usageLine(cmd))
+			}
+			if dismiss {
+				return backup.Dismiss(cmd.Context(), a.session.API, a.console, "")
+			}
+			if err := backup.Save(cmd.Context(), a.session.Reader(), a.console, args[0], force); err != nil {
+				return err
+			}
+			a.session.RecordBackup(cmd.Context(), "")
+			return nil
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
+	cmd.Flags().BoolVar(&dismiss, "dismiss", false, "stop expecting this backup, instead of making one")
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/backup"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/data"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/redislogin"
@@ -46,9 +47,10 @@ func optionalAddress(value string) (at *sentinelv1.Address, err error) {
 func dataBackupCmd(a *app) *cobra.Command {
 	var login redislogin.Flags
 	var from string
+	var dismiss bool
 	b := &data.Backup{Session: a.session, Console: a.console}
 	cmd := &cobra.Command{
-		Use:   "backup NAME DIR",
+		Use:   "backup NAME DIR | --dismiss NAME",
 		Short: "Download an RDB file from a replica",
 		Long: `Download an RDB file from an in-sync replica, verify its checksum, and save it in DIR with a JSON
 manifest. The master is used only if it has no replica, or with --allow-master or --from. The Redis
@@ -57,15 +59,23 @@ user needs the ACL permissions +info +psync +replconf.
 Use - as DIR to write the RDB file to stdout. The file is first downloaded to $TMPDIR and verified.
 
 With --keep, a successful backup deletes older backups of the same master. It keeps the last backup
-that has more than twice as many keys as the newest one.`,
+that has more than twice as many keys as the newest one.
+
+The cluster records each backup, and warns if the next one is overdue. --dismiss deletes that record.`,
 		Example: `  sentinelctl data backup mymaster /srv/backups --keep 14
 
   # Encrypt the backup
   sentinelctl data backup mymaster - | age -R recipients.txt >mymaster.rdb.age`,
-		Args:              argsBetween(2, 2),
+		Args:              argsBetween(1, 2),
 		ValidArgsFunction: completer{a}.masterThenFile,
 		PreRun:            a.preferOwnNode,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if dismiss != (len(args) == 1) || dismiss && args[0] == "" {
+				return exit.Usagef("usage: %s", usageLine(cmd))
+			}
+			if dismiss {
+				return backup.Dismiss(cmd.Context(), a.session.API, a.console, args[0])
+			}
 			if b.Keep < 0 || b.Keep == 0 && cmd.Flags().Changed("keep") {
 				return exit.Usagef("--keep %d: must be at least 1", b.Keep)
 			}
@@ -79,6 +89,7 @@ that has more than twice as many keys as the newest one.`,
 	cmd.Flags().StringVar(&from, "from", "", "download from the instance at `HOST:PORT`")
 	cmd.Flags().BoolVar(&b.AllowMaster, "allow-master", false, "download from the master if no replica is in sync")
 	cmd.Flags().IntVar(&b.Keep, "keep", 0, "keep only the newest `N` backups of this master (default: keep all)")
+	cmd.Flags().BoolVar(&dismiss, "dismiss", false, "stop expecting this backup, instead of making one")
 	addRedisFlags(cmd, &login)
 	return cmd
 }

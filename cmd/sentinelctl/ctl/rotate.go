@@ -11,7 +11,7 @@ import (
 // rotatePasswordCmd returns "rotate-password", which replaces the password of a Redis user in two steps.
 func rotatePasswordCmd(a *app) *cobra.Command {
 	var login redislogin.Flags
-	var finish bool
+	var finish, dismiss bool
 	r := &rotate.Rotation{Session: a.session, Console: a.console}
 	cmd := &cobra.Command{
 		Use:   "rotate-password NAME --redis-account USER",
@@ -19,7 +19,7 @@ func rotatePasswordCmd(a *app) *cobra.Command {
 		Long: `Add a new password to a Redis user on the master and all replicas, and save it. If replication or
 the nodes authenticate as that user, the command also updates masterauth and auth-pass. The old
 password stays valid. When every application has the new password, run the command again with
---finish to remove the old password.
+--finish to remove the old password. Until then, "sentinelctl status" shows the rotation.
 
 Both steps need every instance to be reachable, and can be repeated after an interruption. The
 command connects directly to Redis with your credentials, which must be those of an administrator.`,
@@ -39,7 +39,12 @@ command connects directly to Redis with your credentials, which must be those of
 				return exit.Usagef("--old-password-file requires --finish; to authenticate, use --redis-password-file")
 			}
 			r.Name, r.Redis = args[0], a.redisDialer(login)
-			if finish {
+			switch {
+			case finish && dismiss:
+				return exit.Usagef("--finish and --dismiss cannot be combined")
+			case dismiss:
+				return r.Dismiss(cmd.Context())
+			case finish:
 				return r.Finish(cmd.Context())
 			}
 			return r.Start(cmd.Context())
@@ -49,6 +54,7 @@ command connects directly to Redis with your credentials, which must be those of
 	f.StringVar(&r.Account, "redis-account", "", "Redis `USER` whose password is rotated; default for requirepass")
 	f.StringVar(&r.NewPasswordFile, "new-password-file", "", "read the new password from `FILE` (default: prompt)")
 	f.BoolVar(&finish, "finish", false, "remove the old password")
+	f.BoolVar(&dismiss, "dismiss", false, "stop reporting the rotation as unfinished, and change no password")
 	f.StringVar(&r.OldPasswordFile, "old-password-file", "",
 		"with --finish, remove the password in `FILE`; needed if the user has more than two")
 	addYesFlag(cmd, &r.Yes)

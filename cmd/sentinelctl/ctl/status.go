@@ -31,7 +31,8 @@ and the commands to run next. To see the fix for warnings as well, run "sentinel
 
 The findings of one incident are grouped under their cause, and a three-line summary follows them.
 With --verbose, each finding is listed separately, and the summary also shows the cluster ID, the
-versions, the feature level, the Raft indexes and the fsync time. JSON output is always complete.
+versions, the feature level, the last backups, the Raft indexes and the fsync time. JSON output is
+always complete.
 
 Text is wrapped to the width of the terminal, or to COLUMNS if that variable is set. Commands are
 never wrapped.
@@ -153,6 +154,7 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t.Add("masters", formatMasterCounts(s))
 	t.Add("failovers open", s.GetFailoversOpen())
 	t.Add("highest epoch", s.GetEpoch())
+	render.AddBackups(t, s)
 	t.Add("revision",
 		fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
 	fsync := "?" // The node has written nothing since it started.

@@ -57,6 +57,7 @@ func (b *Backup) Run(ctx context.Context, name, dir string) error {
 	if err != nil {
 		return err
 	}
+	defer b.Session.RecordBackup(ctx, name) // The backup counts even if pruning fails.
 	result := backupJSON{stored: saved, Deleted: []string{}}
 	lines := []string{"saved " + saved.Path + ": " + saved.describe()}
 	var pruneErr error
@@ -149,6 +150,7 @@ func (b *Backup) writeToStdout(ctx context.Context, name string) error {
 		return exit.Failedf("write to stdout: %w", err)
 	}
 	b.Console.Noticef("wrote %s; SHA-256 %s", m.describe(), m.SHA256)
+	b.Session.RecordBackup(ctx, name)
 	return nil
 }
 

@@ -19,6 +19,8 @@ type removal struct {
 	oldHash string
 	// wasPresent is set if an instance had that password when the command started.
 	wasPresent bool
+	// hasOtherPasswords is set if the user has a password besides the new one in the end.
+	hasOtherPasswords bool
 }
 
 // Finish removes the old password.
@@ -49,6 +51,9 @@ func (r *Rotation) Finish(ctx context.Context) error {
 		return err
 	}
 	r.result.Finished = true
+	if f.wasPresent || !f.hasOtherPasswords { // A wrong --old-password-file finishes nothing.
+		r.Session.RecordRotation(ctx, r.Name, r.Account, true)
+	}
 	if !f.wasPresent && r.OldPasswordFile != "" {
 		r.Console.NoteStrayText()
 		return r.print(
@@ -101,6 +106,7 @@ func (f *removal) confirm() error {
 			f.Account,
 		)
 	}
+	f.noteBackupTimer()
 	return f.Console.Confirm(
 		f.Yes,
 		"remove the old password of Redis user %s from every instance of %s",
@@ -167,6 +173,7 @@ func (f *removal) checkRemoved(_ context.Context, g *group) error {
 		return exit.Failedf("Redis user %s has the old password again on %s", g.account, join(with))
 	}
 	if others := f.otherPasswords(g); len(others) > 0 {
+		f.hasOtherPasswords = true
 		f.warnf("Redis user %s still has %s besides the new one", g.account, text.Count(len(others), "password"))
 	}
 	return nil

@@ -1,5 +1,5 @@
 // Package rotate replaces the password of a Redis user on every instance of a group. It connects
-// directly to Redis with the operator's credentials, and keeps no state of its own. See DESIGN.md.
+// directly to Redis with the operator's credentials, and stores no progress. See DESIGN.md.
 package rotate
 
 import (
@@ -167,6 +167,15 @@ func (r *Rotation) warnf(format string, args ...any) {
 		r.result.Warnings = append(r.result.Warnings, warning)
 		r.Console.Noticef("warning: %s", warning)
 	}
+}
+
+// noteBackupTimer names the files from which the data backup timer gets its Redis password. It does not check
+// them, because the timer can run on any host.
+func (r *Rotation) noteBackupTimer() {
+	const file = "/etc/default/sentineld-data-backup"
+	r.Console.Noticef("if the data backup timer authenticates as Redis user %s, it needs the new password too. "+
+		"On the timer's host, update REDISCLI_AUTH, or the --redis-password-file in OPTIONS, in %s or %s",
+		r.Account, file, file+"-"+r.Name)
 }
 
 // print writes the result as JSON, or the lines as text.

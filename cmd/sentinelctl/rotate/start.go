@@ -25,6 +25,7 @@ func (r *Rotation) Start(ctx context.Context) error {
 	if err := r.run(ctx, r.addPassword, r.checkStarted); err != nil {
 		return err
 	}
+	r.noteBackupTimer()
 	return r.print(
 		fmt.Sprintf("Redis user %s has the new password on %s of %s",
 			r.Account, text.Count(len(r.result.Instances), "instance"), r.Name),
@@ -63,6 +64,7 @@ func (r *Rotation) addPassword(ctx context.Context, g *group) error {
 		}
 		return []string{r.newHash()}
 	})
+	r.recordStart(ctx, g) // A failure may have left the new password on some instances.
 	if err != nil {
 		return err
 	}
