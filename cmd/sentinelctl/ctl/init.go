@@ -17,7 +17,7 @@ func initCmd(a *app) *cobra.Command {
 		Short: "Create the configuration and secrets of a new cluster, or install them",
 		Long: `Create a directory for each HOST in --dir, and print the ports to open and the next steps. HOST is
 the IP address or host name at which the other hosts reach a node. A cluster needs at least three.
-The command connects to nothing, never overwrites a file, and prints no secret.
+The command connects to nothing, prints no secret, and changes a file only with --replace.
 
   sentineld.conf     The node's configuration. It contains no secret.
   access.conf        The passwords and users of clients.
@@ -41,7 +41,8 @@ ports.conf. As in Redis 6, a user without a channel rule may subscribe to all ch
 file has "acl-pubsub-default resetchannels".
 
 To add a host later, run the command again with that host and the same --dir. The host gets the
-secrets and settings in --dir, so first update any secret that you have rotated.
+secrets and settings in --dir, so first update any secret that you have rotated. If the new host
+replaces one, --replace also removes the old host from all directories.
 
 With --install, the command copies the files of one host to /etc/sentineld. It sets the owners and
 modes, and keeps each replaced file as FILE.bak.N. If the configuration is invalid, it restores the
@@ -74,6 +75,8 @@ none. --dry-run does not check the files that the configuration names, such as c
 					"Sentinel's TLS settings; enable TLS after the migration, as described in docs/guides/security.md")
 			case given("secrets") && request.SecretsDir == "":
 				return exit.Usagef("--secrets needs the path of a directory")
+			case given("replace") && (request.Replace == "" || install != ""):
+				return exit.Usagef("--replace needs the old host, and cannot be combined with --install")
 			case install == "" && dryRun:
 				return exit.Usagef("--dry-run needs --install")
 			case install == "":
@@ -97,6 +100,7 @@ none. --dry-run does not check the files that the configuration names, such as c
 		"take over the password, users, TLS settings and ports from the sentinel.conf `FILE`")
 	f.StringVar(&install, "install", "", "install the files in `DIR` on this host")
 	f.StringVar(&request.SecretsDir, "secrets", "", "take the cluster secret and the passwords from the files in `DIR`")
+	f.StringVar(&request.Replace, "replace", "", "remove the old `HOST` from the cluster's files")
 	f.BoolVar(&dryRun, "dry-run", false, "with --install, show the changes without applying them")
 	return cmd
 }

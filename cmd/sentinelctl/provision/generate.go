@@ -36,6 +36,8 @@ type Request struct {
 	SentinelConf string
 	// SecretsDir optionally has the secret and the passwords, which are random otherwise.
 	SecretsDir string
+	// Replace optionally names a host of the cluster in Dir that leaves it.
+	Replace string
 }
 
 // cluster is the starting point for new host directories.
@@ -49,12 +51,15 @@ type cluster struct {
 }
 
 // Generate writes the directory of each host that has none yet, and prints the next steps. If r.Dir already has a
-// cluster, the hosts are added to it. Generate never changes an existing file.
+// cluster, the hosts are added to it. Only r.Replace makes it change existing files.
 func Generate(out *console.Console, r Request) error {
 	if err := checkHosts(r.Hosts); err != nil {
 		return exit.Usagef("%w", err)
 	}
 	c, err := openCluster(out, r)
+	if err == nil && r.Replace != "" {
+		err = c.dropPeer(r)
+	}
 	if err != nil {
 		return err
 	}
@@ -83,6 +88,12 @@ func Generate(out *console.Console, r Request) error {
 		result.clientPasswordFile = first.clientPasswordFile()
 		defer out.DelayExit("writing the directories")()
 		if err := writeDirectories(r.Dir, result.Created, sets, c.tls); err != nil {
+			return err
+		}
+	}
+	if r.Replace != "" {
+		result.Retired = r.Replace
+		if result.updates, err = retire(r.Dir, r.Replace, c.peersWith(r.Hosts), r.Hosts); err != nil {
 			return err
 		}
 	}
@@ -123,6 +134,8 @@ func openCluster(out *console.Console, r Request) (*cluster, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case isNew && r.Replace != "":
+		return nil, exit.Usagef("--replace: %s has no cluster; point --dir at the directory that init has written", r.Dir)
 	case isNew:
 		c, err = newCluster(out, r)
 	case r.SentinelConf != "" || r.TLS && !c.tls:
@@ -217,15 +230,21 @@ func newCluster(out *console.Console, r Request) (*cluster, error) {
 
 func (c *cluster) peerOf(host string) string { return net.JoinHostPort(host, strconv.Itoa(c.grpcPort)) }
 
-// filesFor returns the files of the given hosts, and reports whether any host is added to the cluster. An added host
-// only joins, so that several of them can never form a second cluster.
-func (c *cluster) filesFor(hosts []string) (sets map[string]fileSet, added bool) {
+// peersWith returns the peers after the hosts have been added.
+func (c *cluster) peersWith(hosts []string) []string {
 	peers := slices.Clone(c.peers)
 	for _, host := range hosts {
 		if !slices.Contains(hostsOf(c.peers), host) {
 			peers = append(peers, c.peerOf(host))
 		}
 	}
+	return peers
+}
+
+// filesFor returns the files of the given hosts, and reports whether any host is added to the cluster. An added host
+// only joins, so that several of them can never form a second cluster.
+func (c *cluster) filesFor(hosts []string) (sets map[string]fileSet, added bool) {
+	peers := c.peersWith(hosts)
 	sets = map[string]fileSet{}
 	for _, host := range hosts {
 		if slices.Contains(hostsOf(c.peers), host) {

@@ -59,6 +59,11 @@ func Install(ctx context.Context, out *console.Console, m *Machine, dir string, 
 		Files: plan, RestartNeeded: slices.ContainsFunc(plan, installedFile.needsRestart),
 		dryRun: dryRun, hadNode: node != nil,
 	}
+	if node != nil && node.id == "" { // A node without a cluster still depends on cluster-peers.
+		result.RestartNeeded = result.RestartNeeded || slices.ContainsFunc(plan, func(f installedFile) bool {
+			return f.file.name == nodeConf && f.Backup != ""
+		})
+	}
 	return result.print(out, dir)
 }
 

@@ -27,6 +27,9 @@ type generated struct {
 	Created   []string `json:"created"`
 	Unchanged []string `json:"unchanged"`
 	Ports     []port   `json:"ports,omitempty"`
+	// Retired is the host that was replaced, and updates are the commands that remove it from the other hosts' files.
+	Retired string `json:"retired,omitempty"`
+	updates []string
 
 	peers                 []string
 	migration, added, tls bool
@@ -64,10 +67,15 @@ func (g *generated) print(out *console.Console) error {
 	for _, host := range g.Created {
 		out.Linef("created %s", filepath.Join(g.Dir, host))
 	}
+	if g.Retired != "" {
+		out.Linef("removed %s from the other directories, and moved its own to %s", g.Retired,
+			filepath.Join(g.Dir, retiredDir))
+	}
 	if len(g.Created) == 0 {
+		g.printUpdates(out, "")
 		return nil
 	}
-	if g.added {
+	if g.added && g.Retired == "" {
 		out.Linef("\nThe hosts are added to the cluster in %s. If you meant to correct a host before\n"+
 			"you have installed any, delete %[1]s instead, and run the command again with all hosts.", g.Dir)
 	}
@@ -112,8 +120,10 @@ func (g *generated) printCommands(out *console.Console) {
 	}
 	out.Linef("")
 	switch {
+	case g.Retired != "":
+		g.printUpdates(out, "3. ")
 	case g.added:
-		out.Linef("3. The node joins automatically. On the other hosts, update these lines when it is convenient:\n\n"+
+		out.Linef("3. The node joins automatically. On the other hosts, update these lines, which needs no restart:\n\n"+
 			"%s:    cluster-peers %s\n%s:  endpoints %s",
 			nodeConf, strings.Join(g.peers, " "), ctlConf, strings.Join(g.peers, ","))
 	case g.migration:
@@ -124,5 +134,14 @@ func (g *generated) printCommands(out *console.Console) {
 		out.Linef("3. Add your master with \"sentinelctl monitor\". Then make restarts safe on each Redis host:\n\n"+
 			"%s\n\nSentinel clients need the password in %s. See docs/guides/quickstart.md.",
 			safeRestartCommand, filepath.Join(configDir, g.clientPasswordFile))
+	}
+}
+
+// printUpdates prints the step that removes a retired host from the files of the other hosts.
+func (g *generated) printUpdates(out *console.Console, number string) {
+	if g.Retired != "" {
+		out.Linef("%sUpdate the addresses on the other hosts. Their nodes need no restart.\n\n%s\n\n"+
+			"Then move Redis, and remove the node of %s. See docs/guides/replace-host.md.",
+			number, strings.Join(g.updates, "\n"), g.Retired)
 	}
 }

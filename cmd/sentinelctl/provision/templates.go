@@ -131,16 +131,20 @@ func (s fileSet) forHost(address string, peers []string, bootstrapExpect int) fi
 	}
 	conf := nodeIdentityLines.ReplaceAllString(s[nodeConf], "# $0")
 	conf = setDirective(moveBind(conf, address), "announce-ip", address)
-	conf = setDirective(conf, "cluster-peers", strings.Join(peers, " "))
 	own[nodeConf] = setDirective(conf, "bootstrap-expect", fmt.Sprint(bootstrapExpect))
+	own.setPeers(address, peers)
+	return own
+}
 
+// setPeers sets cluster-peers and the endpoints in the files of the host at address.
+func (s fileSet) setPeers(address string, peers []string) {
+	s[nodeConf] = setDirective(s[nodeConf], "cluster-peers", strings.Join(peers, " "))
 	if slices.Equal(directiveValues(s[ctlConf], "endpoints"), []string{localEndpoint}) {
-		return own
+		return
 	}
 	// Each host asks its own node first, so that the first peer's failure does not slow down every command.
 	first := max(0, slices.Index(hostsOf(peers), address))
-	own[ctlConf] = setDirective(s[ctlConf], "endpoints", strings.Join(slices.Concat(peers[first:], peers[:first]), ","))
-	return own
+	s[ctlConf] = setDirective(s[ctlConf], "endpoints", strings.Join(slices.Concat(peers[first:], peers[:first]), ","))
 }
 
 // moveBind makes the configuration of one host listen on address, if it listens on that host's announce-ip.
