@@ -112,7 +112,7 @@ var clusterEntries = map[string]Entry{
 		Condition: "`cluster-peers` does not list the same addresses on all nodes. The order does not matter.",
 		Why: "a node uses cluster-peers to find the cluster after it loses its data directory, or after the " +
 			"other nodes change their addresses. With an outdated list, the node may be unable to rejoin",
-		Advice: "set the same cluster-peers on every node. The change takes effect after a restart",
+		Advice: "set the same cluster-peers on every node. The nodes need no restart",
 	},
 	"node_certificate_ends": {
 		Severity: Warning, Effect: effectNone,

@@ -92,6 +92,8 @@ func (h processInfo) Config() doctor.Config {
 		out.Faults = append(out.Faults, "the changed certificate files were refused: "+refused.Error())
 	}
 	if err == nil {
+		live = h.d.withNextPeers(live, next)
+		out.Peers = live.Peers
 		out.ReloadPending, out.RestartPending = reloadableChanges(live, next), restartOnlyChanges(live, next)
 	}
 	if err == nil && loading == nil {

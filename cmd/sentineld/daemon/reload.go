@@ -216,7 +216,7 @@ func (d *Daemon) logReloadResult(before, next *config.Config) {
 	if next.AnnounceIP != before.AnnounceIP {
 		d.log.Warn("announce-ip now applies to the sentinel protocol; raft and grpc require a restart")
 	}
-	if pending := restartOnlyChanges(before, next); len(pending) > 0 {
+	if pending := restartOnlyChanges(d.withNextPeers(before, next), next); len(pending) > 0 {
 		d.log.Warn("changes to these directives require a restart", "directives", strings.Join(pending, ", "))
 	}
 	same := slices.EqualFunc(before.Seeds, next.Seeds, func(a, b config.Seed) bool {
