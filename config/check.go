@@ -232,11 +232,10 @@ func (p *parser) checkWebhooks() {
 }
 
 // checkScripts records a fault for each notification-script or client-reconfig-script of a
-// configured master that is outside scripts-dir or fails [Input.CheckScript]. Redis Sentinel also
-// checks its scripts at startup. No script is run.
+// configured master that is outside scripts-dir or fails [Input.CheckScript]. With
+// [Input.TolerateScriptFaults], it records a warning instead. No script is run.
 func (p *parser) checkScripts(in Input) {
-	for i, s := range p.config.Seeds {
-		before := len(p.faults)
+	for _, s := range p.config.Seeds {
 		for _, named := range s.ExplicitOptions {
 			script := map[string]string{
 				"notification-script":    s.Options.NotificationScript,
@@ -246,15 +245,19 @@ func (p *parser) checkScripts(in Input) {
 				continue
 			}
 			script = absolutePath(in.WorkDir, p.config.Path(script))
-			err := CheckScriptInDir(p.config.ScriptsDir, script)
+			var err error
+			if !slices.Contains(p.config.AllowedScripts, script) {
+				err = CheckScriptInDir(p.config.ScriptsDir, script)
+			}
 			if err == nil && in.CheckScript != nil {
 				err = in.CheckScript(script)
 			}
-			if err != nil {
+			if err != nil && in.TolerateScriptFaults {
+				p.warn(named.Location, "sentinel %s %s: the script cannot run: %v", named.Name, s.Name, err)
+			} else if err != nil {
 				p.addFault(named.Location, "sentinel %s %s: %v", named.Name, s.Name, err)
 			}
 		}
-		p.deferFaults(&p.config.Seeds[i], before)
 	}
 }
 

@@ -33,6 +33,8 @@ type Input struct {
 	// CheckScript returns an error if the script at path cannot run on this machine. If it is nil,
 	// the check is skipped.
 	CheckScript func(path string) error
+	// TolerateScriptFaults makes a script that cannot run a warning instead of a fault.
+	TolerateScriptFaults bool
 	// CheckCertificates returns an error if the certificates cannot be used. If it is nil, the
 	// check is skipped.
 	CheckCertificates func(TLS) error

@@ -176,6 +176,16 @@ var nodeEntries = map[string]Entry{
 		Advice: "correct the reported line of the configuration file, or ignore this warning if the line is " +
 			"intentional",
 	},
+	"script_cannot_run": {
+		Severity: Warning,
+		Effect:   effectNone,
+		Condition: "The `notification-script` or `client-reconfig-script` of a master is missing on a node, is not " +
+			"executable, or is not allowed by the node's configuration.",
+		Why: "the node still monitors the master, but sends no notifications and reconfigures no clients with " +
+			"that script",
+		Advice: "install the script on node {node}, and make it executable for the user that runs sentineld. If " +
+			"the script is not allowed, list it in allow-scripts and restart the node",
+	},
 	"default_user_privileged": {
 		Severity: Warning,
 		Effect:   effectNone,

@@ -169,6 +169,9 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 			edits := []EditedOption{{Master: "m", Name: "quorum", File: "3", Cluster: "2"}}
 			f.Nodes[1].Config.EditedOptions, f.Nodes[2].Config.EditedOptions = edits, edits
 		}},
+		{"script_cannot_run", "node b", "cannot run notification-script /x of m", func(f *Facts) {
+			f.Nodes[1].Config.ScriptFaults = []string{"cannot run notification-script /x of m: no such file"}
+		}},
 		{"clock_differs", "node b", "2s ahead of", func(f *Facts) {
 			f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond}
 		}},
@@ -493,6 +496,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		CheckGroups(withSentinel(Sentinel{Addr: sentinelPortOfB})),
 		CheckLogins("a", LoginFacts{Refused: []RefusedHost{{Count: minRefusals}}}),
 		serviceFindings(), CheckNodes(losing(2, "ac")), defaultUserFindings(t, "user default on >p &* +@all"),
+		overdueBackupFindings(t, 49*time.Hour), rotationFindings(t),
 	) {
 		covered[x.Code] = true
 	}

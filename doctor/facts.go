@@ -121,6 +121,8 @@ type Config struct {
 	ReloadPending, RestartPending []string
 	// EditedOptions lists the edits of per-master options that the cluster does not have.
 	EditedOptions []EditedOption
+	// ScriptFaults describes the scripts of monitored masters that the node cannot run.
+	ScriptFaults []string
 	// The remaining fields are the values that are in effect.
 	ClusterName, RaftTiming string
 	BootstrapExpect         int

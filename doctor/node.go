@@ -155,6 +155,9 @@ func checkConfig(rep *reporter, c Config) {
 	for _, w := range c.Warnings {
 		rep.add("config_warning", "%s", w)
 	}
+	for _, s := range c.ScriptFaults {
+		rep.add("script_cannot_run", "%s", s)
+	}
 	for _, p := range c.Proxies {
 		if p.ListenError != "" {
 			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.ListenError).

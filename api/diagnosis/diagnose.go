@@ -227,6 +227,7 @@ func nodeFromResponse(st *raftfsm.State, r *sentinelv1.ExamineNodeResponse, cloc
 			HiddenCommands: p.GetHiddenCommands(),
 		})
 	}
+	out.Config.ScriptFaults = c.GetScriptFaults()
 	for _, e := range c.GetEditedOptions() {
 		out.Config.EditedOptions = append(out.Config.EditedOptions, doctor.EditedOption{
 			Master: e.GetMaster(), Name: e.GetName(), File: e.GetFileValue(), Cluster: e.GetClusterValue(),

@@ -186,7 +186,7 @@ func configMessage(c doctor.Config) *sentinelv1.ConfigExamination {
 		File: c.File, Faults: c.Faults, Warnings: c.Warnings, ReloadPending: c.ReloadPending,
 		RestartPending: c.RestartPending,
 		ClusterName:    c.ClusterName, RaftTiming: c.RaftTiming, BootstrapExpect: uint32(c.BootstrapExpect),
-		ClusterPeers: c.Peers,
+		ClusterPeers: c.Peers, ScriptFaults: c.ScriptFaults,
 	}
 	for _, p := range c.Proxies {
 		out.Proxies = append(out.Proxies, &sentinelv1.ProxyExamination{

@@ -140,6 +140,8 @@ func parseConfig(args []string, hasCluster func(dir string) bool) (*config.Confi
 		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open,
 		CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
 		CheckCertificateUses: setup.CheckCertificateUses, HasCluster: hasCluster, StoredNodeID: identity.StoredNodeID,
+		// A node must monitor its masters even without their scripts. Only --check-config has no hasCluster.
+		TolerateScriptFaults: hasCluster != nil,
 		// Kubernetes changes the file of all pods without a check, so a typo would otherwise cost the majority.
 		DeferOptionFaults: kubernetes.ReleaseFile() != "",
 	})

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/api/apierror"
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
@@ -171,7 +172,18 @@ func (h *Hooks) monitor(ctx context.Context, f groupFile) (*sentinelv1.Master, e
 	}
 	options.Put(req.GetOptions(), given, names...)
 	resp, err := h.API.MonitorMaster(ctx, req)
+	if isScriptRefusal(err) {
+		h.Console.Noticef("warning: registering %s without its scripts: %s", f.Master, exit.Message(err))
+		req.Options.NotificationScript, req.Options.ClientReconfigScript = nil, nil
+		resp, err = h.API.MonitorMaster(ctx, req)
+	}
 	return resp.GetMaster(), err
+}
+
+// isScriptRefusal reports whether the nodes have refused a master because they do not allow or cannot run its script.
+func isScriptRefusal(err error) bool {
+	return apierror.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED ||
+		apierror.MetaOf(err, "script") != ""
 }
 
 // tryAnnouncePassword only warns if the nodes do not take the password, because no probe may depend on them.

@@ -3,11 +3,14 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -16,6 +19,35 @@ import (
 // configuration does not allow the script.
 func (d *Daemon) permitScript(master, path string) (file string, err error) {
 	return setup.ScriptPermissions(d.config, d.live.Load().ScriptsDir).Permit(master, d.config.Path(path))
+}
+
+// scriptFaults describes the scripts of the masters in st that this node cannot run. Masters that have the same
+// fault share one description.
+func (d *Daemon) scriptFaults(st *raftfsm.State) (faults []string) {
+	permissions := setup.ScriptPermissions(d.config, d.live.Load().ScriptsDir)
+	mastersWith := map[string][]string{}
+	for m := range st.Masters() {
+		for option, path := range map[string]string{
+			"notification-script": m.Options.NotificationScript, "client-reconfig-script": m.Options.ClientReconfigScript,
+		} {
+			if path == "" {
+				continue
+			}
+			file, err := permissions.Permit(m.Name, d.config.Path(path))
+			if err == nil {
+				err = setup.CheckExecutable(file)
+			}
+			if err != nil {
+				fault := fmt.Sprintf("%s %s: %v", option, path, err)
+				mastersWith[fault] = append(mastersWith[fault], m.Name)
+			}
+		}
+	}
+	for _, fault := range slices.Sorted(maps.Keys(mastersWith)) {
+		line := fmt.Sprintf("cannot run a script of %s: %s", text.JoinFirstFew(mastersWith[fault], ", "), fault)
+		faults = append(faults, strings.ToValidUTF8(line, "?"))
+	}
+	return faults
 }
 
 // setWebhooks reads the webhook secret and templates, and applies the webhooks of c.

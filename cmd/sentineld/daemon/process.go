@@ -72,6 +72,9 @@ func (h processInfo) Config() doctor.Config {
 		}
 		out.Proxies = append(out.Proxies, p)
 	}
+	if loading == nil {
+		out.ScriptFaults = h.d.scriptFaults(st)
+	}
 	if h.d.options.Reload == nil {
 		return out
 	}

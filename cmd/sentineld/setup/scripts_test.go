@@ -58,3 +58,19 @@ func TestConfiguredScriptIsPermittedOnlyForItsMaster(t *testing.T) {
 		}
 	}
 }
+
+func TestConfiguredScriptOutsideScriptsDirIsAWarningAndNeverRuns(t *testing.T) {
+	c, warnings, err := config.Parse(config.Input{
+		Args: []string{"test.conf", "--dev"}, HostName: "test", WorkDir: "/", TolerateScriptFaults: true,
+		Open: func(name string) ([]config.File, error) {
+			return []config.File{{Path: name, Text: "scripts-dir " + t.TempDir() +
+				"\nsentinel monitor m 127.0.0.1 6379 1\nsentinel notification-script m /bin/sh"}}, nil
+		},
+	})
+	if err != nil || len(warnings) != 1 || len(c.Seeds[0].Faults) > 0 {
+		t.Fatalf("got %v, %v; want only a warning", warnings, err)
+	}
+	if _, err := ScriptPermissions(c, c.ScriptsDir).Permit("m", "/bin/sh"); err == nil {
+		t.Error("a script outside scripts-dir is permitted")
+	}
+}

@@ -805,6 +805,8 @@ type ConfigExamination struct {
 	CertificateFiles []*CertificateFile `protobuf:"bytes,12,rep,name=certificate_files,json=certificateFiles,proto3" json:"certificate_files,omitempty"`
 	// The edits of per-master options that have not been applied to the cluster.
 	EditedOptions []*EditedOption `protobuf:"bytes,13,rep,name=edited_options,json=editedOptions,proto3" json:"edited_options,omitempty"`
+	// The scripts of monitored masters that the node cannot run, one sentence each.
+	ScriptFaults  []string `protobuf:"bytes,14,rep,name=script_faults,json=scriptFaults,proto3" json:"script_faults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -926,6 +928,13 @@ func (x *ConfigExamination) GetCertificateFiles() []*CertificateFile {
 func (x *ConfigExamination) GetEditedOptions() []*EditedOption {
 	if x != nil {
 		return x.EditedOptions
+	}
+	return nil
+}
+
+func (x *ConfigExamination) GetScriptFaults() []string {
+	if x != nil {
+		return x.ScriptFaults
 	}
 	return nil
 }
@@ -1918,7 +1927,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"file_value\x18\x03 \x01(\tR\tfileValue\x12#\n" +
-	"\rcluster_value\x18\x04 \x01(\tR\fclusterValue\"\xca\x04\n" +
+	"\rcluster_value\x18\x04 \x01(\tR\fclusterValue\"\xef\x04\n" +
 	"\x11ConfigExamination\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x16\n" +
 	"\x06faults\x18\x02 \x03(\tR\x06faults\x12\x1a\n" +
@@ -1934,7 +1943,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x0ecertificateEnd\x127\n" +
 	"\aproxies\x18\v \x03(\v2\x1d.sentinel.v1.ProxyExaminationR\aproxies\x12I\n" +
 	"\x11certificate_files\x18\f \x03(\v2\x1c.sentinel.v1.CertificateFileR\x10certificateFiles\x12@\n" +
-	"\x0eedited_options\x18\r \x03(\v2\x19.sentinel.v1.EditedOptionR\reditedOptions\"D\n" +
+	"\x0eedited_options\x18\r \x03(\v2\x19.sentinel.v1.EditedOptionR\reditedOptions\x12#\n" +
+	"\rscript_faults\x18\x0e \x03(\tR\fscriptFaults\"D\n" +
 	"\x0fCertificateFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
 	"\n" +
