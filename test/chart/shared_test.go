@@ -41,9 +41,16 @@ func TestEnforceMasterOptionsRendersJobThatSetsOptions(t *testing.T) {
 	m := render(t, chartDir, values)
 	job := optionsJob(t, m)
 	m.want(t, fields{
-		job + " spec template spec containers options args": "[set, --timeout=30s, --, mymaster, announce-proxy=yes, " +
-			"down-after-milliseconds=5000, failover-timeout=1800000, sync-replication=on]",
+		job + " spec template spec initContainers await-turn args": "[pod, await-turn, --timeout=30s, --, mymaster]",
+		job + " spec template spec containers options args":        "[pod, set-options, --timeout=10s, --, mymaster]",
+		job + " spec template spec containers options env SENTINELD_POD_MASTER_OPTIONS valueFrom": "{configMapKeyRef: " +
+			"{name: r-options, key: options, optional: true}}",
 	})
+	wantEqual(t, "the options", m.get("ConfigMap/r-options data options"),
+		`["announce-proxy=yes","down-after-milliseconds=5000","failover-timeout=1800000","sync-replication=on"]`)
+	// The Job of an earlier apply must do exactly what the latest one does.
+	later := render(t, chartDir, values+",masterOptions.failover-timeout=5000,masterOptions.fence=on")
+	wantEqual(t, "the Job of a later apply", later.get(optionsJob(t, later)+" spec"), m.get(job+" spec"))
 	if optionsJob(t, render(t, chartDir, values)) == job {
 		t.Errorf("%s has the same name each time, so kubectl apply would not run it again", job)
 	}

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -68,7 +69,23 @@ func applyOptionsWithKubectl(r *release) {
 		)
 		r.retry(r.ctl("master cart -o json") + ` | grep -E '"parallel_syncs": ?` + value + `\b'`)
 	}
+	// The first of two Jobs runs last, as it does if it has to retry.
+	const render = " | helm template cart %s/bin/chart -f - -s templates/options.yaml " +
+		"--set enforceMasterOptions=true,masterOptions.parallel-syncs=%s"
+	const suspend = ` | sed 's/^  backoffLimit:/  suspend: true\n&/'`
+	const awaitJobs = "kubectl wait --for=condition=complete --timeout=2m jobs"
 	r.run("kubectl delete jobs" + r.selector())
+	r.run("helm get values cart -o yaml" + fmt.Sprintf(render, *lab, "3") + suspend + " | kubectl apply -f -")
+	first := strings.TrimSpace(r.run("kubectl get jobs -o name" + r.selector()))
+	r.run("helm get values cart -o yaml" + fmt.Sprintf(render, *lab, "2") + " | kubectl apply -f -")
+	r.retry("kubectl get jobs" + r.selector() + " | grep -w Complete")
+	r.run("kubectl patch " + first + ` -p '{"spec": {"suspend": false}}'`)
+	r.run(awaitJobs + r.selector())
+	if got := r.option("parallel_syncs"); got != "2" {
+		r.Errorf("parallel-syncs is %s; want 2, from the last apply", got)
+	}
+	// Helm would refuse to adopt the ConfigMap.
+	r.run("kubectl delete jobs" + r.selector() + " && kubectl delete configmap cart-options")
 }
 
 // replaceNodes replaces all shared nodes with empty ones.

@@ -77,7 +77,7 @@ func podCmd(a *app) *cobra.Command {
 		Hidden: true, Args: argsBetween(1, 1),
 		Example: "  sentinelctl pod check-password REDIS_PASSWORD",
 		RunE:    func(_ *cobra.Command, args []string) error { return podHooks(a).CheckPassword(args[0]) },
-	}, podWaitSecretCmd(a), podRestoreCmd(a))
+	}, podWaitSecretCmd(a), podRestoreCmd(a), podAwaitTurnCmd(a), podSetOptionsCmd(a))
 	return cmd
 }
 

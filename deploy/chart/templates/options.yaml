@@ -6,6 +6,18 @@
 {{- if and .Values.enforceMasterOptions $options }}
 {{- $fullname := include "sentineld.fullname" . }}
 {{- $labels := include "sentineld.labels" (list . "options") }}
+{{- $pairs := list }}
+{{- range $option, $value := $options }}{{ $pairs = append $pairs (printf "%s=%s" $option $value) }}{{ end }}
+# The Jobs read the options from here, so that the retry of an earlier Job also sets the latest values.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $fullname }}-options
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ $labels }}
+data:
+  options: {{ toJson $pairs | quote }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -25,22 +37,28 @@ spec:
     spec:
       {{- include "sentineld.jobPod" . | nindent 6 }}
       volumes: {{ include "sentineld.jobVolumes" . | fromYamlArray | toJson }}
+      initContainers:
       {{- if not .Values.nodes.enabled }}
-      initContainers: [{{ include "sentineld.checkGroup" . | fromYaml | toJson }}]
+      - {{ include "sentineld.checkGroup" . | fromYaml | toJson }}
       {{- end }}
+      - name: await-turn
+        {{- include "sentineld.image" .Values.nodes | nindent 8 }}
+        command: [sentinelctl]
+        args: [pod, await-turn, --timeout=30s, --, {{ quote .Values.masterName }}]
+        env:
+        {{- include "sentineld.jobEnv" . | nindent 8 }}
+        securityContext: {{ include "sentineld.securityContext" .Values.redis }}
+        resources: {{ toJson .Values.nodes.resources }}
+        volumeMounts: {{ include "sentineld.jobMounts" . | fromYamlArray | toJson }}
       containers:
       - name: options
         {{- include "sentineld.image" .Values.nodes | nindent 8 }}
         command: [sentinelctl]
-        args:
-        - set
-        - --timeout=30s
-        - --
-        - {{ quote .Values.masterName }}
-        {{- range $option, $value := $options }}
-        - {{ printf "%s=%s" $option $value | quote }}
-        {{- end }}
+        args: [pod, set-options, --timeout=10s, --, {{ quote .Values.masterName }}]
         env:
+        {{- /* A variable is read when its container starts. A volume would be as old as the pod. */}}
+        - name: SENTINELD_POD_MASTER_OPTIONS
+          valueFrom: {configMapKeyRef: {name: {{ $fullname }}-options, key: options, optional: true}}
         {{- include "sentineld.jobEnv" . | nindent 8 }}
         securityContext: {{ include "sentineld.securityContext" .Values.redis }}
         resources: {{ toJson .Values.nodes.resources }}
