@@ -14,7 +14,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/drain"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/majority"
-	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/operation"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -73,7 +72,7 @@ If a drain is interrupted, run the command again.`,
 			}
 			return drain.Run(cmd.Context(), a.session.API, a.console, &sentinelv1.DrainHostRequest{
 				Host: args[0], Reason: s.reason, DurationMs: s.duration.Milliseconds(), ValidateOnly: dryRun,
-				RequestId: operation.NewID(),
+				RequestId: drain.NewHostRequestID(),
 			})
 		},
 	}
@@ -92,9 +91,9 @@ func majorityWarning(ctx context.Context, a *app, name string) string {
 }
 
 // hostUndrainCmd returns "host undrain", which ends maintenance mode for a host's instances. It
-// does not switch any master back.
+// switches masters back only with --return.
 func hostUndrainCmd(a *app) *cobra.Command {
-	var wait bool
+	var wait, switchBack bool
 	var limit time.Duration
 	var why string
 	cmd := &cobra.Command{
@@ -102,9 +101,18 @@ func hostUndrainCmd(a *app) *cobra.Command {
 		Short: "Take the instances on a host out of maintenance mode",
 		Long: `End maintenance mode for every instance on the host ADDR. It does not matter whether the maintenance
 was started by "sentinelctl host drain" or by "sentinelctl maintenance start". With --reason, the
-command ends only maintenance that was started with exactly the same reason.`,
+command ends only maintenance that was started with exactly the same reason.
+
+With --return, each master that "sentinelctl host drain" moved off the host is switched back when its
+original instance is in sync, without losing writes. A master stays where it is if it has moved again
+since the drain, or if it is paused or held. It also stays if the original instance is in maintenance
+mode or quarantined, or if the master would leave its home zone. If a switchover is refused or rolled
+back, the exit code is 4. It is safe to run the command again.`,
 		Example: `  # Return a host to service, and wait until its instances replicate again
   sentinelctl host undrain 10.0.0.1 --wait
+
+  # Also switch back the masters that the drain moved away
+  sentinelctl host undrain 10.0.0.1 --return
 
   # End only the maintenance that was started with this reason
   sentinelctl host undrain 10.0.0.1 --reason 'kernel update'`,
@@ -128,19 +136,32 @@ command ends only maintenance that was started with exactly the same reason.`,
 			for _, in := range resp.GetInstances() {
 				names = append(names, client.HostPort(in))
 			}
-			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.JoinFirstFew(names, ", "),
-				"no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
+			unchanged := "no instance on " + args[0] + " is in maintenance mode" + given
+			if !switchBack {
+				unchanged += "; nothing was changed"
+			}
+			err = a.console.PrintChange(resp, args[0]+" is undrained: "+text.JoinFirstFew(names, ", "), unchanged)
 			warnAboutDrainedZones(cmd.Context(), a, resp.GetInstances())
-			if err != nil || !wait {
+			if err != nil || !wait && !switchBack {
 				return err
 			}
 			newReader := func() drain.Reader { return a.session.Reader() }
-			return drain.AwaitReplication(cmd.Context(), newReader, resp.GetInstances(), limit)
+			err = drain.AwaitReplication(cmd.Context(), newReader, resp.GetInstances(), limit)
+			if err != nil || !switchBack {
+				return err
+			}
+			host, err := hostmatch.Resolve(cmd.Context(), args[0], net.DefaultResolver.LookupHost)
+			if err != nil {
+				return err
+			}
+			return drain.Return(cmd.Context(), a.tracker(true), host, limit)
 		},
 	}
 	cmd.Flags().StringVar(&why, "reason", "", "end only maintenance that was started with this reason")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until each instance replicates from its master")
-	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Minute, "time limit for --wait")
+	cmd.Flags().BoolVar(&switchBack, "return", false,
+		"switch back the masters that the drain moved off the host; implies --wait")
+	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Minute, "time limit for --wait, and for each master of --return")
 	return cmd
 }
 

@@ -96,18 +96,26 @@ func (t *Tracker) BeginSwitchover(
 // It returns a failed check if to is already the master, or if the switchover ended without
 // switching the master. In the second case, it also returns the record.
 func (t *Tracker) SwitchTo(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error) {
-	return t.switchTo(ctx, name, to, requestID, true)
+	return t.switchTo(ctx, name, nil, to, requestID, true)
 }
 
 // SwitchBack is [Tracker.SwitchTo] for undoing a switchover immediately. Harms are only warnings, because
 // clients had the same problems before.
 func (t *Tracker) SwitchBack(ctx context.Context, name, to, requestID string) (*sentinelv1.Failover, error) {
-	return t.switchTo(ctx, name, to, requestID, false)
+	return t.switchTo(ctx, name, nil, to, requestID, false)
+}
+
+// Reverse is [Tracker.SwitchTo] for undoing the earlier switchover f. The cluster refuses it unless the instance that
+// f promoted is still the master.
+func (t *Tracker) Reverse(ctx context.Context, f *sentinelv1.Failover, requestID string) (*sentinelv1.Failover, error) {
+	return t.switchTo(ctx, f.GetMaster(), f.GetTo(), client.HostPort(f.GetFrom()), requestID, true)
 }
 
 func (t *Tracker) switchTo(
 	ctx context.Context,
-	name, to, requestID string,
+	name string,
+	expectedMaster *sentinelv1.Address,
+	to, requestID string,
 	refuseHarm bool,
 ) (*sentinelv1.Failover, error) {
 	at, err := session.ParseAddress(to)
@@ -119,7 +127,7 @@ func (t *Tracker) switchTo(
 		resp, err = t.BeginSwitchover(ctx,
 			&sentinelv1.SwitchoverMasterRequest{
 				Name: name, To: at, RequestId: requestID, MaxWaitMs: switchoverWait.Milliseconds(),
-				RefuseHarm: refuseHarm,
+				RefuseHarm: refuseHarm, ExpectedMaster: expectedMaster,
 			})
 		return err
 	})

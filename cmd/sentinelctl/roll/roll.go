@@ -9,13 +9,11 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/failback"
@@ -282,12 +280,7 @@ func (r *Runner) readMasters(ctx context.Context) ([]*sentinelv1.Master, error) 
 		return all.GetMasters(), nil
 	}
 	past, err := state.Failovers(ctx, &sentinelv1.ListFailoversRequest{PageSize: session.PageSize}, 0)
-	r.Plan.First = map[string]string{}
-	for _, f := range past.GetFailovers() { // Newest first, so the earliest switchover wins.
-		if strings.HasPrefix(f.GetOperationId(), r.OperationPrefix) {
-			r.Plan.First[f.GetMaster()] = client.HostPort(f.GetFrom())
-		}
-	}
+	r.Plan.First = rollplan.OriginalMasters(past.GetFailovers(), r.OperationPrefix)
 	return all.GetMasters(), err
 }
 
