@@ -135,7 +135,7 @@ func openCluster(out *console.Console, r Request) (*cluster, error) {
 	case err != nil:
 		return nil, err
 	case isNew && r.Replace != "":
-		return nil, exit.Usagef("--replace: %s has no cluster; point --dir at the directory that init has written", r.Dir)
+		return nil, exit.Usagef("--replace: %s has no cluster; point --dir at the directory that init wrote", r.Dir)
 	case isNew:
 		c, err = newCluster(out, r)
 	case r.SentinelConf != "" || r.TLS && !c.tls:

@@ -124,7 +124,9 @@ func (n *installedNode) checkIdentity(next *config.Config) error {
 		return nil
 	}
 	for _, d := range []struct{ name, present, next string }{
-		{"dir", n.dir, next.Dir}, {"node-id", n.id, next.NodeID}, {"cluster-name", n.conf.ClusterName, next.ClusterName},
+		{"dir", n.dir, next.Dir},
+		{"node-id", n.id, next.NodeID},
+		{"cluster-name", n.conf.ClusterName, next.ClusterName},
 	} {
 		if d.present != "" && d.present != d.next {
 			return fmt.Errorf("the files have %s %s, but this node has %s, and could not start as the same member; "+

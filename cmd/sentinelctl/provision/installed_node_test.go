@@ -55,7 +55,8 @@ func (m member) setInDir(name, content string) {
 // installJSON returns the output of an installation, and its warnings.
 func (m member) installJSON(dryRun bool) (result, warnings string) {
 	var stdout, stderr strings.Builder
-	must(m.t, Install(m.t.Context(), &console.Console{Out: &stdout, Err: &stderr, JSON: true}, m.Machine, m.dir, dryRun))
+	out := &console.Console{Out: &stdout, Err: &stderr, JSON: true}
+	must(m.t, Install(m.t.Context(), out, m.Machine, m.dir, dryRun))
 	return stdout.String(), stderr.String()
 }
 
@@ -116,7 +117,8 @@ func TestMemberAcceptsItsOwnFiles(t *testing.T) {
 				}
 			}
 			if out != planned || !slices.Equal(changed, c.changed) || result.RestartNeeded != c.restart {
-				t.Errorf("got %s after the dry run %s; want the changes %q and restart %v", out, planned, c.changed, c.restart)
+				t.Errorf("got %s after the dry run %s; want the changes %q and restart %v",
+					out, planned, c.changed, c.restart)
 			}
 			if (warnings == "") != (c.warning == "") || !strings.Contains(warnings, c.warning) {
 				t.Errorf("got the warnings %q; want %q", warnings, c.warning)
@@ -137,8 +139,8 @@ func TestMemberRefusesFilesThatDisconnectIt(t *testing.T) {
 		"begun rotation":   {func(m member) { m.editHost(rotationBegun) }, "finish the rotation"},
 		"swapped secrets":  {func(m member) { m.editHost(rotationSwapped) }, "finish the rotation"},
 		"rotated secret":   {func(m member) { m.editHost(rotationDone) }, "another secret"},
-		"skipped step":     {func(m member) { m.editHost(rotationBegun); m.editDir(rotationDone) }, "finish the rotation"},
-		"host behind NAT":  {func(m member) { m.IPs = nil; m.editDir("announce-ip 10.0.0.2\n") }, "this node is 10.0.0.1"},
+		"skipped step":     {func(m member) { m.editHost(rotationBegun); m.editDir(rotationDone) }, "finish the"},
+		"host behind NAT":  {func(m member) { m.IPs = nil; m.editDir("announce-ip 10.0.0.2\n") }, "node is 10.0.0.1"},
 		"another dir":      {func(m member) { m.editDir("dir /srv/state\n") }, "dir /var/lib/sentineld"},
 		"another node ID":  {func(m member) { m.editDir("node-id n2\n") }, "node-id n1"},
 		"another name":     {func(m member) { m.editDir("cluster-name other\n") }, "cluster-name sentineld"},

@@ -123,7 +123,7 @@ func (g *generated) printCommands(out *console.Console) {
 	case g.Retired != "":
 		g.printUpdates(out, "3. ")
 	case g.added:
-		out.Linef("3. The node joins automatically. On the other hosts, update these lines, which needs no restart:\n\n"+
+		out.Linef("3. The node joins automatically. On the other hosts, update these lines without a restart:\n\n"+
 			"%s:    cluster-peers %s\n%s:  endpoints %s",
 			nodeConf, strings.Join(g.peers, " "), ctlConf, strings.Join(g.peers, ","))
 	case g.migration:

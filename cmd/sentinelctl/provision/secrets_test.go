@@ -25,7 +25,8 @@ func TestGivenSecretsGiveTheSameFiles(t *testing.T) {
 	given := writeSecrets(t, secrets{passwordFile: password + "\r\n", appPasswordFile: appPassword})
 	first, second := t.TempDir(), t.TempDir()
 	for _, dir := range []string{first, second, first} {
-		if out := mustGenerate(t, Request{Dir: dir, Hosts: threeHosts, SecretsDir: given}); strings.Contains(out, "$1") {
+		out := mustGenerate(t, Request{Dir: dir, Hosts: threeHosts, SecretsDir: given})
+		if strings.Contains(out, "$1") {
 			t.Errorf("the output has the password:\n%s", out)
 		}
 	}

@@ -56,6 +56,8 @@ is_clean() {
 		! grep '^  warning ' "$work/doctor" | grep -vE 'fsync_slow|recent_failover|safe_restarts_missing'
 }
 
+# The servers must stop writing before the caller deletes WORKDIR.
+trap 'cat /run/hosts/*/home/*.pid | xargs kill -KILL 2>/dev/null || true' EXIT
 ip link add br0 type bridge forward_delay 0
 ip link set br0 up
 for n in 1 2 3 4; do
