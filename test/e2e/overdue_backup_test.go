@@ -91,7 +91,7 @@ func TestBackupSucceedsIfItCannotBeRecorded(t *testing.T) {
 	if out := s.ctl(n, exit.OK, job...); strings.Contains(out, notRecorded) {
 		t.Errorf("with the permission, the backup printed %q; want no warning", out)
 	}
-	s.start("status", "--verbose").expectExit(exit.OK, "m: ")
+	s.start("status", "--verbose").expectExit(exit.OK, "Z on ")
 
 	s.must(s.follower().Kill())
 	s.must(n.Kill())

@@ -24,7 +24,7 @@ verified first and then written atomically. An existing file is replaced only if
 Any node can provide a backup. If no leader responds, the backup contains the contacted node's local
 copy of the cluster state, which may be stale. The command reports when it has used a local copy.
 
-The cluster records each backup, and warns if the next one is overdue. --dismiss deletes that record.`,
+The cluster records each backup, and warns if the next one is overdue. --dismiss deletes the record.`,
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
 		Args:              argsBetween(0, 1),
 		ValidArgsFunction: completeFile,

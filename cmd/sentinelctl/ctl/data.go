@@ -61,7 +61,7 @@ Use - as DIR to write the RDB file to stdout. The file is first downloaded to $T
 With --keep, a successful backup deletes older backups of the same master. It keeps the last backup
 that has more than twice as many keys as the newest one.
 
-The cluster records each backup, and warns if the next one is overdue. --dismiss deletes that record.`,
+The cluster records each backup, and warns if the next one is overdue. --dismiss deletes the record.`,
 		Example: `  sentinelctl data backup mymaster /srv/backups --keep 14
 
   # Encrypt the backup
