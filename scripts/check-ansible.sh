@@ -3,6 +3,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+release=$(cat internal/version/RELEASE)
+if ! grep -qwF "version: $release" deploy/ansible/galaxy.yml; then
+	echo "deploy/ansible/galaxy.yml must have the version $release." >&2
+	exit 1
+fi
 if ! scripts/get-ansible.sh ansible-lint; then
 	echo "NOT RUN  ansible-lint: it is not installed"
 	exit 0

@@ -42,7 +42,7 @@ func ansibleNewCluster(t *testing.T, l *lab) {
 	l.checkNoWriteLost(t, w, master)
 
 	c.vars["sentineld_masters"] = map[string]any{masterName: map[string]string{"state": "absent"}}
-	c.apply(t, 3)
+	c.apply(t, 1)
 	_ = mustFail(t, first, "sentinelctl", "master", masterName)
 	checkUnit(t, first, dataBackupTimer, "ActiveState=inactive", "UnitFileState=disabled")
 	for _, h := range l.hosts {
@@ -95,7 +95,7 @@ func (c *controller) changeConfiguration(t *testing.T) {
 	// A paused master makes the cluster unhealthy. The role must not remove it, although it is no longer listed.
 	sh(t, first, "sentinelctl", "pause", masterName, "--reason", "test")
 	c.vars["sentineld_config"] = "user extra on >extra-" + secretMark + " +ping"
-	c.vars["sentineld_masters"], c.vars["sentineld_redis_host"] = map[string]any{}, true
+	c.vars["sentineld_masters"] = map[string]any{}
 	c.apply(t, 3, "--check")
 	c.mustRefuse(t, "The run stops", "-e", "sentineld_wait_seconds=2")
 	for _, h := range l.hosts {
@@ -109,7 +109,6 @@ func (c *controller) changeConfiguration(t *testing.T) {
 		sh(t, h, "grep", "user extra", configFile)
 	}
 	sh(t, first, "sentinelctl", "resume", masterName)
-	delete(c.vars, "sentineld_redis_host")
 }
 
 func (l *lab) journalCursors(t *testing.T) map[*host]string {

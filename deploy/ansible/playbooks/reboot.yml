@@ -18,9 +18,16 @@
     - name: Reboot the host
       ansible.builtin.reboot:
 
-    - name: Wait until the host is undrained
-      ansible.builtin.shell: >-
-        . /etc/default/sentineld-host-drain &&
-        sentinelctl status --wait healthy --max-wait 5m &&
-        sentinelctl host undrain "$HOST" --reason "host shutdown" --wait
+    - name: Wait until the undrain unit has finished # noqa: command-instead-of-module
+      ansible.builtin.command: systemctl show --property=ExecMainCode,Result sentineld-host-undrain.service
+      register: undrain
+      # ExecMainCode is 0 until the unit's process has exited.
+      until: ansible_check_mode or 'ExecMainCode=0' not in undrain.stdout_lines and 'Result=success' in undrain.stdout_lines
+      retries: 150
+      delay: 2
+      changed_when: false
+      check_mode: false
+
+    - name: Wait until the cluster is healthy again
+      ansible.builtin.command: sentinelctl status --wait healthy --max-wait 5m
       changed_when: false

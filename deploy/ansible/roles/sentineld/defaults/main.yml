@@ -37,14 +37,17 @@ sentineld_masters: {}
 sentineld_retired_hosts: []
 
 # Whether this host runs monitored Redis instances, and the host part of their addresses.
-sentineld_redis_host: "{{ sentineld_present_masters | length > 0 }}"
+sentineld_redis_host: true
 sentineld_redis_address: "{{ sentineld_address }}"
 
 # Whether to run "sentinelctl safe-restart enable". The role never disables safe restarts.
-sentineld_safe_restarts: "{{ sentineld_redis_host }}"
+sentineld_safe_restarts: "{{ sentineld_redis_host | bool and sentineld_present_masters | length > 0 }}"
 
 # Whether a shutdown or reboot first moves the masters off this host.
 sentineld_drain_at_shutdown: "{{ sentineld_redis_host }}"
+
+# Whether those masters return to this host after the boot, with a second switchover.
+sentineld_return_masters: false
 
 # Whether this host makes nightly backups of the cluster state and of the Redis data, and how many it keeps.
 sentineld_backup: true

@@ -18,6 +18,6 @@
 
 - name: Report the changed files
   ansible.builtin.debug:
-    msg: "{{ sentineld_changed_files }}"
+    msg: "{{ sentineld_changed_files + sentineld_init.stderr_lines }}"
   changed_when: true
   when: sentineld_changed_files | length > 0 and (ansible_check_mode or not sentineld_dry_run)

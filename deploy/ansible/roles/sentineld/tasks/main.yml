@@ -13,7 +13,10 @@
 
 - name: Remove the retired hosts
   ansible.builtin.include_tasks: retire.yml
-  when: sentineld_retired_hosts | length > 0 and inventory_hostname == sentineld_running_hosts | first | default('')
+  when:
+    - sentineld_retired_hosts | length > 0
+    - ansible_play_batch | length == ansible_play_hosts_all | length # No host has failed, so the new nodes have joined.
+    - inventory_hostname == sentineld_running_hosts | first | default('')
 
 # Each host includes the file for a different item, so Ansible runs the files one after the other.
 - name: Upgrade or restart the nodes one at a time

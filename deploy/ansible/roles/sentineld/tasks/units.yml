@@ -27,12 +27,16 @@
       name: HOST
       value: "{{ sentineld_redis_address }}"
       wanted: "{{ sentineld_drain_at_shutdown }}"
+    - file: sentineld-host-drain
+      name: OPTIONS
+      value: "{{ '--return' if sentineld_return_masters | bool else '' }}"
+      wanted: "{{ sentineld_drain_at_shutdown }}"
     - file: sentineld-backup
       name: KEEP
       value: "{{ sentineld_backup_keep }}"
       wanted: "{{ sentineld_backup }}"
   loop_control:
-    label: "{{ item.file }}"
+    label: "{{ item.file }} {{ item.name }}"
   when: item.wanted | bool
 
 - name: Configure the backups of the Redis data
