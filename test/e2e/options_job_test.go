@@ -20,6 +20,6 @@ func TestOptionsJobSetsTheOptionsInItsEnvironment(t *testing.T) {
 	setOptions(`["parallel-syncs=3","failover-timeout=9000"]`).expectExit(0, "parallel-syncs: 3", "timeout: 9000")
 	setOptions("").expectExit(0, "nothing was changed")
 	setOptions("parallel-syncs=4").expectExit(2, "expected a JSON list")
-	setOptions(`["parallel-syncs=4","notification-script=/bin/true"]`).expectExit(4, "cannot be changed at runtime")
+	setOptions(`["parallel-syncs=4","notification-script=/bin/true"]`).expectExit(7, "cannot be changed at runtime")
 	setOptions(`["parallel-syncs=3"]`).expectExit(0, "already has these options")
 }

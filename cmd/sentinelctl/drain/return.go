@@ -114,6 +114,9 @@ func awaitReturnable(
 		}
 		return err
 	})
+	if exit.IsTimeout(err) { // No switchover was requested, so the outcome is known.
+		err = exit.Checkf("%s is not known to be in sync after %v; run the command again", to, limit)
+	}
 	return m, err
 }
 
