@@ -160,7 +160,8 @@ func ansibleUpgrade(t *testing.T, l *lab) {
 	l.checkRestartedInTurn(t, cursors)
 	l.checkProcesses(t, redisUnit, redis)
 	version := strings.Fields(sh(t, first, "sentineld", "--version"))[1]
-	if out := sh(t, first, "sentinelctl", "nodes"); strings.Count(out, version) != 3 || strings.Contains(out, "0.16.0") {
+	out := sh(t, first, "sentinelctl", "nodes")
+	if strings.Count(out, version) != 3 || strings.Contains(out, "0.16.0") {
 		t.Fatalf("not all nodes run the new version:\n%s", out)
 	}
 	l.checkLookups(t, first)
