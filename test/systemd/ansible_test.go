@@ -128,7 +128,8 @@ func (l *lab) checkRestartedInTurn(t *testing.T, cursors map[*host]string) {
 	t.Helper()
 	var periods [][]float64
 	for h, cursor := range cursors {
-		out := sh(t, h, "journalctl", "--output=short-unix", "--unit="+sentineld, "--after-cursor="+cursor)
+		// With a filter such as --unit, journalctl 252 skips the first match after the cursor.
+		out := sh(t, h, "journalctl", "--output=short-unix", "--after-cursor="+cursor)
 		var times []float64
 		for _, event := range restartEvent.FindAllStringSubmatch(out, -1) {
 			seconds, err := strconv.ParseFloat(event[1], 64)
