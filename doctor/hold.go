@@ -22,14 +22,15 @@ func reportHold(rep *reporter, w MasterView) {
 		run = "run CONFIG REWRITE on it, then"
 	}
 	adopt := func(addr string) string { return "sentinelctl resume " + text.Args(m.Name, "--adopt", addr) }
-	if i := w.Seen(m.Address).Info; i != nil {
-		if upstream, err := i.MasterAddr(); err == nil && i.MasterLinkUp && m.InstanceRef(upstream) == nil {
-			choices = []string{
-				fmt.Sprintf(". If applications write to %s, keep it as the master: %s", upstream,
-					adopt(upstream.String())),
-				fmt.Sprintf("to keep %s instead, run %s on it, then: sentinelctl resume %s", m.Address,
-					text.PromotionCommands(rep.allowsConfigRewrite()), text.Args(m.Name, "--enforce")),
-			}
+	if unknown, found := w.unknownMaster(); found {
+		promote := ""
+		if master, _ := m.Instance(m.Address); !w.isMaster(master) {
+			promote = " run " + text.PromotionCommands(rep.allowsConfigRewrite()) + " on " + m.Address.String() + ","
+		}
+		choices = []string{
+			fmt.Sprintf(". If applications write to %s, keep it as the master: %s", unknown, adopt(unknown.String())),
+			fmt.Sprintf("to keep %s instead, stop %s,%s and then run: sentinelctl resume %s", m.Address, unknown,
+				promote, text.Args(m.Name, "--enforce")),
 		}
 	}
 	var b backupPlan
@@ -57,6 +58,24 @@ func reportHold(rep *reporter, w MasterView) {
 		choices = append(choices, "the same steps work for "+text.JoinFirstFew(replicas[1:], ", "))
 	}
 	f.setAdvice(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)
+}
+
+// unknownMaster returns a master that is not an instance of the group, and that a member gets other data from than
+// the recorded master serves.
+func (w MasterView) unknownMaster() (raftfsm.Addr, bool) {
+	m := w.Master
+	master := w.Seen(m.Address).Info
+	for _, in := range m.Instances {
+		o := w.Seen(in.Addr)
+		if o.Down || o.Info == nil || !o.Info.MasterLinkUp || !m.IsMember(in.Addr) {
+			continue
+		}
+		viaOtherName := master != nil && master.Role == raftfsm.RoleMaster && master.ReplID == o.Info.ReplID
+		if upstream, err := o.Info.MasterAddr(); err == nil && m.InstanceRef(upstream) == nil && !viaOtherName {
+			return upstream, true
+		}
+	}
+	return raftfsm.Addr{}, false
 }
 
 // isMaster reports whether an instance is a master, according to its last INFO or else the state.

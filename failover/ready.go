@@ -206,10 +206,14 @@ func groupBlockers(v observed.View) []Blocker {
 			m.Address, i.MasterHost, i.MasterPort)
 		if why := candidates.ReappointObstacle(v, i); why != "" {
 			detail += "; it is not promoted automatically because " + why
-			if outside, is := lineage.OutsideMaster(v, m.Address, i); is && m.Hold == nil {
+			if outside, is := lineage.OutsideMaster(v, m.Address, i); is {
 				// The cluster may have lost the record of a failover to that instance.
-				detail += fmt.Sprintf("; if applications write to %s, a promotion causes a split-brain, so remove %s "+
-					"and monitor it at that address instead", outside, m.Name)
+				remedy := "remove " + m.Name + " and monitor it at that address"
+				if m.Hold != nil {
+					remedy = "adopt that master"
+				}
+				detail += fmt.Sprintf("; if applications write to %s, a promotion causes a split-brain, so %s instead",
+					outside, remedy)
 			}
 			detail += fmt.Sprintf("; to promote it anyway, run %s on %s",
 				text.PromotionCommands(m.Options.ConfigRewrite), m.Address)

@@ -352,11 +352,8 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if len(stale) > 0 && waited < 2*m.Options.DownAfter || awaitsLate {
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
-	// Applications may write to that master, so any promotion could cause a split-brain.
-	if outside, moved := lineage.MovedToOutsideMaster(v); moved && !m.Enforce {
-		return topology.HoldIfFresh(v, nil, fmt.Sprintf(
-			"the recorded master %s replicates from %s, which is not a known instance but seems to have taken over",
-			m.Address, outside))
+	if move, moved := lineage.MasterMoved(v); moved && !m.Enforce {
+		return topology.HoldIfFresh(v, nil, describeMove(move))
 	}
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
 }

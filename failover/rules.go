@@ -112,6 +112,8 @@ var rules = []func(observed.View) steps.Step{
 	topology.ProtectCopies,
 	// No instance is reconfigured before the group's master is found.
 	findMaster,
+	// The committed master may have been replaced long ago, so it is neither failed over nor followed.
+	holdIfReplicaMoved,
 	// An instance that is back from maintenance counts in all later rules.
 	endMaintenance,
 	topology.EndForeignMaintenance,

@@ -142,8 +142,8 @@ func (c *Checker) checkAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	)
 }
 
-// checkAdoptUnknown refuses to end a hold with a master that is not an instance of the group, unless the
-// recorded master replicates from it. All instances would resync from that master, so a mistyped
+// checkAdoptUnknown refuses to end a hold with a master that is not an instance of the group, unless a
+// member replicates from it. All instances would resync from that master, so a mistyped
 // address could erase the group's data. Force does not override this refusal.
 func (c *Checker) checkAdoptUnknown(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) error {
 	if _, known := m.Instance(a); known || m.Hold == nil || c.Inspector == nil {
@@ -151,12 +151,14 @@ func (c *Checker) checkAdoptUnknown(ctx context.Context, m *raftfsm.Master, a ra
 	}
 	ctx, cancel := WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if seen, err := c.Inspector.Inspect(ctx, m.Address, m.Options); err == nil && seen.Info != nil {
-		if upstream, err := seen.Info.MasterAddr(); err == nil && upstream == a {
+	for i, f := range c.inspectAll(ctx, m.Instances, m.Options) {
+		if f.err != nil || f.inspection.Info == nil || !m.IsMember(m.Instances[i].Addr) {
+			continue
+		}
+		if upstream, err := f.inspection.Info.MasterAddr(); err == nil && upstream == a {
 			return nil
 		}
 	}
 	return apierror.New(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-		"%s is not an instance of master %s, and the recorded master %s is not seen to replicate from it",
-		a, m.Name, m.Address)
+		"%s is not an instance of master %s, and no instance of that master replicates from it", a, m.Name)
 }

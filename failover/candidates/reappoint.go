@@ -68,11 +68,14 @@ func ReappointObstacle(v observed.View, master *detector.Info) string {
 // returns "" if the group is not held, or if the failover may proceed.
 func HoldObstacle(v observed.View, sel Selection) string {
 	m := v.Master
-	switch {
-	case m.Hold == nil:
+	if m.Hold == nil {
 		return ""
+	}
+	switch move, moved := lineage.ReplicaMoved(v); {
 	case !bestHasCurrentData(v, sel):
 		return "the master is held, and no replica is known to have its current data: " + m.Hold.Reason
+	case moved && move.Proven:
+		return "the master is held: " + m.Hold.Reason
 	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(lineage.OtherMasters(v)) > 0:
 		// the hold began because another master serves in place of the dead one
 		return "the master is held: " + m.Hold.Reason

@@ -179,23 +179,6 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 		})
 }
 
-// MovedToOutsideMaster returns the master outside the group that seems to have taken over from the
-// committed master, as after a failover that the cluster has no record of. Either the committed master
-// continued its history there without a full resync, or another member replicates directly from it too.
-// Neither applies if an operator only imports data by making the master a replica for a while.
-func MovedToOutsideMaster(v observed.View) (raftfsm.Addr, bool) {
-	master, _ := v.Info(v.Master.Address)
-	outside, is := OutsideMaster(v, v.Master.Address, master)
-	if !is {
-		return raftfsm.Addr{}, false
-	}
-	movedToo := func(in raftfsm.Instance) bool {
-		i, _ := v.Info(in.Addr)
-		return i != nil && i.InSync() && v.Master.IsMember(in.Addr) && i.ReplID == master.ReplID &&
-			i.MasterHost == master.MasterHost && i.MasterPort == master.MasterPort
-	}
-	return outside, observed.IsKnownID(master.ReplID2) || slices.ContainsFunc(v.Replicas(), movedToo)
-}
 
 // HasOutsideData reports whether an instance has the data of a master outside the group, either
 // directly or because the committed master replicates from that outside master.

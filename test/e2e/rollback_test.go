@@ -119,10 +119,14 @@ func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
 	}
 }
 
-// The lost changes include a new replica and a switchover to it, so the restored state does not know
-// the real master.
+// The lost changes include a new replica and its promotion, so the restored state does not know the real master.
 func TestGroupIsHeldIfItsMasterIsUnknownAfterARollback(t *testing.T) {
 	tier.Extended(t)
+	t.Run("former master is a replica", func(t *testing.T) { loseThePromotionOfANewReplica(t, false) })
+	t.Run("former master restarts empty", func(t *testing.T) { loseThePromotionOfANewReplica(t, true) })
+}
+
+func loseThePromotionOfANewReplica(t *testing.T, emptied bool) {
 	l := newLab(t)
 	s := l.newGroup("unknown", groupOptions{replicas: 1})
 	former, stranger := s.Servers[0], l.emptyGroup("other").add(launcher.RedisOptions{Name: "stranger"})
@@ -141,10 +145,16 @@ func TestGroupIsHeldIfItsMasterIsUnknownAfterARollback(t *testing.T) {
 		})
 	}
 	l.must(ahead.Kill())
+	if emptied {
+		l.must(former.Kill())
+		s.appendToConfigFile(former, "replicaof no one")
+		s.restartEmpty(former)
+	}
 	l.rollBack(restored, image)
 	l.must(down.Start(t.Context()))
 
 	s.waitFinding("held")
+	l.must(checkFilled(t.Context(), s.Servers[1]))
 	if out := l.ctl(down, 0, "status"); !strings.Contains(out, "resume unknown --adopt "+added.At) {
 		t.Errorf("status does not offer to adopt %s:\n%s", added.At, out)
 	}
@@ -152,7 +162,7 @@ func TestGroupIsHeldIfItsMasterIsUnknownAfterARollback(t *testing.T) {
 	l.ctl(down, 0, "resume", s.Name, "--adopt", added.At, "--yes")
 	s.waitLookup(down, added)
 	for _, v := range s.Servers {
-		l.must(checkFilled(t.Context(), v))
+		s.eventually(v.Name()+" has the data", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, v) })
 	}
 }
 
