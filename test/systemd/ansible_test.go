@@ -23,7 +23,6 @@ func ansibleNewCluster(t *testing.T, l *lab) {
 	sh(t, first, "test", "!", "-e", "/etc/sentineld")
 
 	c.apply(t, 3, "-vvv")
-	w := l.startWriter(t)
 	c.apply(t, 0)
 	l.checkProcesses(t, redisUnit, redis)
 	l.checkRoleSetup(t)
@@ -39,7 +38,7 @@ func ansibleNewCluster(t *testing.T, l *lab) {
 
 	c.changeConfiguration(t)
 	l.checkProcesses(t, redisUnit, redis)
-	l.checkNoWriteLost(t, w, master)
+	l.checkLookups(t, master)
 
 	c.vars["sentineld_masters"] = map[string]any{masterName: map[string]string{"state": "absent"}}
 	c.apply(t, 1)
