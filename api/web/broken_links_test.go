@@ -90,6 +90,8 @@ func TestBrokenLinkFailsHealthChecks(t *testing.T) {
 			l.want(t, "", c.node)
 			l.want(t, "?master=m", c.perMaster)
 			l.want(t, "?master=m&master=other", 503)
+			l.want(t, "?master=cache-50%", 503)
+			l.want(t, "?master=a;b", 503)
 		}
 	})
 }

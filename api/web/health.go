@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -134,7 +135,11 @@ func requestedProxies(r *http.Request, list func() []proxy.Status) ([]proxy.Stat
 	if list != nil {
 		all = list()
 	}
-	if names, given := r.URL.Query()["master"]; given {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil { // The parameter that was dropped may be the master.
+		return nil, fmt.Errorf("invalid query: %w; percent-encode the master's name", err)
+	}
+	if names, given := query["master"]; given {
 		if len(names) > 1 {
 			return nil, fmt.Errorf("master is given %d times; use one check for each master", len(names))
 		}
