@@ -32,6 +32,10 @@ func ReadHeader(path string) (Summary, error) {
 		return Summary{}, err
 	}
 	defer func() { _ = file.Close() }()
+	return readHeader(file)
+}
+
+func readHeader(file io.Reader) (Summary, error) {
 	header, err := io.ReadAll(io.LimitReader(file, headerLimit))
 	if err != nil {
 		return Summary{}, err

@@ -145,6 +145,9 @@ func Length(file io.ReaderAt, size int64) int64 {
 // Verify checks the first size bytes of a file, which may end with the delimiter that [Length] describes.
 // It copies the bytes to progress as it reads them.
 func Verify(file io.ReaderAt, size int64, progress io.Writer) (Summary, error) {
+	if _, err := readHeader(io.NewSectionReader(file, 0, size)); err != nil {
+		return Summary{}, err
+	}
 	v := NewVerifier()
 	content := io.NewSectionReader(file, 0, Length(file, size))
 	if _, err := io.CopyBuffer(io.MultiWriter(v, progress), content, make([]byte, bufferSize)); err != nil {
