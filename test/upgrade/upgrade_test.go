@@ -3,6 +3,8 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -18,7 +20,12 @@ func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	c := newCluster(t)
 	versions := must(released())(t)
 	old := versions[len(versions)-1]
-	c.create(old, "user "+fileUser+" on >"+password+" +sentinel|get-master-addr-by-name")
+	// v0.16.0 takes a byte order mark for a part of the secret, and this build does not.
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte("\ufeff"+strings.Repeat(password, 3)+"\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.create(old, "user "+fileUser+" on >"+password+" +sentinel|get-master-addr-by-name", "cluster-secret-file "+secret)
 	proxies := c.addProxies("a")
 	c.startAll()
 	c.waitFormed()

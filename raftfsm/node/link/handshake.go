@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
@@ -100,6 +101,8 @@ type (
 	challengeMsg struct {
 		Refusal string `json:"refusal,omitempty"`
 		Nonce   []byte `json:"nonce,omitempty"`
+		// IgnoresMark is false if the acceptor has v0.16.0, for which a byte order mark is part of the secret.
+		IgnoresMark bool `json:"ignores_mark,omitempty"`
 	}
 	proofMsg struct {
 		MAC []byte `json:"mac"`
@@ -143,7 +146,11 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	if err := a.checkUser(conn); err != nil {
 		return err
 	}
-	if _, err := writeFrame(conn, proofMsg{MAC: mac(a.Secret, "dialler", hello, challenge)}); err != nil {
+	secret := a.Secret
+	if c.IgnoresMark {
+		secret = withoutMark(secret)
+	}
+	if _, err := writeFrame(conn, proofMsg{MAC: mac(secret, "dialler", hello, challenge)}); err != nil {
 		return err
 	}
 	var v resultMsg
@@ -153,7 +160,7 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	if v.Refusal != "" {
 		return remoteRefusal(v.Refusal)
 	}
-	if !hmac.Equal(v.MAC, mac(a.Secret, "acceptor", hello, challenge)) {
+	if !hmac.Equal(v.MAC, mac(secret, "acceptor", hello, challenge)) {
 		return errSecretsDiffer
 	}
 	return nil
@@ -182,7 +189,7 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 		_, werr := writeFrame(conn, challengeMsg{Refusal: err.Error()})
 		return h, errors.Join(err, werr)
 	}
-	challenge, err := writeFrame(conn, challengeMsg{Nonce: newNonce()})
+	challenge, err := writeFrame(conn, challengeMsg{Nonce: newNonce(), IgnoresMark: true})
 	if err != nil {
 		return h, err
 	}
@@ -205,11 +212,21 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 
 // verify checks the dialer's proof, and returns the secret with which it was made.
 func (a Auth) verify(p proofMsg, hello, challenge []byte) (secret raftfsm.Secret, valid bool) {
-	proves := func(s raftfsm.Secret) bool { return hmac.Equal(p.MAC, mac(s, "dialler", hello, challenge)) }
-	if !a.SecondarySecret.IsZero() && proves(a.SecondarySecret) {
-		return a.SecondarySecret, true
+	accepted := []raftfsm.Secret{withoutMark(a.Secret), a.Secret}
+	if !a.SecondarySecret.IsZero() {
+		accepted = append(accepted, withoutMark(a.SecondarySecret), a.SecondarySecret)
 	}
-	return a.Secret, proves(a.Secret)
+	for _, secret := range accepted {
+		if hmac.Equal(p.MAC, mac(secret, "dialler", hello, challenge)) {
+			return secret, true
+		}
+	}
+	return raftfsm.Secret{}, false
+}
+
+// withoutMark returns a secret without the byte order mark of its file. A secret that has no mark is unchanged.
+func withoutMark(secret raftfsm.Secret) raftfsm.Secret {
+	return raftfsm.NewSecret(userfile.TrimSecret(secret.Reveal()))
 }
 
 // checkHello refuses a hello that is unacceptable regardless of the proof that would follow.

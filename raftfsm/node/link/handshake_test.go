@@ -93,6 +93,8 @@ func TestHandshakeChecksSecretClusterNameAndPurpose(t *testing.T) {
 			"other secret", authOf("n1-a", "s3cret"), authOf("n2-b", "hunter2"), purposeRaft, far,
 			"cluster secrets differ",
 		},
+		{"dialler's file has a mark", authOf("n1-a", "\ufeffs3cret"), authOf("n2-b", "s3cret"), purposeRaft, far, ""},
+		{"acceptor's file has a mark", authOf("n1-a", "s3cret"), authOf("n2-b", "\ufeffs3cret"), purposeRaft, far, ""},
 		{"primary secret", authOf("n1-a", "s3cret"), rotating, purposeRaft, far, ""},
 		{"secondary secret", authOf("n1-a", "hunter2"), rotating, purposeRaft, far, ""},
 		{"neither secret", authOf("n1-a", "third"), rotating, purposeRaft, far, "cluster secrets differ"},
