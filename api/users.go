@@ -21,16 +21,16 @@ import (
 // clusterUsers returns the users in the replicated state. A user whose rules this version cannot
 // parse is disabled instead of omitted, because an omitted default user would need no password.
 func clusterUsers(st *raftfsm.State) acl.Users {
-	var users acl.Users
+	var users []acl.User
 	for _, u := range st.Users() {
 		read, err := acl.Parse(u.Line)
 		user, is := read.Get(u.Name)
 		if err != nil || !is || !read.Defines(u.Name) {
 			user = acl.New(u.Name)
 		}
-		users = users.With(user)
+		users = append(users, user)
 	}
-	return users
+	return acl.Users{}.With(users...)
 }
 
 // userManager changes the cluster's users and keeps the node's [access.Gate] up to date.

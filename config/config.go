@@ -289,8 +289,10 @@ type parser struct {
 	listedKinds map[string]bool
 	// firstClusterLine is the first line that makes sense only in a cluster of several nodes.
 	firstClusterLine *line
-	// users holds the users that user lines or the ACL file define.
-	users acl.Users
+	// userLines holds the users that the user lines define.
+	userLines acl.Builder
+	// fileUsers holds the users of the ACL file.
+	fileUsers acl.Users
 	// zoneOfPattern holds the patterns of the "sentinel zone" lines.
 	zoneOfPattern map[string]string
 	// mastersOnly skips the directives that concern only a node.
@@ -303,7 +305,7 @@ type parser struct {
 func newParser(in Input) *parser {
 	host, _, _ := strings.Cut(in.HostName, ".")
 	return &parser{
-		open: in.Open,
+		readPath: in.Read, glob: in.Glob,
 		config: Config{
 			ClusterName:   "sentineld",
 			NodeID:        host,
@@ -430,18 +432,15 @@ func (p *parser) apply(d directive, l line) {
 	p.rejected[d.name] = false
 }
 
-// addUser adds the user that a "user" line defines to p.users, or records a fault. loadUsers later
-// merges p.users into the configuration.
+// addUser adds the user that a "user" line defines to p.userLines, or records a fault. loadUsers later
+// merges them into the configuration.
 func (p *parser) addUser(l line) {
 	if _, again := p.applied["user"]; !again {
 		p.applied["user"] = l
 	}
-	users, err := p.users.Define(l.words[1:])
-	if err != nil {
+	if err := p.userLines.Define(l.words[1:]); err != nil {
 		p.addFault(l.location, "%v", err)
-		return
 	}
-	p.users = users
 }
 
 // loadUsers merges the users from user lines or the ACL file into the configuration. The password
@@ -457,31 +456,23 @@ func (p *parser) loadUsers(in Input) {
 			return
 		}
 		p.config.ACLFile = absolutePath(in.WorkDir, p.config.Path(p.config.ACLFile))
-		users, err := p.readUsers(in, p.config.ACLFile)
+		users, err := readUsers(in, p.config.ACLFile)
 		if err != nil {
 			p.addFault(place, "aclfile %s: %v", p.config.ACLFile, err)
 			return
 		}
-		p.users = users
+		p.fileUsers = users
 	}
-	for _, name := range p.users.Names() {
-		if u, _ := p.users.Get(name); name != acl.DefaultUser || p.users.Defines(name) {
-			p.config.Users = p.config.Users.With(u)
-		}
-	}
+	p.config.Users = p.config.Users.Merge(p.userLines.Users()).Merge(p.fileUsers)
 }
 
-// readUsers reads and parses an ACL file. If name is a glob pattern, it must match exactly one
-// file.
-func (p *parser) readUsers(in Input, name string) (acl.Users, error) {
-	files, err := in.Open(name)
+// readUsers reads and parses an ACL file.
+func readUsers(in Input, path string) (acl.Users, error) {
+	content, err := in.Read(path)
 	if err != nil {
 		return acl.Users{}, err
 	}
-	if len(files) != 1 {
-		return acl.Users{}, errors.New("the path must match exactly one file")
-	}
-	text, err := NormalizeText(files[0].Text)
+	text, err := NormalizeText(content)
 	if err != nil {
 		return acl.Users{}, err
 	}

@@ -18,12 +18,13 @@ func input(text string, args ...string) Input {
 		Args:     append([]string{"a.conf"}, args...),
 		HostName: "host.example.org",
 		WorkDir:  "/srv/n1",
-		Open: func(name string) ([]File, error) {
+		Read: func(name string) (string, error) {
 			if name == "a.conf" {
-				return []File{{Path: name, Text: text}}, nil
+				return text, nil
 			}
-			return nil, fs.ErrNotExist
+			return "", fs.ErrNotExist
 		},
+		Glob: func(string) ([]string, error) { return nil, nil },
 		CheckScript: func(path string) error {
 			if strings.HasSuffix(path, "none") {
 				return fmt.Errorf("%s: no script", path)
@@ -191,35 +192,6 @@ func TestFlagsOverrideEnvironmentWhichOverridesFile(t *testing.T) {
 	); got != "[a.conf:3: loglevel is set more than once; this value overrides the one at a.conf:2]" {
 		t.Errorf("warnings %s; want %s", got,
 			"[a.conf:3: loglevel is set more than once; this value overrides the one at a.conf:2]")
-	}
-}
-
-func TestIncludeReadsNestedFilesAndRejectsCycles(t *testing.T) {
-	files := map[string][]File{
-		"main":   {{"main", "include d/*\nport 1"}},
-		"d/*":    {{"d/1", "port 7\nsentinel monitor m h 1 1\ninclude deep"}, {"d/2", "loglevel debug"}},
-		"deep":   {{"deep", "include deeper"}},
-		"deeper": {{"deeper", "bogus"}},
-	}
-	in := Input{Args: []string{"main"}, HostName: "h", WorkDir: "/x", Open: func(n string) ([]File, error) {
-		return files[n], nil
-	}}
-	_, _, err := Parse(in)
-	if err == nil || !strings.HasPrefix(err.Error(), `deeper:1: unknown directive "bogus"`) {
-		t.Fatalf("got %v; want the prefix %q", err, `deeper:1: unknown directive "bogus"`)
-	}
-	files["deeper"] = []File{{"deeper", ""}}
-	c, warnings := mustParse(t, in)
-	if c.Port != 1 || c.LogLevel != "debug" || len(c.Seeds) != 1 || c.Seeds[0].Location.String() != "d/1:2" ||
-		len(warnings) != 1 {
-		t.Errorf("got %+v %v; want port 1, loglevel debug, one master from d/1:2 and one warning", c, warnings)
-	}
-	// Includes that fan out are limited too.
-	files["main"] = []File{
-		{"a", "include main\ninclude main"}, {"b", "include main\ninclude main"}, {"c", "include main\ninclude main"},
-	}
-	if _, _, err := Parse(in); err == nil {
-		t.Error("recursive includes were accepted; want an error")
 	}
 }
 

@@ -253,6 +253,9 @@ func (p *parser) reportUnknown(l line) {
 // suggest returns a hint for a misspelled word: the closest known name, or else all known names.
 // The full list is shown only once for each kind.
 func (p *parser) suggest(kind, word string, known []string) string {
+	if len(p.faults) > 10*maxFaults { // The fault will not be shown, and the search is slow.
+		return ""
+	}
 	best, least := "", 3
 	for _, k := range known {
 		if d := editDistance(word, k); d < least {

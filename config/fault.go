@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 // Location identifies where a setting was read.
@@ -52,7 +54,11 @@ func (f Fault) Error() string {
 	return f.Location.String() + ": " + f.Text
 }
 
-// Faults lists all faults of a configuration, in the order of their lines.
+// maxFaults limits the faults that are shown, because every line of a wrong file is one.
+const maxFaults = 20
+
+// Faults lists the faults of a configuration, in the order of their lines. If there are more than maxFaults, a last
+// entry counts the others.
 type Faults []Fault
 
 // Error returns one line for each fault.
@@ -131,12 +137,15 @@ func (f *diagnostics) warn(p Location, format string, args ...any) {
 // in the order in which their lines were read.
 func (f *diagnostics) finish() {
 	for _, p := range f.ignored {
-		text := p.names[0] + " does not apply to sentineld and is ignored: "
+		summary := p.names[0] + " does not apply to sentineld and is ignored: "
 		if len(p.names) > 1 {
-			text = strings.Join(p.names, ", ") + " do not apply to sentineld and are ignored: "
+			summary = strings.Join(p.names, ", ") + " do not apply to sentineld and are ignored: "
 		}
-		f.warnings = append(f.warnings, Warning{p.first, text + p.reason, true})
+		f.warnings = append(f.warnings, Warning{p.first, summary + p.reason, true})
 	}
 	slices.SortStableFunc(f.faults, func(a, b Fault) int { return cmp.Compare(a.Location.order, b.Location.order) })
+	if more := len(f.faults) - maxFaults; more > 0 {
+		f.faults = append(f.faults[:maxFaults:maxFaults], Fault{Text: "and " + text.Count(more, "more error")})
+	}
 	slices.SortStableFunc(f.warnings, func(a, b Warning) int { return cmp.Compare(a.Location.order, b.Location.order) })
 }

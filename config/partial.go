@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/redisargs"
 )
 
 // ParseOnly reads the named directives of a configuration, and skips all others, even invalid ones. It does not check
@@ -19,6 +20,20 @@ func ParseOnly(in Input, names ...string) (*Config, error) {
 	c, _, err := p.result()
 	return c, err
 }
+
+// ParseUsers returns the users that a configuration defines, and skips all other directives.
+func ParseUsers(in Input) (acl.Users, error) {
+	p := newParser(in)
+	p.read(in)
+	p.applyOnly(in, func(name string) bool { return slices.Contains(userDirectives, name) })
+	p.loadUsers(in)
+	p.finish()
+	_, _, err := p.result()
+	return p.config.Users, err
+}
+
+// userDirectives define users. A relative aclfile depends on dir.
+var userDirectives = []string{"dir", "requirepass", "user", "aclfile"}
 
 // applyOnly applies the selected global directives and the defaults.
 func (p *parser) applyOnly(in Input, selected func(name string) bool) {
@@ -72,14 +87,15 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 		PeerPassword: cmp.Or(p.lastValue("sentinel", "sentinel-pass"), p.lastValue("requirepass")),
 	}
 	if !strings.EqualFold(p.lastValue("acl-pubsub-default"), "resetchannels") {
-		in.Open = p.allowChannelsByDefault(in.Open)
+		in.Read = p.allowChannelsByDefault(in.Read)
 	}
 	scripts := p.scriptPaths()
 	p.applyOnly(in, func(name string) bool {
 		return isSharedDirective(name) || slices.Contains(hostDirectives, name) ||
-			slices.Contains([]string{"bind", "port", "tls-port", "dir", "requirepass", "user", "aclfile"}, name)
+			slices.Contains(userDirectives, name) || slices.Contains([]string{"bind", "port", "tls-port"}, name)
 	})
 	p.loadUsers(in)
+	p.ignoreRequirePassBesideACLFile()
 	p.finish()
 	c, warnings, err := p.result()
 	if err != nil {
@@ -99,9 +115,20 @@ func ParseSentinelAccess(in Input) (*SentinelAccess, []Warning, error) {
 	}
 	slices.Sort(access.Scripts)
 	if access.Scripts = slices.Compact(access.Scripts); len(access.Scripts) > 0 {
-		access.Lines = append(access.Lines, formatLine(append([]string{"allow-scripts"}, access.Scripts...)...))
+		access.Lines = append(access.Lines, redisargs.Join(append([]string{"allow-scripts"}, access.Scripts...)...))
 	}
 	return access, warnings, nil
+}
+
+// ignoreRequirePassBesideACLFile gives the default user the password that it has in Redis, where loading an ACL file
+// resets that user.
+func (p *parser) ignoreRequirePassBesideACLFile() {
+	if p.config.ACLFile == "" || p.fileUsers.Defines(acl.DefaultUser) || p.config.Users.Default().Open() {
+		return
+	}
+	p.config.Users = p.fileUsers
+	p.warn(p.locationOf("requirepass"), "Redis Sentinel ignores requirepass if there is an aclfile, so its clients "+
+		"need no password, and neither do those of the nodes; to require one, define the user default in the ACL file")
 }
 
 // scriptPaths returns the paths in the lines that give a master a script.
@@ -134,29 +161,26 @@ func (p *parser) sentinelBinds() (binds []Bind) {
 
 // allowChannelsByDefault gives all channels to each user that has no channel rule, as Redis 6 does. A file does not
 // show its Redis version, and clients that cannot subscribe would miss failovers. The method changes the user lines, and
-// returns a version of open that changes the ACL file.
-func (p *parser) allowChannelsByDefault(open func(string) ([]File, error)) func(string) ([]File, error) {
+// returns a version of read that changes the ACL file.
+func (p *parser) allowChannelsByDefault(read func(string) (string, error)) func(string) (string, error) {
 	for i, l := range p.lines {
 		if isUserWithoutChannelRule(l.words) {
 			p.lines[i].words = append(p.lines[i].words, "&*")
 		}
 	}
-	return func(name string) ([]File, error) {
-		files, err := open(name)
-		for i, f := range files {
-			text, textErr := NormalizeText(f.Text)
-			if textErr != nil {
-				continue // The caller reports it.
-			}
-			lines := strings.Split(text, "\n")
-			for j, l := range lines {
-				if isUserWithoutChannelRule(strings.Fields(l)) {
-					lines[j] = strings.TrimSpace(l) + " &*"
-				}
-			}
-			files[i].Text = strings.Join(lines, "\n")
+	return func(path string) (string, error) {
+		content, err := read(path)
+		if err != nil {
+			return "", err
 		}
-		return files, err
+		text, err := NormalizeText(content)
+		lines := strings.Split(text, "\n")
+		for i, l := range lines {
+			if isUserWithoutChannelRule(strings.Fields(l)) {
+				lines[i] = strings.TrimSpace(l) + " &*"
+			}
+		}
+		return strings.Join(lines, "\n"), err
 	}
 }
 
@@ -188,7 +212,7 @@ func (p *parser) sharedLines() (lines []string) {
 		if isPath := strings.HasSuffix(name, "-file") || strings.HasSuffix(name, "-dir"); isPath && words[1] != "" {
 			words[1] = p.config.Path(words[1])
 		}
-		lines = append(lines, formatLine(words...))
+		lines = append(lines, redisargs.Join(words...))
 	}
 	return append(lines, p.renameLines()...)
 }

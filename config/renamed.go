@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/redisargs"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -47,7 +48,7 @@ func (p *parser) addRenamedCommand(l line) {
 func (p *parser) renameLines() (lines []string) {
 	for _, l := range p.lines {
 		if l.words[0] == renameDirective {
-			lines = append(lines, formatLine(l.words...))
+			lines = append(lines, redisargs.Join(l.words...))
 		}
 	}
 	return lines
@@ -64,7 +65,7 @@ func (c *Config) showRenamedCommands() (lines []string) {
 		if !r.To.IsZero() {
 			to, isNewName[r.To.Reveal()] = withheld, true
 		}
-		lines = append(lines, formatLine(renameDirective, from, to))
+		lines = append(lines, redisargs.Join(renameDirective, from, to))
 	}
 	return lines
 }

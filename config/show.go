@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/redisargs"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -19,7 +20,7 @@ const withheld = "(withheld)"
 // are omitted if they come from an ACL file.
 func (c *Config) Show() []string {
 	var out []string
-	line := func(words ...string) { out = append(out, formatLine(words...)) }
+	line := func(words ...string) { out = append(out, redisargs.Join(words...)) }
 	for _, d := range directiveTable {
 		if values := d.displayValues(c); len(values) > 0 && (c.TLS.Used() || !strings.Contains(d.name, "tls")) {
 			line(append([]string{d.name}, values...)...)
@@ -62,17 +63,6 @@ func (c *Config) Show() []string {
 		}
 	}
 	return out
-}
-
-// formatLine joins words to a line of a configuration file, and quotes them if necessary.
-func formatLine(words ...string) string {
-	quoted := slices.Clone(words)
-	for i, w := range words {
-		if w == "" || strings.ContainsAny(w, " \t\"'\\\n") {
-			quoted[i] = strconv.Quote(w)
-		}
-	}
-	return strings.Join(quoted, " ")
 }
 
 // displayValues returns the values of a directive without secrets, or nil if there is nothing to

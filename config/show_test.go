@@ -74,7 +74,9 @@ func parseText(t *testing.T, text string) *Config {
 	t.Helper()
 	c, _, err := Parse(Input{
 		Args: []string{"test.conf"}, HostName: "host", WorkDir: "/work",
-		Open: func(name string) ([]File, error) { return []File{{Path: name, Text: text}}, nil },
+		Read: func(string) (string, error) {
+			return text, nil
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -5,18 +5,7 @@ import (
 	"strings"
 )
 
-const (
-	envPrefix       = "SENTINELD_CONF_"
-	maxIncludeDepth = 8
-	// maxIncludeFiles limits the total number of files, which the depth limit alone does not.
-	maxIncludeFiles = 256
-)
-
-// File is a configuration file that was read.
-type File struct {
-	Path string
-	Text string
-}
+const envPrefix = "SENTINELD_CONF_"
 
 // Input holds all sources of a configuration.
 type Input struct {
@@ -28,8 +17,10 @@ type Input struct {
 	HostName string
 	// WorkDir is the absolute path against which a relative dir is resolved.
 	WorkDir string
-	// Open reads the configuration file and included files. The name may be a glob pattern.
-	Open func(name string) ([]File, error)
+	// Read returns the content of the configuration file, an included file or the ACL file.
+	Read func(path string) (string, error)
+	// Glob returns the sorted paths that match the pattern of an include line.
+	Glob func(pattern string) ([]string, error)
 	// CheckScript returns an error if the script at path cannot run on this machine. If it is nil,
 	// the check is skipped.
 	CheckScript func(path string) error
@@ -60,9 +51,13 @@ type line struct {
 // reader collects the lines of all sources.
 type reader struct {
 	diagnostics
-	open      func(string) ([]File, error)
-	fileCount int
-	lines     []line
+	readPath func(path string) (string, error)
+	glob     func(pattern string) ([]string, error)
+	// fileCount and size cover all files so far.
+	fileCount, size int
+	// dir is the directory of the dir lines so far, in which Redis looks for a relative include.
+	dir   string
+	lines []line
 }
 
 func (r *reader) newLocation(file string, n int, l precedence) Location {
@@ -75,55 +70,40 @@ func (r *reader) newLocation(file string, n int, l precedence) Location {
 func (r *reader) read(in Input) {
 	args := in.Args
 	if len(args) > 0 && !isFlag(args[0]) {
-		r.readFile(r.newLocation(args[0], 0, fromFile), args[0], nil)
+		if text, err := r.readPath(args[0]); err != nil {
+			r.addFault(r.newLocation(args[0], 0, fromFile), "cannot read %q: %v", args[0], err)
+		} else {
+			r.readText(text, []string{args[0]})
+		}
 		args = args[1:]
 	}
 	r.readEnv(in.Env)
 	r.readFlags(args)
 }
 
-// readFile collects the lines of a file, or of all files that match a pattern. Errors are recorded
-// as faults at from. trail is the chain of including files, which is used to detect cycles.
-func (r *reader) readFile(from Location, name string, trail []string) {
-	files, err := r.open(name)
+// readText collects the lines of a file and expands its include directives. trail is the chain of including files, and
+// ends with the file's own path.
+func (r *reader) readText(content string, trail []string) {
+	path := trail[len(trail)-1]
+	r.fileCount, r.size = r.fileCount+1, r.size+len(content)
+	whole, err := NormalizeText(content)
 	if err != nil {
-		r.addFault(from, "cannot read %q: %v", name, err)
-		return
-	}
-	for _, f := range files {
-		r.fileCount++
-		switch {
-		case slices.Contains(trail, f.Path):
-			r.addFault(from, "include %q: the file includes itself through %s", f.Path, strings.Join(trail, ", "))
-		case len(trail) == maxIncludeDepth || r.fileCount > maxIncludeFiles:
-			r.addFault(from, "include %q: includes are limited to %d levels and %d files in total", f.Path,
-				maxIncludeDepth, maxIncludeFiles)
-		default:
-			r.readText(f, append(slices.Clone(trail), f.Path))
-		}
-	}
-}
-
-// readText collects the lines of a file and expands its include directives.
-func (r *reader) readText(f File, trail []string) {
-	whole, err := NormalizeText(f.Text)
-	if err != nil {
-		r.addFault(r.newLocation(f.Path, 0, fromFile), "the file %v", err)
+		r.addFault(r.newLocation(path, 0, fromFile), "the file %v", err)
 		return
 	}
 	n := 0
 	for text := range strings.Lines(whole) {
 		n++
-		words := r.split(r.newLocation(f.Path, n, fromFile), text)
-		switch {
+		at := r.newLocation(path, n, fromFile)
+		switch words := r.split(at, text); {
 		case len(words) == 0:
 		case words[0] != "include":
-			r.lines = append(r.lines, line{r.newLocation(f.Path, n, fromFile), words})
+			r.lines = append(r.lines, line{at, words})
+			r.followDir(words)
 		case len(words) != 2:
-			r.addFault(r.newLocation(f.Path, n, fromFile),
-				"include expects one path or pattern, but got %d arguments", len(words)-1)
+			r.addFault(at, "include expects one path or pattern, but got %d arguments", len(words)-1)
 		default:
-			r.readFile(r.newLocation(f.Path, n, fromFile), words[1], trail)
+			r.include(at, words[1], trail)
 		}
 	}
 }

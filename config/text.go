@@ -8,13 +8,16 @@ import (
 	"unicode/utf8"
 )
 
+// maxLine is the length limit of a line, in bytes.
+const maxLine = 64 << 10
+
 var (
 	errUTF16 = errors.New("is UTF-16 text; save it as UTF-8")
 	errNUL   = errors.New("contains NUL bytes, so it is compressed, UTF-16 or corrupt; save it as UTF-8")
 )
 
-// NormalizeText normalizes the contents of a file saved by an editor. It removes a UTF-8 byte order
-// mark and converts all line endings to "\n". It returns an error for UTF-16 and for NUL bytes.
+// NormalizeText converts all line endings in the contents of a text file to "\n". It returns an error for UTF-16, for
+// NUL bytes, and for a line that is too long. The error continues a sentence that begins with the file.
 func NormalizeText(raw string) (string, error) {
 	if strings.HasPrefix(raw, "\xff\xfe") || strings.HasPrefix(raw, "\xfe\xff") {
 		return "", errUTF16
@@ -22,7 +25,14 @@ func NormalizeText(raw string) (string, error) {
 	if strings.Contains(raw, "\x00") {
 		return "", errNUL
 	}
-	return lineEnds.Replace(strings.TrimPrefix(raw, "\ufeff")), nil
+	text, n := lineEnds.Replace(raw), 0
+	for line := range strings.Lines(text) {
+		if n++; len(line) > maxLine {
+			return "", fmt.Errorf("has a line that is longer than the limit of %d KiB (line %d); "+
+				"check that this is the right file", maxLine>>10, n)
+		}
+	}
+	return text, nil
 }
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")

@@ -34,7 +34,6 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 			save  func(string) string
 			fault string // Empty if the file is accepted.
 		}{
-			{"UTF-8 with a byte order mark", func(s string) string { return "\ufeff" + s }, ""},
 			{"CRLF line endings", func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }, ""},
 			{"CR line endings", func(s string) string { return strings.ReplaceAll(s, "\n", "\r") }, ""},
 			{"extra whitespace", func(s string) string {
@@ -129,5 +128,15 @@ func TestIgnoredLinesCauseOneWarningPerKind(t *testing.T) {
 	}
 	if len(warnings) != len(want) {
 		t.Errorf("got %d warnings, want %d: %v", len(warnings), len(want), warnings)
+	}
+}
+
+func TestLineLengthIsLimited(t *testing.T) {
+	longest := strings.Repeat("#", maxLine-1) + "\n"
+	if _, err := NormalizeText(longest + longest); err != nil {
+		t.Errorf("lines of 64 KiB: got %v; want no error", err)
+	}
+	if _, err := NormalizeText(longest + "#" + longest); err == nil || !strings.Contains(err.Error(), "(line 2)") {
+		t.Errorf("got %v; want an error about line 2", err)
 	}
 }

@@ -29,14 +29,14 @@ func TestUsersFromRequirepassUserLinesAndACLFile(t *testing.T) {
 		{"aclfile users\ndir /srv/n1/state", []string{"bob on #", "default on nopass "}},
 	} {
 		in := input(tt.text)
-		in.Open = func(name string) ([]File, error) {
+		in.Read = func(name string) (string, error) {
 			text, known := map[string]string{
 				"a.conf": tt.text, "/srv/n1/users": users, "/srv/n1/state/users": "user bob on >hush +@all",
 			}[name]
 			if !known {
-				return nil, fs.ErrNotExist
+				return "", fs.ErrNotExist
 			}
-			return []File{{name, text}}, nil
+			return text, nil
 		}
 		c, _ := mustParse(t, in)
 		lines := c.Users.Lines()

@@ -30,8 +30,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/systemd"
 	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
@@ -137,7 +137,7 @@ func parseConfig(args []string, hasCluster func(dir string) bool) (*config.Confi
 		return nil, nil, err
 	}
 	return config.Parse(config.Input{
-		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Open: files.Open,
+		Args: args, Env: os.Environ(), HostName: host, WorkDir: dir, Read: userfile.Read, Glob: filepath.Glob,
 		CheckScript: setup.CheckExecutable, CheckCertificates: setup.CheckCertificates,
 		CheckCertificateUses: setup.CheckCertificateUses, HasCluster: hasCluster, StoredNodeID: identity.StoredNodeID,
 		// A node must monitor its masters even without their scripts. Only --check-config has no hasCluster.

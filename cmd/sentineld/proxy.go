@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // serveProxy runs a standalone proxy until it is stopped or fails, and returns the exit code.
@@ -28,7 +30,7 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 	args, file := cutFlag(args, "--password-file")
 	o.User = strings.Join(user, " ")
 	if len(file) > 0 {
-		password, err := standalone.ReadPasswordFile(file[0])
+		password, err := files.ReadValue(file[0])
 		if err != nil {
 			fmt.Fprintln(stderr, "sentineld: proxy: --password-file:", err)
 			return exitUsage
@@ -58,8 +60,9 @@ func serveProxy(ctx context.Context, args []string, stderr io.Writer) int {
 		}
 		host, _ := os.Hostname() // It only names the proxy in reports.
 		return config.ParseProxy(config.Input{
-			Args: args, Env: os.Environ(), WorkDir: dir, Open: files.Open, CheckCertificates: setup.CheckCertificates,
-			HostName: host,
+			Args: args, Env: os.Environ(), WorkDir: dir, Read: userfile.Read, Glob: filepath.Glob,
+			CheckCertificates: setup.CheckCertificates,
+			HostName:          host,
 		})
 	}
 	var warnings []config.Warning

@@ -1,63 +1,40 @@
-// Package files reads files that hold a configuration or a single value, with size limits.
+// Package files connects package config to the files of this machine, and reads the files that hold a single value.
 package files
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/raftsentinel/raftsentinel/config"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
-const (
-	maxLine = 64 << 10
-	maxFile = 64 << 20
-)
-
-// Open reads a file, or all files that match a glob pattern. A pattern without a match is opened as
-// a literal name, so it normally fails with a not-found error.
-func Open(name string) ([]config.File, error) {
-	names, err := filepath.Glob(name)
-	if err != nil || len(names) == 0 {
-		names = []string{name}
-	}
-	var out []config.File
-	for _, n := range names {
-		f, err := os.Open(n)
-		if err != nil {
-			return nil, err
-		}
-		text, err := Read(f)
-		if err = errors.Join(err, f.Close()); err != nil {
-			return nil, err
-		}
-		out = append(out, config.File{Path: n, Text: text})
-	}
-	return out, nil
+// Input returns the sources of a configuration that consists of the command-line arguments and this machine's files.
+func Input(args ...string) (config.Input, error) {
+	workDir, err := os.Getwd()
+	return config.Input{Args: args, WorkDir: workDir, Read: userfile.Read, Glob: filepath.Glob}, err
 }
 
-// Read reads r to the end. It fails if a line exceeds 64 KiB or the whole input exceeds 64 MiB.
-func Read(r io.Reader) (string, error) {
-	in := bufio.NewReaderSize(r, maxLine)
-	var text strings.Builder
-	for line := 1; ; line++ {
-		part, err := in.ReadSlice('\n')
-		text.Write(part)
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-			return "", fmt.Errorf("line %d is longer than the limit of %d KiB; check that this is the right file",
-				line, maxLine>>10)
-		case text.Len() > maxFile:
-			return "", fmt.Errorf("the file is larger than the limit of %d MiB; check that this is the right file",
-				maxFile>>20)
-		case errors.Is(err, io.EOF):
-			return text.String(), nil
-		case err != nil:
-			return "", err
-		}
+// ReadValue returns the [Value] of a file, such as a password file.
+func ReadValue(path string) (string, error) {
+	content, err := userfile.Read(path)
+	if err != nil {
+		return "", err
 	}
+	return Value("file "+path, content)
+}
+
+// Value returns content as UTF-8 text without trailing line breaks. Errors begin with the name of the source.
+func Value(source, content string) (string, error) {
+	text, err := config.NormalizeText(content)
+	if err != nil {
+		return "", fmt.Errorf("%s %w", source, err)
+	}
+	if !utf8.ValidString(text) {
+		return "", fmt.Errorf("%s does not contain valid UTF-8", source)
+	}
+	return strings.TrimRight(text, "\n"), nil
 }

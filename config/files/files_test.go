@@ -1,63 +1,77 @@
 package files
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/config"
 )
 
-func TestOpenExpandsPatternsAndFailsWithoutAMatch(t *testing.T) {
-	dir := t.TempDir()
-	for name, text := range map[string]string{"a.conf": "port 1\n", "b.conf": "port 2"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+// parse writes files into a new working directory, and parses the named one.
+func parse(t *testing.T, name string, contents map[string]string) (*config.Config, error) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	for path, content := range contents {
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got, err := Open(filepath.Join(dir, "*.conf"))
-	if err != nil || len(got) != 2 || got[0].Text != "port 1\n" || got[1].Text != "port 2" ||
-		filepath.Base(got[1].Path) != "b.conf" {
-		t.Errorf("got %+v, %v; want both files", got, err)
+	in, err := Input(name, "--node-id", "n1")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, none := range []string{"none.conf", "none*", "[", ""} {
-		if got, err := Open(filepath.Join(dir, none)); err == nil {
-			t.Errorf("Open(%q) = %+v; want an error", none, got)
-		}
+	c, _, err := config.Parse(in)
+	return c, err
+}
+
+func TestOnlyIncludeTakesAPattern(t *testing.T) {
+	c, err := parse(t, "main[1]", map[string]string{
+		"main[1]": "\ufeffinclude d/*\ninclude none/*.conf\naclfile users[1]", "main1": "invalid",
+		"d/1": "port 7\nloglevel debug", "d/2": "\ufeffinclude deep", "deep": "port 8",
+		"users[1]": "\ufeffuser named on", "users1": "user other on",
+	})
+	if err != nil || c.Port != 8 || c.LogLevel != "debug" || !c.Users.Defines("named") {
+		t.Errorf("got %+v, %v; want port 8, loglevel debug and the user from users[1]", c, err)
 	}
 }
 
-// endless is a reader that never ends, and counts the bytes read from it.
-type endless struct {
-	text string
-	read int
-}
-
-func (e *endless) Read(p []byte) (int, error) {
-	n := 0
-	for n < len(p) {
-		n += copy(p[n:], e.text)
+func TestRelativeIncludeIsAlsoFoundInAnEarlierDir(t *testing.T) {
+	c, err := parse(t, "main", map[string]string{
+		"main":          "dir state[1]\ninclude port\ninclude *.conf\ninclude both",
+		"state[1]/port": "port 7", "state[1]/a.conf": "loglevel debug",
+		"state[1]/both": "zone inner", "both": "zone outer",
+	})
+	if err != nil || c.Port != 7 || c.LogLevel != "debug" || c.Zone != "outer" {
+		t.Errorf("got %+v, %v; want port 7, loglevel debug and the zone from the working directory", c, err)
 	}
-	e.read += n
-	return n, nil
 }
 
-func TestReadLimitsLineLengthAndFileSize(t *testing.T) {
-	for _, tt := range []struct {
-		text, want string
-		most       int
-	}{
-		{"\x00", "line 1 is longer than the limit of 64 KiB", 1 << 20},
-		{strings.Repeat("x", 1023) + "\n", "larger than the limit of 64 MiB", 65 << 20},
+func TestWrongFilesGiveFewErrors(t *testing.T) {
+	var users strings.Builder
+	for i := range 4000 {
+		fmt.Fprintf(&users, "user u%d on\n", i)
+	}
+	log := strings.Repeat("1:X 05 Jan 2027 15:23:27.761 # +sdown master m 127.0.0.1 6379\n", 5000)
+	for _, c := range []struct{ main, other, want string }{
+		{"include other", "bogus", `other:1: unknown directive "bogus"`},
+		{"include missing", "", `cannot read "missing"`},
+		{"include other", "include main", "includes itself"},
+		{strings.Repeat("include other\n", 300), "", "256 files"},
+		{strings.Repeat("include other\n", 65), strings.Repeat(strings.Repeat("#", 1023)+"\n", 1024), "64 MiB in total"},
+		{log, "", "and 4980 more errors"},
+		{"aclfile other", log, "and 4980 more"},
+		{users.String(), "", "main:1001: the limit of 1000 users"},
+		{"aclfile other", users.String(), "line 1001: the limit of 1000 users"},
 	} {
-		device := &endless{text: tt.text}
-		got, err := Read(device)
-		if err == nil || !strings.Contains(err.Error(), tt.want) || device.read > tt.most {
-			t.Errorf("read %d bytes and returned %d, %v; want at most %d and %q", device.read, len(got), err,
-				tt.most, tt.want)
+		_, err := parse(t, "main", map[string]string{"main": c.main, "other": c.other})
+		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Count(err.Error(), "\n") > 20 {
+			t.Errorf("%.30q: got %.3000v; want a few errors with %q", c.main, err, c.want)
 		}
-	}
-	long := strings.Repeat("x", 64<<10-1) + "\n"
-	if got, err := Read(strings.NewReader(long + long)); err != nil || got != long+long {
-		t.Errorf("lines of 64 KiB: got %d bytes, %v; want %d", len(got), err, 2*len(long))
 	}
 }

@@ -5,13 +5,21 @@ import (
 	"os"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ReadSecret reads a secret of at least 16 characters from a file. An empty path gives the zero
-// secret. It rejects a file that is accessible to all users, because the cluster secret is enough
+// ReadSecret reads a secret of at least 16 characters, which may be any bytes, from a file. An empty path gives the
+// zero secret. It rejects a file that is accessible to all users, because the cluster secret is enough
 // to act as a node.
 func ReadSecret(path string) (raftfsm.Secret, error) {
+	secret, err := ReadMarkedSecret(path)
+	return raftfsm.NewSecret(userfile.TrimSecret(secret.Reveal())), err
+}
+
+// ReadMarkedSecret is like [ReadSecret], but keeps a byte order mark, which v0.16.0 takes for a part of the cluster
+// secret. The handshake between nodes removes the mark unless the other node has that version.
+func ReadMarkedSecret(path string) (raftfsm.Secret, error) {
 	if path == "" {
 		return raftfsm.Secret{}, nil
 	}
@@ -24,11 +32,11 @@ func ReadSecret(path string) (raftfsm.Secret, error) {
 			fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path,
 				info.Mode().Perm())
 	}
-	text, err := os.ReadFile(path)
+	text, err := userfile.ReadVerbatim(path)
 	if err != nil {
 		return raftfsm.Secret{}, err
 	}
-	secret := strings.TrimSpace(string(text))
+	secret := strings.TrimSpace(text)
 	if len(secret) < 16 {
 		return raftfsm.Secret{}, fmt.Errorf("%s: the secret must have at least 16 characters", path)
 	}

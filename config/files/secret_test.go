@@ -14,6 +14,8 @@ func TestReadSecretRejectsShortOrWorldAccessibleSecrets(t *testing.T) {
 		want       string // of the error; "" for none
 	}{
 		{"good", "0123456789abcdef\n", 0o600, ""},
+		{"byte order mark", "\ufeff0123456789abcdef\r\n", 0o600, ""},
+		{"binary", "\xff\xfe\x00\r0123456789abcdef", 0o600, ""},
 		{"group-readable", "0123456789abcdef", 0o640, ""},
 		{"world-readable", "0123456789abcdef", 0o644, "the file is accessible to all users (mode 0644)"},
 		{"world-writable", "0123456789abcdef", 0o602, "mode 0602"},
@@ -29,7 +31,7 @@ func TestReadSecretRejectsShortOrWorldAccessibleSecrets(t *testing.T) {
 		}
 		got, err := ReadSecret(path)
 		switch {
-		case c.want == "" && (err != nil || got.Reveal() != strings.TrimSpace(c.text)):
+		case c.want == "" && (err != nil || got.Reveal() != strings.Trim(c.text, "\ufeff\r\n")):
 			t.Errorf("%s: got %v; want the secret and no error", c.name, err)
 		case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)):
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)

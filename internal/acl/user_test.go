@@ -35,7 +35,7 @@ func TestACLRulesAreNormalizedOrRejectedAsInRedis(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want %q", tt.rules, u, err, tt.want)
 		}
 		// The printed line parses back to the same user.
-		if again, err := (Users{}).Define(strings.Fields(u.String())[1:]); err != nil ||
+		if again, err := Parse(u.String()); err != nil ||
 			again.byName["u"].String() != tt.want {
 			t.Errorf("%q is read back as %q, %v", tt.want, again.byName["u"], err)
 		}

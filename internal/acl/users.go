@@ -1,7 +1,6 @@
 package acl
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,14 +33,22 @@ func (s Users) Default() User {
 	return u
 }
 
-// With returns a copy of the set in which u is added or replaces the user with the same name.
-func (s Users) With(u User) Users {
-	byName := maps.Clone(s.byName)
-	if byName == nil {
-		byName = map[string]User{}
+// With returns a copy of the set in which the users are added, or replace those with the same names.
+func (s Users) With(users ...User) Users {
+	byName := make(map[string]User, len(s.byName)+len(users))
+	maps.Copy(byName, s.byName)
+	for _, u := range users {
+		byName[u.Name] = u
 	}
-	byName[u.Name] = u
 	return Users{byName}
+}
+
+// Merge is like [Users.With] for the users that other [Users.Defines].
+func (s Users) Merge(other Users) Users {
+	if len(other.byName) == 0 {
+		return s
+	}
+	return s.With(slices.Collect(maps.Values(other.byName))...)
 }
 
 // Defines reports whether a user was explicitly defined. Unlike [Users.Get], it reports false for
@@ -81,59 +88,4 @@ func (s Users) Login(name, password string) (User, bool) {
 		u = User{hashes: []string{strings.Repeat("0", 64)}}
 	}
 	return u, u.AcceptsPassword(password) && known
-}
-
-var (
-	errDuplicateUser = errors.New("Duplicate user found. A user can only be defined once in config files")
-	errLine          = errors.New("expected lines of the form: user NAME rules")
-)
-
-// Define returns a copy of the set with a new user. words are the name and the rules from a "user"
-// line in a configuration or ACL file. It is an error if the user is already defined. On error, the
-// set is returned unchanged.
-func (s Users) Define(words []string) (Users, error) {
-	if len(words) == 0 {
-		return s, errLine
-	}
-	name := words[0]
-	if err := CheckName(name); err != nil {
-		return s, err
-	}
-	if _, twice := s.byName[name]; twice {
-		return s, fmt.Errorf("user %s: %w", name, errDuplicateUser)
-	}
-	u, err := New(name).With(words[1:]...)
-	// Omit the rule: this error is logged, and the rule may be a password without its prefix.
-	if rule, is := errors.AsType[*RuleError](err); is && errors.Is(err, errSyntax) {
-		return s, fmt.Errorf("user %s: rule %d is not a valid ACL rule (a password must start with >)", name,
-			slices.Index(words[1:], rule.Rule)+1)
-	}
-	if err != nil {
-		return s, fmt.Errorf("user %s: %w", name, err)
-	}
-	return s.With(u), nil
-}
-
-// Parse parses an ACL file, which has one line per user, and skips blank lines and # comments. If
-// lines are invalid, the error lists all of them, and the users from the valid lines are still
-// returned.
-func Parse(text string) (Users, error) {
-	var users Users
-	var faults []error
-	n := 0
-	for line := range strings.Lines(text) {
-		n++
-		words := strings.Fields(line)
-		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
-			continue
-		}
-		err := errLine
-		if words[0] == "user" {
-			users, err = users.Define(words[1:])
-		}
-		if err != nil {
-			faults = append(faults, fmt.Errorf("line %d: %w", n, err))
-		}
-	}
-	return users, errors.Join(faults...)
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/youmark/pkcs8"
+
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // Pair names the PEM files of a certificate and its key. Password decrypts an encrypted key.
@@ -294,11 +296,11 @@ func (p Pair) read() (*tls.Certificate, error) {
 	if p.Cert == "" {
 		return nil, nil //nolint:nilnil // there is none
 	}
-	chain, err := os.ReadFile(p.Cert)
+	chain, err := readPEM(p.Cert)
 	if err != nil {
 		return nil, err
 	}
-	key, err := os.ReadFile(p.Key)
+	key, err := readPEM(p.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -310,6 +312,11 @@ func (p Pair) read() (*tls.Certificate, error) {
 		return nil, fmt.Errorf("%s with %s: %w", p.Cert, p.Key, err)
 	}
 	return &c, nil
+}
+
+func readPEM(path string) ([]byte, error) {
+	text, err := userfile.Read(path)
+	return []byte(text), err
 }
 
 // decryptKey returns a PEM key in decrypted form. An unencrypted key is returned unchanged.
@@ -344,7 +351,7 @@ func loadCAs(file, dir string) (*x509.CertPool, error) {
 	}
 	pool, found := x509.NewCertPool(), false
 	for _, name := range caFiles(file, dir) {
-		text, err := os.ReadFile(name)
+		text, err := readPEM(name)
 		if err != nil {
 			return nil, err
 		}

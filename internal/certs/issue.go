@@ -39,7 +39,7 @@ func OpenAuthority(dir, name string) (a *Authority, made bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
-		text, err := os.ReadFile(certFile)
+		text, err := readPEM(certFile)
 		return &Authority{cert: pair.Leaf, key: pair.PrivateKey.(crypto.Signer), PEM: text}, false, err
 	}
 	template := newTemplate(name, caLifetime)

@@ -23,7 +23,7 @@ var pemCertificate = regexp.MustCompile(`-----BEGIN CERTIFICATE-----[^-]*-----EN
 
 // ReadCertificate returns the first certificate of a file.
 func ReadCertificate(file string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(file)
+	text, err := readPEM(file)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (a *Authority) Renew(file string) (time.Time, error) {
 // has changed. Each certificate replaces its earlier version. The rest of the file stays, such as a
 // chain, other CAs or a private key, and so do the file's permissions. A missing file is created.
 func Update(file string, bundle []byte) (bool, error) {
-	old, err := os.ReadFile(file)
+	old, err := readPEM(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}

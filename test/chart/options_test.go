@@ -52,7 +52,9 @@ func TestChartAcceptsTheSameOptionsAsTheNodes(t *testing.T) {
 		conf := fmt.Sprint(render(t, chartDir, strings.Join(values, ",")).get(nodeConf))
 		_, _, err := config.ParseDesiredState(config.Input{
 			Args: []string{"sentineld.conf"},
-			Open: func(string) ([]config.File, error) { return []config.File{{Text: conf}}, nil },
+			Read: func(string) (string, error) {
+				return conf, nil
+			},
 		})
 		if err != nil {
 			t.Errorf("the nodes reject the configuration for %q: %v", values, err)

@@ -101,8 +101,8 @@ func (n *simNode) config() *config.Config {
 	}
 	parsed, _, err := config.Parse(config.Input{
 		Args: []string{"sim.conf"}, HostName: "sim", WorkDir: n.dir,
-		Open: func(name string) ([]config.File, error) {
-			return []config.File{{Path: name, Text: strings.Join(lines, "\n")}}, nil
+		Read: func(string) (string, error) {
+			return strings.Join(lines, "\n"), nil
 		},
 	})
 	if err != nil {

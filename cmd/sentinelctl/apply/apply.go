@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -22,8 +23,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/quarantine"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/render"
 	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -81,6 +82,10 @@ func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes boo
 	w, err := a.readConfig(file)
 	if err != nil {
 		return err
+	}
+	if prune && len(w.Seeds) == 0 {
+		return exit.Usagef("%s has no master, so --prune would remove all masters; nothing was changed. "+
+			"If that is intended, use sentinelctl remove", file)
 	}
 	return preview.Repeat(a.Console, yes, func() error { return a.applyConfig(ctx, w, dryRun, prune, yes) })
 }
@@ -324,7 +329,11 @@ func (a *Applier) changedPasswords(
 // readConfig parses a file in sentinel.conf syntax and prints its warnings. The path "-" is stdin.
 // The file may set options for the masters named in known without a "sentinel monitor" line.
 func (a *Applier) readConfig(path string, known ...string) (*config.DesiredState, error) {
-	w, warnings, err := config.ParseDesiredState(config.Input{Args: []string{path}, Open: a.openConfig}, known...)
+	in := config.Input{Args: []string{path}, Read: userfile.Read, Glob: filepath.Glob}
+	if path == "-" {
+		in.Args, in.Read = []string{stdinName}, a.readStdinOrFile
+	}
+	w, warnings, err := config.ParseDesiredState(in, known...)
 	for _, warning := range warnings {
 		a.Console.Noticef("warning: %s", render.Printable(warning.String()))
 	}
@@ -334,11 +343,12 @@ func (a *Applier) readConfig(path string, known ...string) (*config.DesiredState
 	return w, nil
 }
 
-// openConfig reads stdin, a configuration file, or all files that match a pattern.
-func (a *Applier) openConfig(name string) ([]config.File, error) {
-	if name == "-" {
-		text, err := files.Read(a.Console.In)
-		return []config.File{{Path: "stdin", Text: text}}, err
+// stdinName stands for stdin in error messages.
+const stdinName = "stdin"
+
+func (a *Applier) readStdinOrFile(path string) (string, error) {
+	if path == stdinName {
+		return userfile.ReadStream(a.Console.In, path)
 	}
-	return files.Open(name)
+	return userfile.Read(path)
 }

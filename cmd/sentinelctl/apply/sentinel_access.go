@@ -27,8 +27,8 @@ func newSentinelAccess(login SentinelLogin, path string) sentinelAccess {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return access
 	}
-	workDir, _ := os.Getwd() // Only relative paths need it.
-	s, _, err := config.ParseSentinelAccess(config.Input{Args: []string{path}, WorkDir: workDir, Open: files.Open})
+	in, _ := files.Input(path) // Only relative paths need it.
+	s, _, err := config.ParseSentinelAccess(in)
 	if err != nil {
 		return access
 	}

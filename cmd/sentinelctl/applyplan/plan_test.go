@@ -24,8 +24,10 @@ func master(name, host string) *sentinelv1.Master {
 
 func seeds(t *testing.T, text string) []config.Seed {
 	t.Helper()
-	open := func(string) ([]config.File, error) { return []config.File{{Path: "f", Text: text}}, nil }
-	w, _, err := config.ParseDesiredState(config.Input{Args: []string{"f"}, Open: open})
+	open := func(string) (string, error) {
+		return text, nil
+	}
+	w, _, err := config.ParseDesiredState(config.Input{Args: []string{"f"}, Read: open})
 	if err != nil {
 		t.Fatal(err)
 	}

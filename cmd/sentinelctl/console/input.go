@@ -3,14 +3,12 @@ package console
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
-	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // Confirm describes an action and blocks until the user responds. It returns nil if the user agrees
@@ -52,29 +50,15 @@ func (c *Console) ReadPassword(ctx context.Context, prompt string) string {
 // ReadValue resolves a value from the command line. "@FILE" stands for the contents of a file and
 // "-" for stdin, both without trailing newlines. Any other value is returned unchanged.
 func (c *Console) ReadValue(v string) (string, error) {
-	name, isFile := strings.CutPrefix(v, "@")
-	if !isFile && v != "-" {
+	if path, isFile := strings.CutPrefix(v, "@"); isFile {
+		return files.ReadValue(path)
+	}
+	if v != "-" {
 		return v, nil
 	}
-	in, what := c.In, "stdin"
-	if isFile {
-		f, err := os.Open(name)
-		if err != nil {
-			return "", err
-		}
-		defer func() { _ = f.Close() }()
-		in, what = f, "file "+name
-	}
-	raw, err := files.Read(in)
+	content, err := userfile.ReadStream(c.In, "stdin")
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", what, err)
+		return "", err
 	}
-	text, err := config.NormalizeText(raw)
-	if err != nil {
-		return "", fmt.Errorf("%s %w", what, err)
-	}
-	if !utf8.ValidString(text) {
-		return "", fmt.Errorf("%s does not contain valid UTF-8", what)
-	}
-	return strings.TrimRight(text, "\n"), nil
+	return files.Value("stdin", content)
 }

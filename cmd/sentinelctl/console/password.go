@@ -21,8 +21,11 @@ func (c *Console) NoteStrayText() {
 	}
 }
 
-// CheckNewPassword returns a usage error if a password that is about to be set has stray text.
+// CheckNewPassword returns a usage error if a password that is about to be set is empty or has stray text.
 func CheckNewPassword(password string) error {
+	if password == "" {
+		return exit.Usagef("the new password is empty; nothing was changed")
+	}
 	if stray := text.StrayText(password); stray != "" {
 		return exit.Usagef("the new password has %s, so clients with the visible password could not authenticate. "+
 			"Remove the extra text; nothing was changed", stray)

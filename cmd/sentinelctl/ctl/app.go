@@ -54,7 +54,8 @@ can run them on any host and send them to any node.`
 
 // aboutGlobalFlags explains where the values of the global flags come from.
 const aboutGlobalFlags = `You can also set each global flag with an environment variable, such as SENTINELCTL_ENDPOINTS, or
-with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. A flag
+with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. As in a
+node's file, quote a value that contains spaces, and put comments on their own lines. A flag
 overrides the environment, which overrides the files.`
 
 // newRootCommand builds the command tree.
@@ -80,7 +81,7 @@ func (a *app) newRootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.registerGlobalFlags(root)
 	wrapFlagUsages(root)
-	wrapNumericFlags(root)
+	wrapFlagValues(root)
 	addGroup(root, "status", "Status and diagnostics",
 		statusCmd(a), topCmd(a), doctorCmd(a), eventsCmd(a), diffCmd(a), debugCmd(a))
 	addGroup(root, "masters", "Masters and replicas",

@@ -15,8 +15,8 @@ func applyCmd(a *app) *cobra.Command {
 		Short: "Create and update masters to match a sentinel.conf file",
 		Long: `Update the cluster to match the masters in a file that uses sentinel.conf syntax. Masters that are
 in the file but not in the cluster are added. The options of existing masters are set to the values
-in the file. With --prune, masters that are not in the file are removed. Use - as FILE to read from
-stdin.
+in the file. With --prune, masters that are not in the file are removed, unless the file has no
+master at all. Use - as FILE to read from stdin.
 
 Options that the file does not mention keep their current values. The address of an existing master
 is never changed. Cluster-wide settings in the file are applied. Per-node directives, such as bind

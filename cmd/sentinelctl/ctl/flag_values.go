@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -9,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// wrapNumericFlags applies [durationFlag] and [decimalFlag] to the flags of cmd and its subcommands.
-func wrapNumericFlags(cmd *cobra.Command) {
+// wrapFlagValues applies [durationFlag], [decimalFlag] and [filterFlag] to the flags of cmd and its subcommands.
+func wrapFlagValues(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.Type() {
 		case "duration":
@@ -18,12 +20,16 @@ func wrapNumericFlags(cmd *cobra.Command) {
 			f.DefValue = f.Value.String()
 		case "int":
 			f.Value = decimalFlag{f.Value}
+		case "string":
+			if slices.Contains(filterFlags, f.Name) {
+				f.Value = filterFlag{f.Value}
+			}
 		}
 	}
 	cmd.Flags().VisitAll(wrap)
 	cmd.PersistentFlags().VisitAll(wrap)
 	for _, sub := range cmd.Commands() {
-		wrapNumericFlags(sub)
+		wrapFlagValues(sub)
 	}
 }
 
@@ -52,6 +58,19 @@ type decimalFlag struct{ pflag.Value }
 func (f decimalFlag) Set(value string) error {
 	if n, err := strconv.Atoi(value); err == nil {
 		value = strconv.Itoa(n)
+	}
+	return f.Value.Set(value)
+}
+
+// filterFlags are the flags that select what a command shows or changes.
+var filterFlags = []string{"host", "master", "since", "without-zone", "zone"}
+
+// filterFlag is a string without a default. It refuses a second value, which would silently replace the first.
+type filterFlag struct{ pflag.Value }
+
+func (f filterFlag) Set(value string) error {
+	if first := f.String(); first != "" && first != value {
+		return fmt.Errorf("the flag is already set to %q, and takes only one value", first)
 	}
 	return f.Value.Set(value)
 }

@@ -2,12 +2,7 @@ package ctl
 
 import (
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,14 +12,9 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/session"
-	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/podsecret"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
-
-// systemConfig is the system-wide configuration file. The user's file overrides it.
-const systemConfig = "/etc/sentineld/sentinelctl.conf"
 
 // registerGlobalFlags adds the persistent flags to root, bound to the session settings and
 // a.format.
@@ -78,15 +68,22 @@ func (a *app) resolveGlobalFlags(cmd *cobra.Command) error {
 			s.PreferredLogins = append(s.PreferredLogins, session.Login{User: podsecret.AdminUser, Password: password})
 		}
 	}
-	a.format = strings.ToLower(a.format)
-	switch {
-	case a.format != "table" && a.format != "json":
-		return exit.Usagef("output %q: must be table or json", a.format)
-	case s.Timeout <= 0:
-		return exit.Usagef("timeout %v: must be greater than 0", s.Timeout)
+	if err := a.checkGlobalFlags(); err != nil {
+		return err
 	}
-	a.console.JSON = a.format == "json"
+	a.console.JSON = strings.EqualFold(a.format, "json")
 	a.console.Endpoints, a.console.HasPassword = s.EndpointList(), s.PasswordFile != ""
+	return nil
+}
+
+// checkGlobalFlags validates --output and --timeout.
+func (a *app) checkGlobalFlags() error {
+	if _, known := text.Keyword(a.format, "table", "json"); !known {
+		return exit.Usagef("output %q: must be table or json", a.format)
+	}
+	if timeout := a.session.Settings.Timeout; timeout <= 0 {
+		return exit.Usagef("timeout %v: must be greater than 0", timeout)
+	}
 	return nil
 }
 
@@ -111,70 +108,4 @@ func setFlag(f *pflag.Flag, value string) error {
 // envName returns the environment variable that sets a global flag.
 func envName(flag string) string {
 	return "SENTINELCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
-// configKeys are the global flags, all of which can also be set in the environment or in a file.
-var configKeys = []string{
-	"endpoints", "timeout", "local", "output", "user", "password-file", "tls", "cacert", "cert", "key", "tls-from",
-}
-
-// configValue is a value from a configuration file, with its source as FILE:LINE.
-type configValue struct{ value, source string }
-
-// readConfigs returns the defaults for the global flags of sentinelctl, by flag name. It reads the
-// system's configuration file and then the user's, which takes precedence. Missing files are
-// ignored.
-func readConfigs() (map[string]configValue, error) {
-	paths := []string{systemConfig}
-	if dir, err := os.UserConfigDir(); err == nil {
-		paths = append(paths, filepath.Join(dir, "sentinelctl", "config"))
-	}
-	values := map[string]configValue{}
-	for _, path := range paths {
-		f, err := os.Open(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, exit.Usagef("configuration: %w", err)
-		}
-		err = errors.Join(parseConfig(f, path, values), f.Close())
-		if err != nil {
-			return nil, err
-		}
-	}
-	return values, nil
-}
-
-// parseConfig adds the "name value" lines from r to into, replacing earlier values. Lines that
-// begin with # are comments. An unknown name or a missing value is a usage error, but the values
-// are not validated. path is used only in messages.
-func parseConfig(r io.Reader, path string, into map[string]configValue) error {
-	raw, err := files.Read(r)
-	if err != nil {
-		return exit.Usagef("%s: %w", path, err)
-	}
-	content, err := config.NormalizeText(raw)
-	if err != nil {
-		return exit.Usagef("%s %w", path, err)
-	}
-	n := 0
-	for line := range strings.Lines(content) {
-		n++
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		from := fmt.Sprintf("%s:%d", path, n)
-		name, value, _ := strings.Cut(strings.Replace(line, "\t", " ", 1), " ")
-		value = strings.TrimSpace(value)
-		switch {
-		case !slices.Contains(configKeys, name):
-			return exit.Usagef("%s: unknown setting %q: expected one of %s", from, name, strings.Join(configKeys, ", "))
-		case value == "":
-			return exit.Usagef("%s: %s has no value", from, name)
-		}
-		into[name] = configValue{value, from}
-	}
-	return nil
 }

@@ -18,7 +18,7 @@ func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command)
 	root.AddGroup(&cobra.Group{ID: id, Title: title + ":"})
 	for _, c := range commands {
 		c.GroupID = id
-		wrapNumericFlags(c) // A walk from root would sort its commands, and so reorder the suggestions for a typo.
+		wrapFlagValues(c) // A walk from root would sort its commands, and so reorder the suggestions for a typo.
 	}
 	root.AddCommand(commands...)
 }

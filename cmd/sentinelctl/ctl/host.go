@@ -103,11 +103,11 @@ func hostUndrainCmd(a *app) *cobra.Command {
 was started by "sentinelctl host drain" or by "sentinelctl maintenance start". With --reason, the
 command ends only maintenance that was started with exactly the same reason.
 
-With --return, each master that "sentinelctl host drain" moved off the host is switched back when its
-original instance is in sync, without losing writes. A master stays where it is if it has moved again
-since the drain, or if it is paused or held. It also stays if the original instance is in maintenance
-mode or quarantined, or if the master would leave its home zone. If a switchover is refused or rolled
-back, the exit code is 4. It is safe to run the command again.`,
+With --return, each master that "sentinelctl host drain" moved off the host is switched back when
+its original instance is in sync, without losing writes. A master stays where it is if it has moved
+again since the drain, or if it is paused or held. It also stays if the original instance is in
+maintenance mode or quarantined, or if the master would leave its home zone. If a switchover is
+refused or rolled back, the exit code is 4. It is safe to run the command again.`,
 		Example: `  # Return a host to service, and wait until its instances replicate again
   sentinelctl host undrain 10.0.0.1 --wait
 

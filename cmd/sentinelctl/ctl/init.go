@@ -48,10 +48,10 @@ With --install, the command copies the files of one host to /etc/sentineld. It s
 modes, and keeps each replaced file as FILE.bak.N. If the configuration is invalid, it restores the
 previous files. It needs root, starts no service, and does not change redis.conf.
 
-If the node is running or has a cluster, --install accepts only files with its cluster secret, CA and
-identity. It warns about each line that it replaces, keeps the ports of a finished migration, and
-reports whether the node needs a restart (restart_needed in JSON). A change of cluster-peers needs
-none. --dry-run does not check the files that the configuration names, such as certificates.`,
+If the node is running or has a cluster, --install accepts only files with its cluster secret, CA
+and identity. It warns about each line that it replaces, keeps the ports of a finished migration,
+and reports whether the node needs a restart (restart_needed in JSON). A change of cluster-peers
+needs none. --dry-run does not check the files that the configuration names, such as certificates.`,
 		Example: `  sentinelctl init 10.0.0.1 10.0.0.2 10.0.0.3
 
   # On each host, install the directory that you have copied there
@@ -89,6 +89,7 @@ none. --dry-run does not check the files that the configuration names, such as c
 			if err != nil {
 				return err
 			}
+			machine.CheckCtlConfig = checkConfigFile
 			return provision.Install(cmd.Context(), a.console, machine, install, dryRun)
 		},
 	}

@@ -36,7 +36,8 @@ func setOptions(
 	for _, pair := range pairs {
 		as, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, exit.Usagef("%q: expected OPTION=VALUE, OPTION=@FILE or OPTION=-", as)
+			// The word may be the unit of the previous option's value.
+			return nil, exit.Usagef("%q: expected OPTION=VALUE, OPTION=@FILE or OPTION=-%s", as, durationHint(given...))
 		}
 		name := strings.ToLower(as)
 		if !slices.Contains(options.Names(), name) {
@@ -62,22 +63,35 @@ func setOptions(
 			value = strings.Join(words, " ")
 		}
 		if wanted, err = wanted.Set(name, inMilliseconds(name, value)); err != nil {
-			return nil, exit.Usagef("%w", err)
+			return nil, exit.Usagef("%w%s", err, durationHint(name))
 		}
 	}
 	return options.Put(o, wanted, given...), nil
 }
 
-// readOptionValue resolves @FILE and -. If a password is to be read from a terminal, it prompts without echo.
-func readOptionValue(ctx context.Context, out *console.Console, name, value string) (string, error) {
-	if value != "-" || !options.Named(name).Secret || !out.IsTerminal(out.In) {
+// readOptionValue resolves @FILE and -. If a password is to be read from a terminal, it prompts without echo. A password
+// from any of these sources must not be empty, because that is usually a failed export.
+func readOptionValue(ctx context.Context, out *console.Console, name, value string) (password string, err error) {
+	switch {
+	case !options.Named(name).Secret || value != "-" && !strings.HasPrefix(value, "@"):
 		return out.ReadValue(value)
+	case value == "-" && out.IsTerminal(out.In):
+		password = out.ReadPassword(ctx, "Redis password: ")
+	default:
+		password, err = out.ReadValue(value)
 	}
-	password := out.ReadPassword(ctx, "Redis password: ")
-	if password == "" {
-		return "", fmt.Errorf("no password was entered; to remove the password, specify %s=", name)
+	if err == nil && strings.TrimSpace(password) == "" {
+		err = fmt.Errorf("the password is empty; to remove the password, specify %s=", name)
 	}
-	return password, nil
+	return password, err
+}
+
+// durationHint returns examples of a duration to append to an error, if any of the options is a duration.
+func durationHint(names ...string) string {
+	if slices.ContainsFunc(names, func(name string) bool { return options.Named(name).IsDuration() }) {
+		return "; a duration can also have a unit, as in 5s, 1.5s or 500ms"
+	}
+	return ""
 }
 
 // inMilliseconds converts a duration such as 5s for an option in milliseconds. Any other value is returned unchanged.

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // renewWithin is the remaining lifetime at which a certificate is renewed. The doctor starts to
@@ -43,10 +44,11 @@ func renewCertificates(ctx context.Context, a *app, dir string) error {
 	if _, err := renewCertificate(out, authority, caFile); err != nil {
 		return err
 	}
-	ca, err := os.ReadFile(caFile)
+	text, err := userfile.Read(caFile)
 	if err != nil {
 		return err
 	}
+	ca := []byte(text)
 	entries, err := os.ReadDir(dir)
 	errs := []error{err}
 	var copies []renewedFile

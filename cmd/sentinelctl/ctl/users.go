@@ -3,6 +3,7 @@ package ctl
 import (
 	"crypto/rand"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -95,14 +96,17 @@ To change a user that is defined in a node's configuration file, edit that file.
 				return exit.Usagef("--generate and --new-password-file cannot be used together")
 			case generate:
 				password = rand.Text()
-			case file != "":
+			case cmd.Flags().Changed("new-password-file"):
 				var err error
 				if password, err = a.console.ReadValue("@" + file); err != nil {
 					return exit.Usagef("--new-password-file: %w", err)
 				}
+				if err := console.CheckNewPassword(password); err != nil {
+					return err
+				}
 			}
-			if err := console.CheckNewPassword(password); err != nil {
-				return err
+			if slices.Contains(rules, ">") { // This is what remains of ">$PASSWORD" if the variable is empty.
+				return console.CheckNewPassword("")
 			}
 			if password != "" {
 				rules = append(rules, "resetpass", "#"+acl.Hash(password))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 const (
@@ -70,14 +71,14 @@ func manifestPath(path string) string {
 // readManifest returns the manifest of the RDB file at rdbPath, or nil if the file has none.
 func readManifest(rdbPath string) (*Manifest, error) {
 	path := manifestPath(rdbPath)
-	raw, err := os.ReadFile(path)
+	raw, err := userfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // a file from another tool has no manifest
 	}
 	if err != nil {
 		return nil, err
 	}
-	text, err := config.NormalizeText(string(raw))
+	text, err := config.NormalizeText(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", path, err)
 	}

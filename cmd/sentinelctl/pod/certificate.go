@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // reloadCertificate makes the pod's Redis read its TLS files again if they have changed. Open connections
@@ -18,12 +20,12 @@ func (h *Hooks) reloadCertificate(ctx context.Context, addr string) error {
 		return nil
 	}
 	certFile := filepath.Join(filepath.Dir(h.CAFile), "tls.crt")
-	cert, certErr := os.ReadFile(certFile)
-	ca, caErr := os.ReadFile(h.CAFile)
+	cert, certErr := userfile.Read(certFile)
+	ca, caErr := userfile.Read(h.CAFile)
 	if err := errors.Join(certErr, caErr); err != nil {
 		return err
 	}
-	return h.oncePerVersion("certificate", append(cert, ca...), func() error {
+	return h.oncePerVersion("certificate", []byte(cert+ca), func() error {
 		o, err := h.ownOptions(addr)
 		if err != nil {
 			return err

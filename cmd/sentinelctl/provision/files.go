@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // The paths and the account of the packaged service.
@@ -85,14 +85,18 @@ type fileSet map[string]string
 func readFileSet(dir string) (fileSet, error) {
 	set := fileSet{}
 	for _, f := range hostFiles {
-		content, err := os.ReadFile(filepath.Join(dir, f.name))
+		content, err := userfile.ReadVerbatim(filepath.Join(dir, f.name))
 		if errors.Is(err, fs.ErrNotExist) && !f.required {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		set[f.name] = string(content)
+		// The files are installed without a byte order mark, except for the secret; see [files.ReadMarkedSecret].
+		if f.name != secretFile {
+			content = strings.TrimPrefix(content, userfile.ByteOrderMark)
+		}
+		set[f.name] = content
 	}
 	return set, nil
 }
@@ -115,19 +119,19 @@ func (s fileSet) isMigration() bool { return s.has(nextPortsConf) }
 
 // input returns the node's configuration as it will be installed. It reads other included files from this machine.
 func (s fileSet) input() config.Input {
-	return nodeInput(func(name string) ([]config.File, error) {
+	return nodeInput(func(name string) (string, error) {
 		if dir, base := path.Split(name); dir == configDir+"/" && s.has(base) {
-			return []config.File{{Path: base, Text: s[base]}}, nil
+			return s[base], nil
 		}
-		return files.Open(name)
+		return userfile.Read(name)
 	})
 }
 
 // nodeInput returns the sources from which the packaged service reads its configuration.
-func nodeInput(open func(name string) ([]config.File, error)) config.Input {
+func nodeInput(read func(path string) (string, error)) config.Input {
 	return config.Input{
 		Args: []string{path.Join(configDir, nodeConf)}, Env: []string{"STATE_DIRECTORY=" + dataDir},
-		HostName: "node", WorkDir: "/", Open: open,
+		HostName: "node", WorkDir: "/", Read: read, Glob: filepath.Glob,
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,11 +58,13 @@ func Generate(out *console.Console, r Request) error {
 		return exit.Usagef("%w", err)
 	}
 	c, err := openCluster(out, r)
-	if err == nil && r.Replace != "" {
-		err = c.dropPeer(r)
-	}
 	if err != nil {
 		return err
+	}
+	if r = c.withKnownSpellings(r); r.Replace != "" {
+		if err := c.dropPeer(r); err != nil {
+			return err
+		}
 	}
 	result := generated{Dir: r.Dir, Created: []string{}, Unchanged: []string{}}
 	for _, host := range r.Hosts {
@@ -120,11 +123,38 @@ func checkHosts(hosts []string) error {
 				"to try a cluster on one machine, run sentinelctl demo", host)
 		case slices.Contains([]string{clientDir, caCert, caKey}, host):
 			return fmt.Errorf("the name %s is reserved for certificates; use the host's IP address or full name", host)
-		case slices.ContainsFunc(hosts[:i], func(other string) bool { return strings.EqualFold(other, host) }):
+		case slices.ContainsFunc(hosts[:i], isSameHost(host)):
 			return fmt.Errorf("%s is listed twice", host)
 		}
 	}
 	return nil
+}
+
+// isSameHost returns a function that reports whether its argument is a spelling of host.
+func isSameHost(host string) func(other string) bool {
+	canonical := func(host string) string {
+		if ip, err := netip.ParseAddr(host); err == nil {
+			return ip.Unmap().String()
+		}
+		return strings.ToLower(strings.TrimSuffix(host, "."))
+	}
+	return func(other string) bool { return canonical(other) == canonical(host) }
+}
+
+// withKnownSpellings returns r with the cluster's own spelling of each host that the cluster already has.
+func (c *cluster) withKnownSpellings(r Request) Request {
+	known := hostsOf(c.peers)
+	respell := func(host string) string {
+		if i := slices.IndexFunc(known, isSameHost(host)); i >= 0 {
+			return known[i]
+		}
+		return host
+	}
+	r.Replace, r.Hosts = respell(r.Replace), slices.Clone(r.Hosts)
+	for i, host := range r.Hosts {
+		r.Hosts[i] = respell(host)
+	}
+	return r
 }
 
 // openCluster returns the cluster in r.Dir, or else a new one.

@@ -28,6 +28,9 @@ func Install(ctx context.Context, out *console.Console, m *Machine, dir string, 
 	if err != nil {
 		return exit.Usagef("%s: %w", dir, err)
 	}
+	if err := m.checkIntact(dir, set, settings); err != nil {
+		return exit.Usagef("%w; nothing was changed; correct the file, or copy the directory again", err)
+	}
 	node, err := m.findNode(settings.Dir)
 	if err == nil {
 		err = errors.Join(m.checkHost(dir, settings), node.checkAccepts(set))

@@ -22,7 +22,8 @@ func newMachine(t *testing.T) (m *Machine, cluster string) {
 	self := Account{os.Getuid(), os.Getgid()}
 	m = &Machine{
 		Root: t.TempDir(), Admin: self, Service: self, IPs: []netip.Addr{netip.MustParseAddr(threeHosts[0])},
-		CheckConfig: func(context.Context, string) (string, error) { return "", nil },
+		CheckConfig:    func(context.Context, string) (string, error) { return "", nil },
+		CheckCtlConfig: func(_, content string) (string, error) { return directiveValues(content, "user")[0], nil },
 	}
 	writeFile(t, m.path("/etc/sentineld/sentineld.conf"), packagedConf)
 	writeFile(t, m.path("/etc/redis/redis.conf"), "port 6379\n")

@@ -8,10 +8,9 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/raftsentinel/raftsentinel/config"
-	"github.com/raftsentinel/raftsentinel/config/files"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
@@ -49,9 +48,9 @@ func (m *Machine) findNode(newDataDir string) (*installedNode, error) {
 // installedConfig returns the bindingDirectives of the installed configuration. An installation may be meant to
 // repair it, so missing files are skipped, and the default paths stand in for an invalid configuration.
 func (m *Machine) installedConfig() *config.Config {
-	conf, err := config.ParseOnly(nodeInput(func(name string) ([]config.File, error) {
-		found, _ := files.Open(m.path(name))
-		return found, nil
+	conf, err := config.ParseOnly(nodeInput(func(name string) (string, error) {
+		content, _ := m.read(name)
+		return content, nil
 	}), bindingDirectives...)
 	if err != nil {
 		conf = &config.Config{Dir: dataDir}
@@ -85,7 +84,7 @@ func (n *installedNode) contents(set fileSet, presentPath, nextPath string) (pre
 			next = set[f.name]
 		}
 	}
-	return strings.TrimSpace(present), strings.TrimSpace(next)
+	return userfile.TrimSecret(present), userfile.TrimSecret(next)
 }
 
 // checkSecrets allows at most one step of a secret rotation, so that the node stays connected to the nodes that still

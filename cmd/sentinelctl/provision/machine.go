@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // checkTimeout limits "sentineld --check-config", which an interruption does not stop.
@@ -35,6 +36,8 @@ type Machine struct {
 	IPs            []netip.Addr
 	// CheckConfig checks an installed configuration file as the node would read it, and returns the warnings.
 	CheckConfig func(ctx context.Context, file string) (warnings string, err error)
+	// CheckCtlConfig checks the content of sentinelctl.conf as sentinelctl would read it, and returns its user.
+	CheckCtlConfig func(path, content string) (user string, err error)
 }
 
 // ThisMachine returns the local host. It fails unless the process runs as root and sentineld is installed.
@@ -105,8 +108,8 @@ func (m *Machine) path(name string) string { return filepath.Join(m.Root, name) 
 
 // read returns the content of a file of the machine, if it is readable.
 func (m *Machine) read(name string) (content string, ok bool) {
-	data, err := os.ReadFile(m.path(name))
-	return string(data), err == nil
+	content, err := userfile.Read(m.path(name))
+	return content, err == nil
 }
 
 // hasAddress reports whether host is an IP address of the machine, or its name with or without a domain. It resolves

@@ -3,7 +3,6 @@ package provision
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/redisargs"
 )
 
 const migrationSection = `
@@ -75,11 +75,10 @@ const localEndpoint = "127.0.0.1:26479"
 
 // readSentinel reads a sentinel.conf, and prints the parser's warnings.
 func readSentinel(out *console.Console, path string) (*config.SentinelAccess, error) {
-	workDir, err := os.Getwd()
+	in, err := files.Input(path)
 	if err != nil {
 		return nil, err
 	}
-	in := config.Input{Args: []string{path}, WorkDir: workDir, Open: files.Open}
 	s, warnings, err := config.ParseSentinelAccess(in)
 	for _, w := range warnings {
 		out.Noticef("warning: %s", render.Printable(w.String()))
@@ -106,7 +105,7 @@ func migrationFileSet(sentinel *config.SentinelAccess, host string) fileSet {
 		"# The users of the Redis Sentinel that this cluster replaces. Their last rules deny them the stored secrets.",
 	}
 	for _, user := range sentinel.Users.Lines() {
-		access = append(access, user+" "+acl.WithoutSecrets)
+		access = append(access, redisargs.Join(strings.Split(user, " ")...)+" "+acl.WithoutSecrets)
 	}
 	if len(sentinel.Lines) > 0 {
 		access = append(append(access, "", "# The other settings of the Sentinel."), sentinel.Lines...)

@@ -111,8 +111,8 @@ func (g *generated) printCommands(out *console.Console) {
 		if strings.Contains(host, ":") {
 			target = "[" + host + "]"
 		}
-		// Without "./", scp would take a path with a colon for a remote one.
-		if strings.Contains(source, ":") && !filepath.IsAbs(source) {
+		// Without "./", scp would take a path with a colon for a remote one, and one with a dash for a flag.
+		if strings.Contains(source, ":") && !filepath.IsAbs(source) || strings.HasPrefix(source, "-") {
 			source = "./" + source
 		}
 		out.Linef("scp -r %s %s &&\n  ssh -t %s 'sudo sentinelctl init --install %[3]s && %s'",

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
@@ -147,14 +148,18 @@ func (s fileSet) setPeers(address string, peers []string) {
 	s[ctlConf] = setDirective(s[ctlConf], "endpoints", strings.Join(slices.Concat(peers[first:], peers[:first]), ","))
 }
 
-// moveBind makes the configuration of one host listen on address, if it listens on that host's announce-ip.
+// moveBind makes the configuration of one host listen on address, instead of that host's particular addresses.
 func moveBind(conf, address string) string {
-	binds, announced := directiveValues(conf, "bind"), strings.Join(directiveValues(conf, "announce-ip"), "")
-	i := slices.Index(binds, announced)
+	isParticular := func(word string) bool {
+		b := config.Bind{Host: strings.TrimSuffix(strings.TrimPrefix(word, "-"), "/0")}
+		return b.Host != "::*" && !b.IsWildcard() && !isLocalhost(b)
+	}
+	binds := directiveValues(conf, "bind")
+	i := slices.IndexFunc(binds, isParticular)
 	if i < 0 {
 		return conf
 	}
-	binds[i] = address
+	binds = slices.Insert(slices.DeleteFunc(binds, isParticular), i, address)
 	return setDirective(conf, "bind", strings.Join(binds, " "))
 }
 
@@ -165,7 +170,7 @@ func directiveLine(name string) *regexp.Regexp {
 // directiveValues returns the words after a directive in the text of a file. The last line wins.
 func directiveValues(conf, name string) (values []string) {
 	for _, match := range directiveLine(name).FindAllStringSubmatch(conf, -1) {
-		values = strings.Fields(match[1])
+		values, _ = config.Split(match[1]) // The parser reports an invalid line.
 	}
 	return values
 }

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/redisargs"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 )
 
 // maxIncludeDepth ends a cycle of included files.
@@ -76,11 +76,11 @@ func (c redisConf) include(pattern string, depth int) error {
 		files, _ = filepath.Glob(pattern) // An invalid pattern matches nothing, as in Redis.
 	}
 	for _, file := range files {
-		content, err := os.ReadFile(file)
+		content, err := userfile.Read(file)
 		if err != nil {
 			return err
 		}
-		for i, line := range strings.Split(string(content), "\n") {
+		for i, line := range strings.Split(content, "\n") {
 			if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 				continue
 			}

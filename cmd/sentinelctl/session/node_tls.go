@@ -2,7 +2,6 @@ package session
 
 import (
 	"crypto/tls"
-	"os"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/config"
@@ -13,8 +12,8 @@ import (
 // nodeTLSConfig returns the TLS configuration with which the node that has the configuration file at path connects
 // to host.
 func nodeTLSConfig(path, host string) (*tls.Config, error) {
-	workDir, _ := os.Getwd() // Only relative paths need it.
-	c, err := config.ParseOnly(config.Input{Args: []string{path}, WorkDir: workDir, Open: files.Open},
+	in, _ := files.Input(path) // Only relative paths need it.
+	c, err := config.ParseOnly(in,
 		"dir", "tls-cert-file", "tls-key-file", "tls-key-file-pass", "tls-client-cert-file", "tls-client-key-file",
 		"tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-verify-hostnames")
 	var result *tls.Config

@@ -128,8 +128,8 @@ func (w *harness) config(n, size int, more ...string) *config.Config {
 	}
 	c, _, err := config.Parse(config.Input{
 		Args: []string{"test.conf"}, HostName: "test", WorkDir: dir, DeferOptionFaults: w.inPod,
-		Open: func(name string) ([]config.File, error) {
-			return []config.File{{Path: name, Text: strings.Join(append(append(lines, peers), more...), "\n")}}, nil
+		Read: func(string) (string, error) {
+			return strings.Join(append(append(lines, peers), more...), "\n"), nil
 		},
 	})
 	if err != nil {

@@ -1,11 +1,10 @@
 package setup
 
 import (
-	"os"
-
 	"github.com/raftsentinel/raftsentinel/api/notify"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
+	"github.com/raftsentinel/raftsentinel/internal/userfile"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -22,10 +21,10 @@ func CheckFiles(c *config.Config) error {
 // ClusterSecrets reads the secrets with which nodes authenticate each other. A secret is zero if its
 // directive is not set. Errors wrap [ErrConfig].
 func ClusterSecrets(c *config.Config) (primary, secondary raftfsm.Secret, err error) {
-	if primary, err = files.ReadSecret(c.ClusterSecretFile); err != nil {
+	if primary, err = files.ReadMarkedSecret(c.ClusterSecretFile); err != nil {
 		return primary, secondary, ConfigError(c, "cluster-secret-file", err)
 	}
-	if secondary, err = files.ReadSecret(c.SecondarySecretFile); err != nil {
+	if secondary, err = files.ReadMarkedSecret(c.SecondarySecretFile); err != nil {
 		return primary, secondary, ConfigError(c, "secondary-cluster-secret-file", err)
 	}
 	return primary, secondary, nil
@@ -43,9 +42,9 @@ func WebhookFiles(c *config.Config) (raftfsm.Secret, []*notify.Template, error) 
 		if path == "" {
 			continue
 		}
-		text, err := os.ReadFile(c.Path(path))
+		text, err := userfile.Read(c.Path(path))
 		if err == nil {
-			templates[i], err = notify.ParseTemplate(path, string(text))
+			templates[i], err = notify.ParseTemplate(path, text)
 		}
 		if err != nil {
 			return secret, nil, ConfigError(c, "webhook-template", err)

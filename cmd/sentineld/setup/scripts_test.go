@@ -32,11 +32,9 @@ func TestCheckExecutableAcceptsOnlyExecutableRegularFiles(t *testing.T) {
 func TestConfiguredScriptIsPermittedOnlyForItsMaster(t *testing.T) {
 	c, _, err := config.Parse(config.Input{
 		Args: []string{"test.conf", "--dev"}, HostName: "test", WorkDir: "/",
-		Open: func(name string) ([]config.File, error) {
-			return []config.File{
-				{Path: name, Text: "sentinel monitor m 10.0.0.1 6379 1\nsentinel client-reconfig-script m /reconfig\n" +
-					"sentinel monitor n 10.0.0.2 6379 1\nsentinel notification-script n /notify"},
-			}, nil
+		Read: func(string) (string, error) {
+			return "sentinel monitor m 10.0.0.1 6379 1\nsentinel client-reconfig-script m /reconfig\n" +
+				"sentinel monitor n 10.0.0.2 6379 1\nsentinel notification-script n /notify", nil
 		},
 	})
 	if err != nil {
@@ -62,9 +60,9 @@ func TestConfiguredScriptIsPermittedOnlyForItsMaster(t *testing.T) {
 func TestConfiguredScriptOutsideScriptsDirIsAWarningAndNeverRuns(t *testing.T) {
 	c, warnings, err := config.Parse(config.Input{
 		Args: []string{"test.conf", "--dev"}, HostName: "test", WorkDir: "/", TolerateScriptFaults: true,
-		Open: func(name string) ([]config.File, error) {
-			return []config.File{{Path: name, Text: "scripts-dir " + t.TempDir() +
-				"\nsentinel monitor m 127.0.0.1 6379 1\nsentinel notification-script m /bin/sh"}}, nil
+		Read: func(string) (string, error) {
+			return "scripts-dir " + t.TempDir() +
+				"\nsentinel monitor m 127.0.0.1 6379 1\nsentinel notification-script m /bin/sh", nil
 		},
 	})
 	if err != nil || len(warnings) != 1 || len(c.Seeds[0].Faults) > 0 {

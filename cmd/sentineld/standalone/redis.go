@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -48,7 +48,7 @@ func (c RedisCredentials) password() (raftfsm.Secret, error) {
 	if c.PasswordFile == "" {
 		return raftfsm.Secret{}, nil
 	}
-	password, err := ReadPasswordFile(c.PasswordFile)
+	password, err := files.ReadValue(c.PasswordFile)
 	if err != nil {
 		return raftfsm.Secret{}, fmt.Errorf("--redis-password-file: %w", err)
 	}
@@ -59,12 +59,6 @@ func (c RedisCredentials) password() (raftfsm.Secret, error) {
 		)
 	}
 	return raftfsm.NewSecret(password), nil
-}
-
-// ReadPasswordFile returns the content of a file without a byte order mark and trailing line breaks.
-func ReadPasswordFile(path string) (string, error) {
-	content, err := os.ReadFile(path)
-	return strings.TrimRight(strings.TrimPrefix(string(content), "\ufeff"), "\r\n"), err
 }
 
 // explainRejection adds the likely cause to an error reply from Redis, if the password has stray text.
