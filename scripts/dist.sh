@@ -9,7 +9,7 @@ export CGO_ENABLED=0 LC_ALL=C TZ=UTC
 umask 022
 
 go=${GO:-go}
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 cyclonedx=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 ldflags="-s -w -X github.com/raftsentinel/raftsentinel/internal/version.linked=$VERSION"
 
