@@ -13,6 +13,8 @@
         {{ [sentineld_cluster_secret, sentineld_admin_password, sentineld_app_password] is all }}
       The host must be in the group sentineld_group, and sentineld_address may be set only in the inventory: >-
         {{ sentineld_address in sentineld_addresses }}
+      The role sets up only voters, so sentineld_config must not have node-role observer: >-
+        {{ sentineld_config is not search('(?im)^ *node-role +observer') }}
       A host in sentineld_retired_hosts must be removed from the inventory: >-
         {{ sentineld_retired_hosts | intersect(sentineld_addresses) | length == 0 }}
       The names in sentineld_masters may contain only letters, digits and the characters _.:-: >-
@@ -20,6 +22,16 @@
       Each master in sentineld_masters needs a host that is not in sentineld_retired_hosts: >-
         {{ sentineld_present_masters | map('extract', sentineld_masters) | selectattr('host', 'defined')
            | rejectattr('host', 'in', sentineld_retired_hosts) | list | length == sentineld_present_masters | length }}
+
+# The task that reads these files hides its errors.
+- name: Check that the host has a certificate
+  ansible.builtin.fail:
+    msg: "{{ sentineld_tls_file }} does not exist. Create it with sentinelctl tls init, and the same --dir as before."
+  loop: "{{ ['ca.crt', 'node.crt', 'node.key'] if sentineld_tls_dir else [] }}"
+  when: query('ansible.builtin.fileglob', sentineld_tls_file) | length == 0
+  any_errors_fatal: true
+  vars:
+    sentineld_tls_file: "{{ [sentineld_tls_dir, sentineld_address, item] | path_join }}"
 
 - name: Copy the package
   ansible.builtin.copy:

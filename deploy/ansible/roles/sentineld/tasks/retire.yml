@@ -19,7 +19,25 @@
     sentineld_retired_instances: >-
       {{ (sentineld_master_list.stdout | from_json).masters | map(attribute='instances') | flatten
          | map(attribute='address') | selectattr('host', 'in', sentineld_retired_hosts) | list }}
+    sentineld_missing_nodes: >-
+      {{ sentineld_addresses | difference((sentineld_node_list.stdout | from_json).nodes | map(attribute='grpc.host')) }}
+    sentineld_stranded_masters: >-
+      {{ (sentineld_master_list.stdout | from_json).masters | selectattr('address.host', 'in', sentineld_retired_hosts)
+         | map(attribute='name') | list }}
   block:
+    # With --limit, the new host may not be part of this run.
+    - name: Refuse to remove a node before its replacement has joined
+      ansible.builtin.fail:
+        msg: "Nothing was removed, because these hosts have no node yet: {{ sentineld_missing_nodes | join(', ') }}"
+      when: sentineld_retired_nodes | length > 0 and sentineld_missing_nodes | length > 0 and not ansible_check_mode
+
+    - name: Refuse to remove a host that has a master
+      ansible.builtin.fail:
+        msg: >-
+          Nothing was removed, because these masters are on a retired host: {{ sentineld_stranded_masters | join(', ') }}.
+          Drain that host first.
+      when: sentineld_stranded_masters | length > 0
+
     - name: Report the removals in check mode
       ansible.builtin.debug:
         msg: "{{ item }} would be removed."
