@@ -90,7 +90,7 @@ func applyOptionsWithKubectl(r *release) {
 
 // replaceNodes replaces all shared nodes with empty ones.
 func (r *release) replaceNodes() {
-	nodes := " -l app.kubernetes.io/instance=" + r.nodes
+	nodes := " -l app.kubernetes.io/instance=" + r.nodes + ",app.kubernetes.io/component=nodes"
 	uncordon := r.cordonHosts() // No new node may copy the state of an old one.
 	defer uncordon()
 	r.run("kubectl delete pvc --wait=false" + nodes)
@@ -125,5 +125,20 @@ func TestNodesOutlastAMistypedOption(t *testing.T) {
 		r.helm("nodes.config=sentinel down-after-millis mymaster 3000")
 		r.waitReady()
 		r.retry(r.ctl("doctor") + " | grep down-after-millis")
+	}})
+}
+
+// TestNodesOutlastAMissingScript checks that nodes with empty volumes monitor a master whose script cannot run.
+func TestNodesOutlastAMissingScript(t *testing.T) {
+	r := newLongRelease(t, "script", "chart")
+	r.helm("redis.image=localhost/redis:8,redis.replicas=2")
+	r.password = r.secret("script-sentineld", "password")
+	r.startWriters()
+	r.runFaults(installed, fault{name: "missing script", maxPause: waitLimit, do: func(r *release) {
+		master := r.master()
+		r.helm("masterOptions.notification-script=/missing")
+		r.replaceNodes()
+		r.retry(r.ctl("get-master-addr mymaster") + " | grep -F " + master + ".")
+		r.retry("{ " + r.ctl("doctor") + " || true; } | grep script_cannot_run")
 	}})
 }

@@ -167,8 +167,9 @@ func purge(t *testing.T, l *lab) {
 	if left != "" {
 		t.Errorf("%s: dpkg -P leaves %s; want none", gone.name, left)
 	}
-	sh(t, leader, "sentinelctl", "status", "--wait", "healthy")
-	l.logf(t, "%s: purged; two nodes are healthy", gone.name)
+	if status := sh(t, leader, "sentinelctl", "status"); !strings.Contains(status, "only two voters") {
+		t.Errorf("%s is purged, but status shows:\n%s\nwant a warning about two voters", gone.name, status)
+	}
 	l.checkNoFailover(t, leader, before)
 
 	// The drop-in for safe restarts does not depend on the package.
