@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -24,7 +25,8 @@ func (s *adminService) checkScriptChanges(now, wanted raftfsm.Options) error {
 		case !s.scriptsReconfig && !slices.Contains(s.allowedScripts, o.is):
 			remedy := "add this line to the node's configuration file: sentinel deny-scripts-reconfig no"
 			if o.is != "" {
-				remedy = "list the script in allow-scripts on each node, or " + remedy
+				remedy = fmt.Sprintf("use an absolute path that is in allow-scripts on each node, unlike %q, or %s",
+					o.is, remedy)
 			}
 			return apierror.New(
 				codes.PermissionDenied,

@@ -178,7 +178,7 @@ var nodeEntries = map[string]Entry{
 	},
 	"script_cannot_run": {
 		Severity: Warning,
-		Effect:   effectNone,
+		Effect:   effectNoFailover,
 		Condition: "The `notification-script` or `client-reconfig-script` of a master is missing on a node, is not " +
 			"executable, or is not allowed by the node's configuration.",
 		Why: "the node still monitors the master, but sends no notifications and reconfigures no clients with " +
