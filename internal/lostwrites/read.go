@@ -1,9 +1,11 @@
 package lostwrites
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -54,7 +56,7 @@ func Quote(s string) string {
 // overrides the database in which the file starts, unless it is -1. A truncated command or
 // transaction is an error.
 func Read(path string, first int) ([]Write, error) {
-	data, err := os.ReadFile(path)
+	data, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +88,22 @@ func Read(path string, first int) ([]Write, error) {
 		}
 	}
 	return out, nil
+}
+
+// readFile returns the content of a lost-writes file, which has no size limit. It refuses another kind of file
+// from its first bytes.
+func readFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // The file was only read.
+	in := bufio.NewReader(f)
+	start, _ := in.Peek(1) // ReadAll reports any error.
+	if len(start) > 0 && start[0] != '*' {
+		return nil, fmt.Errorf("%s is corrupt or is not a lost-writes file: at byte 0: %w", path, errNoCommand)
+	}
+	return io.ReadAll(in)
 }
 
 var (
