@@ -227,12 +227,17 @@ func (c *Config) setClusterSetting(name, value string) {
 
 // lookupDirective finds a directive by its lower-case name. It also finds ignored directives.
 func lookupDirective(name string) (directive, bool) {
-	i := slices.IndexFunc(directiveTable, func(d directive) bool { return d.name == name })
-	if i < 0 {
-		return directive{}, false
-	}
-	return directiveTable[i], true
+	d, known := directivesByName[name]
+	return d, known
 }
+
+var directivesByName = func() map[string]directive {
+	byName := map[string]directive{}
+	for _, d := range directiveTable {
+		byName[d.name] = d
+	}
+	return byName
+}()
 
 // reportUnknown records a fault for an unknown directive, with a hint at the correct spelling.
 func (p *parser) reportUnknown(l line) {
@@ -253,9 +258,6 @@ func (p *parser) reportUnknown(l line) {
 // suggest returns a hint for a misspelled word: the closest known name, or else all known names.
 // The full list is shown only once for each kind.
 func (p *parser) suggest(kind, word string, known []string) string {
-	if len(p.faults) > 10*maxFaults { // The fault will not be shown, and the search is slow.
-		return ""
-	}
 	best, least := "", 3
 	for _, k := range known {
 		if d := editDistance(word, k); d < least {

@@ -57,6 +57,9 @@ func (f Fault) Error() string {
 // maxFaults limits the faults that are shown, because every line of a wrong file is one.
 const maxFaults = 20
 
+// maxKept limits the faults and the unknown directives that are kept in memory. Further ones are only counted.
+const maxKept = 1000
+
 // Faults lists the faults of a configuration, in the order of their lines. If there are more than maxFaults, a last
 // entry counts the others.
 type Faults []Fault
@@ -76,6 +79,16 @@ type Warning struct {
 	Text     string
 	// Ignored is true if the warning only reports ignored directives, and needs no action.
 	Ignored bool
+	// MayBeIncomplete is true if a part of the configuration may be missing.
+	MayBeIncomplete bool
+}
+
+// CheckComplete returns the first warning that a part of the configuration may be missing, as an error.
+func CheckComplete(warnings []Warning) error {
+	if i := slices.IndexFunc(warnings, func(w Warning) bool { return w.MayBeIncomplete }); i >= 0 {
+		return Fault{warnings[i].Location, warnings[i].Text}
+	}
+	return nil
 }
 
 // String returns the location and the text, separated by a colon.
@@ -88,6 +101,8 @@ type diagnostics struct {
 	ignored  []ignoredLines
 	// tolerable holds the faults that await resolveTolerable.
 	tolerable Faults
+	// dropped counts the faults beyond maxKept.
+	dropped int
 }
 
 // ignoredLines groups the directives that are ignored for the same reason.
@@ -110,6 +125,10 @@ func (f *diagnostics) noteIgnored(at Location, name, why string) {
 }
 
 func (f *diagnostics) addFault(p Location, format string, args ...any) {
+	if len(f.faults) == maxKept {
+		f.dropped++
+		return
+	}
 	f.faults = append(f.faults, Fault{p, fmt.Sprintf(format, args...)})
 }
 
@@ -141,11 +160,11 @@ func (f *diagnostics) finish() {
 		if len(p.names) > 1 {
 			summary = strings.Join(p.names, ", ") + " do not apply to sentineld and are ignored: "
 		}
-		f.warnings = append(f.warnings, Warning{p.first, summary + p.reason, true})
+		f.warnings = append(f.warnings, Warning{Location: p.first, Text: summary + p.reason, Ignored: true})
 	}
 	slices.SortStableFunc(f.faults, func(a, b Fault) int { return cmp.Compare(a.Location.order, b.Location.order) })
 	if more := len(f.faults) - maxFaults; more > 0 {
-		f.faults = append(f.faults[:maxFaults:maxFaults], Fault{Text: "and " + text.Count(more, "more error")})
+		f.faults = append(f.faults[:maxFaults:maxFaults], Fault{Text: "and " + text.Count(more+f.dropped, "more error")})
 	}
 	slices.SortStableFunc(f.warnings, func(a, b Warning) int { return cmp.Compare(a.Location.order, b.Location.order) })
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path"
 	"slices"
@@ -28,15 +29,23 @@ func (r *reader) followDir(words []string) {
 	}
 }
 
-// include collects the lines of the files that an include line names. A relative name is looked up in the working
-// directory, and then in r.dir. As in Redis, a pattern may match nothing.
+// include collects the lines of the files that an include line names. As in Redis, a relative name is looked up in
+// r.dir, and a pattern may match nothing. Unlike in Redis, the working directory is tried next.
 func (r *reader) include(from Location, name string, trail []string) {
-	err := r.includeIn("", from, name, trail)
-	if errors.Is(err, fs.ErrNotExist) && r.dir != "" && !path.IsAbs(name) {
+	err, relative := fs.ErrNotExist, !path.IsAbs(name)
+	if relative && r.dir != "" {
 		err = r.includeIn(r.dir+"/", from, name, trail)
 	}
-	if err != nil && !isPattern(name) {
+	if err != nil {
+		err = r.includeIn("", from, name, trail)
+	}
+	switch {
+	case err == nil:
+	case !isPattern(name):
 		r.addFault(from, "cannot read %q: %v", name, err)
+	case relative && !path.IsAbs(r.dir): // The program may have been started in the wrong directory.
+		r.warnings = append(r.warnings, Warning{Location: from, MayBeIncomplete: true, Text: fmt.Sprintf(
+			"include %q matches no file in the working directory; if files are missing, use an absolute path", name)})
 	}
 }
 

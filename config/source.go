@@ -55,6 +55,8 @@ type reader struct {
 	glob     func(pattern string) ([]string, error)
 	// fileCount and size cover all files so far.
 	fileCount, size int
+	// unknown counts the lines with an unknown directive.
+	unknown int
 	// dir is the directory of the dir lines so far, in which Redis looks for a relative include.
 	dir   string
 	lines []line
@@ -97,6 +99,7 @@ func (r *reader) readText(content string, trail []string) {
 		at := r.newLocation(path, n, fromFile)
 		switch words := r.split(at, text); {
 		case len(words) == 0:
+		case r.dropsUnknown(words[0]):
 		case words[0] != "include":
 			r.lines = append(r.lines, line{at, words})
 			r.followDir(words)
@@ -106,6 +109,18 @@ func (r *reader) readText(content string, trail []string) {
 			r.include(at, words[1], trail)
 		}
 	}
+}
+
+// dropsUnknown reports whether a line is only counted as a fault, because it has one unknown directive too many.
+func (r *reader) dropsUnknown(name string) bool {
+	if _, known := lookupDirective(name); known || name == "sentinel" || name == "include" {
+		return false
+	}
+	if r.unknown++; r.unknown <= maxKept {
+		return false
+	}
+	r.dropped++
+	return true
 }
 
 // split returns the words of a line, with the first in lower case. It returns nil for a blank line

@@ -43,12 +43,12 @@ func TestOnlyIncludeTakesAPattern(t *testing.T) {
 
 func TestRelativeIncludeIsAlsoFoundInAnEarlierDir(t *testing.T) {
 	c, err := parse(t, "main", map[string]string{
-		"main":          "dir state[1]\ninclude port\ninclude *.conf\ninclude both",
+		"main":          "dir state[1]\ninclude port\ninclude *.conf\ninclude both\ninclude outer",
 		"state[1]/port": "port 7", "state[1]/a.conf": "loglevel debug",
-		"state[1]/both": "zone inner", "both": "zone outer",
+		"state[1]/both": "zone inner", "both": "zone outer", "outer": "cluster-name outer",
 	})
-	if err != nil || c.Port != 7 || c.LogLevel != "debug" || c.Zone != "outer" {
-		t.Errorf("got %+v, %v; want port 7, loglevel debug and the zone from the working directory", c, err)
+	if err != nil || c.Port != 7 || c.LogLevel != "debug" || c.Zone != "inner" || c.ClusterName != "outer" {
+		t.Errorf("got %+v, %v; want port 7, loglevel debug, zone inner and cluster-name outer", c, err)
 	}
 }
 

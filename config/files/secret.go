@@ -9,12 +9,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+const minSecret = 16
+
 // ReadSecret reads a secret of at least 16 characters, which may be any bytes, from a file. An empty path gives the
 // zero secret. It rejects a file that is accessible to all users, because the cluster secret is enough
 // to act as a node.
 func ReadSecret(path string) (raftfsm.Secret, error) {
-	secret, err := ReadMarkedSecret(path)
-	return raftfsm.NewSecret(userfile.TrimSecret(secret.Reveal())), err
+	marked, err := ReadMarkedSecret(path)
+	secret := userfile.TrimSecret(marked.Reveal())
+	if !marked.IsZero() && len(secret) < minSecret {
+		return raftfsm.Secret{}, tooShort(path)
+	}
+	return raftfsm.NewSecret(secret), err
 }
 
 // ReadMarkedSecret is like [ReadSecret], but keeps a byte order mark, which v0.16.0 takes for a part of the cluster
@@ -37,8 +43,13 @@ func ReadMarkedSecret(path string) (raftfsm.Secret, error) {
 		return raftfsm.Secret{}, err
 	}
 	secret := strings.TrimSpace(text)
-	if len(secret) < 16 {
-		return raftfsm.Secret{}, fmt.Errorf("%s: the secret must have at least 16 characters", path)
+	// The mark counts toward the length, so that the nodes of an existing cluster keep starting.
+	if len(secret) < minSecret || len(userfile.TrimSecret(secret)) < minSecret-len(userfile.ByteOrderMark) {
+		return raftfsm.Secret{}, tooShort(path)
 	}
 	return raftfsm.NewSecret(secret), nil
+}
+
+func tooShort(path string) error {
+	return fmt.Errorf("%s: the secret must have at least %d characters", path, minSecret)
 }

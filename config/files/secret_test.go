@@ -20,6 +20,7 @@ func TestReadSecretRejectsShortOrWorldAccessibleSecrets(t *testing.T) {
 		{"world-readable", "0123456789abcdef", 0o644, "the file is accessible to all users (mode 0644)"},
 		{"world-writable", "0123456789abcdef", 0o602, "mode 0602"},
 		{"short", "0123456789abcde\n", 0o600, "at least 16 characters"},
+		{"short with a mark", "\ufeff0123456789abcde", 0o600, "at least 16 characters"},
 		{"spaces", "    \n\n              ", 0o600, "at least 16 characters"},
 	} {
 		path := filepath.Join(t.TempDir(), "secret")

@@ -79,7 +79,7 @@ type applyJSON struct {
 // Apply is not atomic, so some changes may have been made even if it fails. A dry run that finds a
 // difference returns a failed check.
 func (a *Applier) Apply(ctx context.Context, file string, dryRun, prune, yes bool) error {
-	w, err := a.readConfig(file)
+	w, err := a.readConfig(file, prune)
 	if err != nil {
 		return err
 	}
@@ -328,12 +328,15 @@ func (a *Applier) changedPasswords(
 
 // readConfig parses a file in sentinel.conf syntax and prints its warnings. The path "-" is stdin.
 // The file may set options for the masters named in known without a "sentinel monitor" line.
-func (a *Applier) readConfig(path string, known ...string) (*config.DesiredState, error) {
+func (a *Applier) readConfig(path string, mustBeComplete bool, known ...string) (*config.DesiredState, error) {
 	in := config.Input{Args: []string{path}, Read: userfile.Read, Glob: filepath.Glob}
 	if path == "-" {
 		in.Args, in.Read = []string{stdinName}, a.readStdinOrFile
 	}
 	w, warnings, err := config.ParseDesiredState(in, known...)
+	if incomplete := config.CheckComplete(warnings); err == nil && mustBeComplete && incomplete != nil {
+		return nil, exit.Usagef("%w; nothing was changed", incomplete)
+	}
 	for _, warning := range warnings {
 		a.Console.Noticef("warning: %s", render.Printable(warning.String()))
 	}

@@ -76,7 +76,7 @@ func (a *Applier) readOverrides(sentinels []applyplan.Sentinel, with string) ([]
 	for _, s := range sentinels {
 		names = slices.AppendSeq(names, maps.Keys(s.Masters))
 	}
-	w, err := a.readConfig(with, names...)
+	w, err := a.readConfig(with, true, names...)
 	if err != nil {
 		return nil, err
 	}

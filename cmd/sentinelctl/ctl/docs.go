@@ -82,7 +82,7 @@ const aboutConfiguration = `The configuration file uses the same syntax as redis
 directive and its values. Quote values that contain spaces. A line that begins with # is a comment.
 Keywords may have any letter case, and a switch accepts both yes/no and on/off.
 To include other files, add the line "include PATTERN". A pattern with wildcards may match nothing.
-A relative one is looked up in the working directory, and then in the "dir" of an earlier line.
+A relative one is looked up in the "dir" of an earlier line, and then in the working directory.
 
 sentineld accepts an existing sentinel.conf. Add the cluster directives, such as cluster-peers. If a
 Redis server directive does not apply to sentineld, sentineld logs a warning. An unknown directive

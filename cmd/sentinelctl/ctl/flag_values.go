@@ -63,7 +63,7 @@ func (f decimalFlag) Set(value string) error {
 }
 
 // filterFlags are the flags that select what a command shows or changes.
-var filterFlags = []string{"host", "master", "since", "without-zone", "zone"}
+var filterFlags = []string{"host", "master", "reason", "since", "without-zone", "zone"}
 
 // filterFlag is a string without a default. It refuses a second value, which would silently replace the first.
 type filterFlag struct{ pflag.Value }

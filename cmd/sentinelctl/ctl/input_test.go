@@ -31,6 +31,11 @@ func TestMistakenInputChangesNothing(t *testing.T) {
 		{[]string{"monitor", "new", "10.0.0.9", "6379", "2", "--set", "auth-pass=@" + empty}, exit.Usage, "is empty"},
 		{[]string{"set", "cache", "auth-pass=@" + huge}, exit.Usage, "limit of 64 MiB"},
 		{[]string{"apply", fileOf(t, "# no master\n"), "--prune", "--yes"}, exit.Usage, "has no master"},
+		{
+			[]string{"apply", fileOf(t, "sentinel monitor m 10.0.0.9 6379 2\ninclude more/*"), "--prune", "--yes"},
+			exit.Usage, "matches no file",
+		},
+		{[]string{"lost-writes", "show", huge}, exit.Failed, "not a lost-writes file"},
 		{[]string{"instances", "--zone", "a", "--zone", "b"}, exit.Usage, "only one value"},
 		{[]string{"set", "cache", "down-after-milliseconds=1,5s"}, exit.Usage, "1.5s"},
 		{[]string{"set", "cache", "down-after-milliseconds=5", "s"}, exit.Usage, "5s"},

@@ -51,6 +51,12 @@ func TestMigrationIgnoresRequirePassBesideAnACLFile(t *testing.T) {
 	}
 }
 
+func TestMigrationRefusesAFileThatMayBeIncomplete(t *testing.T) {
+	conf := writeFile(t, filepath.Join(t.TempDir(), "conf"), "sentinel myid a\ninclude conf.d/*")
+	_, err := generate(Request{Dir: t.TempDir(), Hosts: threeHosts, SentinelConf: conf})
+	checkExit(t, err, exit.Usage, "matches no file")
+}
+
 func TestInstallRefusesDamagedFiles(t *testing.T) {
 	m, cluster := newMachine(t)
 	dir, set := filepath.Join(cluster, threeHosts[0]), readHost(t, cluster, threeHosts[0])

@@ -31,6 +31,7 @@ func Install(ctx context.Context, out *console.Console, m *Machine, dir string, 
 	if err := m.checkIntact(dir, set, settings); err != nil {
 		return exit.Usagef("%w; nothing was changed; correct the file, or copy the directory again", err)
 	}
+	warnOfTruncation(out, dir, set)
 	node, err := m.findNode(settings.Dir)
 	if err == nil {
 		err = errors.Join(m.checkHost(dir, settings), node.checkAccepts(set))

@@ -3,7 +3,9 @@ package provision
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 
+	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/console"
 	"github.com/raftsentinel/raftsentinel/config"
 	"github.com/raftsentinel/raftsentinel/config/files"
 	"github.com/raftsentinel/raftsentinel/internal/userfile"
@@ -21,8 +23,10 @@ func (m *Machine) checkIntact(dir string, set fileSet, settings *config.Config) 
 		return fmt.Errorf("%s has no cluster-peers, so the node would form a cluster of its own",
 			filepath.Join(dir, nodeConf))
 	}
-	if _, err := set.afterMigration().settings(); err != nil {
-		return fmt.Errorf("%s: %w", filepath.Join(dir, nextPortsConf), err)
+	if set.isMigration() { // The node reads the next ports only at the takeover.
+		if _, err := checkSyntax(set.afterMigration(), true); err != nil {
+			return fmt.Errorf("with %s: %w", filepath.Join(dir, nextPortsConf), err)
+		}
 	}
 	user, err := m.CheckCtlConfig(filepath.Join(dir, ctlConf), set[ctlConf])
 	if err != nil {
@@ -50,4 +54,14 @@ func checkCtlPassword(dir string, set fileSet, user string) error {
 		return fmt.Errorf("%s does not give the user %s the password in %s", filepath.Join(dir, accessConf), user, file)
 	}
 	return nil
+}
+
+// warnOfTruncation names the files that do not end as init has written them.
+func warnOfTruncation(out *console.Console, dir string, set fileSet) {
+	for _, f := range hostFiles {
+		if set.has(f.name) && !strings.HasSuffix(set[f.name], "\n") {
+			out.Noticef("warning: %s does not end with a line break; check that it was copied completely",
+				filepath.Join(dir, f.name))
+		}
+	}
 }

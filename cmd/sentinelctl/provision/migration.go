@@ -80,6 +80,9 @@ func readSentinel(out *console.Console, path string) (*config.SentinelAccess, er
 		return nil, err
 	}
 	s, warnings, err := config.ParseSentinelAccess(in)
+	if incomplete := config.CheckComplete(warnings); incomplete != nil { // The password may be in that part.
+		return nil, incomplete
+	}
 	for _, w := range warnings {
 		out.Noticef("warning: %s", render.Printable(w.String()))
 	}
