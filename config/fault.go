@@ -164,7 +164,10 @@ func (f *diagnostics) finish() {
 	}
 	slices.SortStableFunc(f.faults, func(a, b Fault) int { return cmp.Compare(a.Location.order, b.Location.order) })
 	if more := len(f.faults) - maxFaults; more > 0 {
-		f.faults = append(f.faults[:maxFaults:maxFaults], Fault{Text: "and " + text.Count(more+f.dropped, "more error")})
+		f.faults = append(
+			f.faults[:maxFaults:maxFaults],
+			Fault{Text: "and " + text.Count(more+f.dropped, "more error")},
+		)
 	}
 	slices.SortStableFunc(f.warnings, func(a, b Warning) int { return cmp.Compare(a.Location.order, b.Location.order) })
 }

@@ -179,7 +179,6 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 		})
 }
 
-
 // HasOutsideData reports whether an instance has the data of a master outside the group, either
 // directly or because the committed master replicates from that outside master.
 func HasOutsideData(v observed.View, a raftfsm.Addr, i *detector.Info) bool {

@@ -162,7 +162,11 @@ func loseThePromotionOfANewReplica(t *testing.T, emptied bool) {
 	l.ctl(down, 0, "resume", s.Name, "--adopt", added.At, "--yes")
 	s.waitLookup(down, added)
 	for _, v := range s.Servers {
-		s.eventually(v.Name()+" has the data", waitLimit, func(ctx context.Context) error { return checkFilled(ctx, v) })
+		s.eventually(
+			v.Name()+" has the data",
+			waitLimit,
+			func(ctx context.Context) error { return checkFilled(ctx, v) },
+		)
 	}
 }
 

@@ -135,8 +135,12 @@ func merge(name string, all []Sentinel) *merged {
 		m.disagreements = append(m.disagreements,
 			Disagreement{Master: name, What: "whether it exists", Says: known, Taken: "known"})
 	}
-	at, same := m.reconcile(having,
-		"the master's address", func(s SentinelMaster) string { return hostPort(s.Fields) }, func([]string) string { return "" })
+	at, same := m.reconcile(
+		having,
+		"the master's address",
+		func(s SentinelMaster) string { return hostPort(s.Fields) },
+		func([]string) string { return "" },
+	)
 	if !same {
 		m.err = errors.New("the Sentinels disagree on the master's address")
 		return m

@@ -62,7 +62,9 @@ func TestInstallRefusesDamagedFiles(t *testing.T) {
 	dir, set := filepath.Join(cluster, threeHosts[0]), readHost(t, cluster, threeHosts[0])
 	before := snapshot(t, m.Root)
 	damaged := [][2]string{
-		{nodeConf, set[nodeConf][:40]}, {accessConf, set[accessConf][:40]}, {passwordFile, set[passwordFile][:9]},
+		{nodeConf, set[nodeConf][:40]},
+		{accessConf, set[accessConf][:40]},
+		{passwordFile, set[passwordFile][:9]},
 		{appPasswordFile, "\xff\xfep\x00"},
 	}
 	for name := range set {

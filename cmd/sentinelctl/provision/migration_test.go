@@ -51,7 +51,12 @@ SENTINEL Notification-Script a page.sh`)
 	c := parse(t, readHost(t, dir, "10.0.0.4"))
 	want := []string{"/opt/move address", "/var/lib/redis/page.sh"}
 	if !slices.Equal(c.AllowedScripts, want) || c.ScriptsReconfig {
-		t.Errorf("the node allows %q, and any other script: %v; want only %q", c.AllowedScripts, c.ScriptsReconfig, want)
+		t.Errorf(
+			"the node allows %q, and any other script: %v; want only %q",
+			c.AllowedScripts,
+			c.ScriptsReconfig,
+			want,
+		)
 	}
 }
 

@@ -41,5 +41,10 @@ func ScriptPermissions(c *config.Config, scriptsDir string) notify.Permissions {
 			}
 		}
 	}
-	return notify.Permissions{AllowAny: c.ScriptsReconfig, Configured: named, Allowed: c.AllowedScripts, Dir: scriptsDir}
+	return notify.Permissions{
+		AllowAny:   c.ScriptsReconfig,
+		Configured: named,
+		Allowed:    c.AllowedScripts,
+		Dir:        scriptsDir,
+	}
 }
