@@ -264,6 +264,7 @@ func TestPauseAndHoldBlockFailoverUntilResume(t *testing.T) {
 		r.Name = "m"
 		return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: r}}
 	}
+	l.refused(raftfsm.NotFound, resume(&raftlogv1.Resume{Adopt: addr(77)}))
 	l.ok(resume(&raftlogv1.Resume{}))
 	l.ok(&raftlogv1.Command{
 		Op: &raftlogv1.Command_Hold{
@@ -272,7 +273,6 @@ func TestPauseAndHoldBlockFailoverUntilResume(t *testing.T) {
 	})
 	l.refused(raftfsm.Paused, l.beginSwitchover("m", 2))
 	l.refused(raftfsm.Unsettled, resume(&raftlogv1.Resume{}))
-	l.refused(raftfsm.NotFound, resume(&raftlogv1.Resume{Adopt: addr(77)}))
 	l.ok(resume(&raftlogv1.Resume{Adopt: addr(3)}))
 	if m := l.master("m"); m.Address.Port != 3 || m.Hold != nil || m.Epoch == 0 {
 		t.Fatalf("after the adoption: got %+v; want the master at port 3, no hold and a new epoch", m)

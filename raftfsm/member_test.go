@@ -132,6 +132,28 @@ func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 
 // From level 5 on, the previous master is made a replica after an adoption, even if the leader
 // changes.
+func TestHeldGroupAdoptsAnUnknownMasterFromLevel15(t *testing.T) {
+	adopt := func(to *raftlogv1.Address) *raftlogv1.Command {
+		return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: to}}}
+	}
+	for _, level := range []uint32{14, 15} {
+		l := newLogAt(t, level)
+		l.ok(monitor("m", 1))
+		l.ok(monitor("other", 2))
+		hold := &raftlogv1.Hold{Name: "m", Generation: l.master("m").Generation, Reason: "moved"}
+		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: hold}})
+		if level == 14 {
+			l.refused(raftfsm.NotFound, adopt(addr(3)))
+			continue
+		}
+		l.refused(raftfsm.AddressTaken, adopt(addr(2)))
+		l.ok(adopt(addr(3)))
+		if m := l.master("m"); m.Address != at(3) || m.Hold != nil || len(m.Instances) != 2 {
+			t.Errorf("got %+v; want the master %s, one replica and no hold", m, at(3))
+		}
+	}
+}
+
 func TestAdoptionSetsEnforceFromLevel5(t *testing.T) {
 	for _, level := range []uint32{4, 5} {
 		l := newLogAt(t, level)

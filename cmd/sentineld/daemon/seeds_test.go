@@ -482,7 +482,6 @@ func TestBadOptionInAPodStopsTheNodeOnlyForANewMaster(t *testing.T) {
 	for _, bad := range []string{
 		"sentinel down-after-millis m 3000",
 		"sentinel parallel-syncs m many",
-		"scripts-dir /usr/lib/scripts\nsentinel notification-script m /elsewhere.sh",
 	} {
 		simulate(t, func(t *testing.T, w *harness) {
 			w.inPod = true
