@@ -33,6 +33,9 @@ func (l *lab) installAddressScript(t *testing.T) string {
 	t.Helper()
 	for _, h := range l.hosts {
 		must(t, h.write(addressScript, addressScriptText, 0o755))
+		// Debian's unit lets the Sentinel run no script.
+		must(t, h.write("/etc/systemd/system/redis-sentinel.service.d/scripts.conf", "[Service]\nNoExecPaths=\n", 0o644))
+		sh(t, h, "systemctl", "daemon-reload")
 	}
 	return "sentinel client-reconfig-script " + masterName + " " + addressScript + "\n"
 }

@@ -19,7 +19,10 @@ func (l *lab) checkShippedUnits(t *testing.T, h *host, proxyOptions string) *hos
 	t.Helper()
 	sh(t, h, "systemctl", "start", "sentineld-backup.service")
 
-	l.awaitInSync(t, h)
+	poll.For(t, h.name+" can be drained", func(ctx context.Context) error {
+		_, err := h.run(ctx, "sentinelctl", "host", "drain", h.addr, "--dry-run")
+		return err
+	})
 	must(t, h.write(dataBackupDefaults, "REDISCLI_AUTH="+h.redisPassword+"\n", 0o600))
 	sh(t, h, "systemctl", "start", dataBackupService)
 	onlyDataBackup(t, h)
