@@ -72,7 +72,9 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 			return refuseJoin("%s is being removed, and the removal is not committed yet", id), nil
 		}
 		resp := &peerv1.JoinResponse{ClusterId: cluster, Removed: true, Reason: ErrRemoved.Error()}
-		if successor, found := ad.membership.findSuccessor(ctx, id); found && cluster == req.GetClusterId() {
+		if cluster == req.GetClusterId() {
+			// An unconfirmed successor is enough, because the request for a repair checks again.
+			successor, _ := ad.membership.findSuccessor(ctx, id, raftfsm.AddrOf(req.GetNode().GetGrpc()))
 			resp.Successor = string(successor)
 		}
 		return resp, nil

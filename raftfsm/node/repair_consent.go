@@ -45,9 +45,12 @@ func (ms *membership) beginRepair(
 			}, nil
 		}
 	} else {
-		successor, outdated := ms.findSuccessor(ctx, id)
-		if !outdated {
+		successor, unconfirmed := ms.findSuccessor(ctx, id, raftfsm.AddrOf(req.GetGrpc()))
+		if successor == "" {
 			return &peerv1.BeginRepairResponse{Removed: true}, nil
+		}
+		if unconfirmed != nil {
+			return &peerv1.BeginRepairResponse{Obstacle: unconfirmed.Error()}, nil //nolint:nilerr // as below
 		}
 		if r := ms.server.raft.Load(); r == nil || ms.server.isUp(successor, r) {
 			// The member may have moved, and not have registered its new address yet.
@@ -83,14 +86,25 @@ func (ms *membership) beginRepair(
 // time before a repair or a replacement, or if the identity file is lost. The member's data is gone then.
 //
 // There is no such member if an operator has removed the node, or has replaced it with one on another host.
-func (ms *membership) findSuccessor(ctx context.Context, former raft.ServerID) (successor raft.ServerID, found bool) {
+//
+// If the former member claims the member's address, and that address is unreachable, the member is returned with an
+// error. The result must not be that the node was removed, because the node would never ask again.
+func (ms *membership) findSuccessor(
+	ctx context.Context, former raft.ServerID, claimed raftfsm.Addr,
+) (successor raft.ServerID, unconfirmed error) {
 	for n := range ms.server.state().Nodes() {
-		if n.NodeID == identity.NodeID(former) {
-			d, err := ms.client.describe(ctx, n.GRPC.String())
-			return raft.ServerID(n.RaftID), err == nil && d.GetRaftId() == string(former)
+		if n.NodeID != identity.NodeID(former) {
+			continue
 		}
+		switch d, err := ms.client.describe(ctx, n.GRPC.String()); {
+		case err == nil && d.GetRaftId() == string(former):
+			return raft.ServerID(n.RaftID), nil
+		case err != nil && n.GRPC == claimed:
+			return raft.ServerID(n.RaftID), fmt.Errorf("the leader cannot reach %s: %w", claimed, err)
+		}
+		break
 	}
-	return "", false
+	return "", nil
 }
 
 // checkRepair returns an error unless the other voters are a majority without the given member, and
