@@ -146,8 +146,8 @@ func loseThePromotionOfANewReplica(t *testing.T, emptied bool) {
 	}
 	l.must(ahead.Kill())
 	if emptied {
-		l.must(former.Kill())
 		s.appendToConfigFile(former, "replicaof no one")
+		l.must(former.Kill())
 		s.restartEmpty(former)
 	}
 	l.rollBack(restored, image)

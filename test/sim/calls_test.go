@@ -165,11 +165,26 @@ func startMaintenance(name string, a raftfsm.Addr, reason string) *command {
 func endMaintenance(name string, a raftfsm.Addr) *command {
 	return &command{
 		kind: "end maintenance", subject: "maintenance of " + a.String(),
-		isApplied: masterMatches(name, func(m *raftfsm.Master) bool { return !m.InMaintenance(a) }),
+		isApplied: masterMatches(name, func(m *raftfsm.Master) bool {
+			return !m.InMaintenance(a) || m.InstanceRef(a).Maintenance.Actor == "" // The cluster may begin its own.
+		}),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: protoAddr(a)})
 		},
 	}
+}
+
+// reclaimAddress follows the advice for an instance that the cluster has put into maintenance because of
+// unknown keys: it makes the instance a replica, which deletes those keys.
+func (w *harness) reclaimAddress(m *raftfsm.Master, a raftfsm.Addr) *command {
+	o := endMaintenance(m.Name, a)
+	end := o.send
+	o.kind, o.discardsDataOf = "reclaim an address", m.Name
+	o.send = func(ctx context.Context, s services) (revisioned, error) {
+		w.redis.Instance(a).Replicate(m.Address)
+		return end(ctx, s)
+	}
+	return o
 }
 
 // discardQuarantine returns a command that discards the data of a quarantined instance. A later

@@ -237,7 +237,11 @@ func (w *harness) pendingCommands() (open []*command) {
 			open = append(open, resumeGroup(m.Name))
 		}
 		for _, in := range m.Instances {
-			if in.Maintenance != nil {
+			switch {
+			case in.Maintenance == nil:
+			case in.Maintenance.Actor == "" && w.losses.count > 0: // Clients may have written to a forgotten master.
+				open = append(open, w.reclaimAddress(m, in.Addr))
+			default:
 				open = append(open, endMaintenance(m.Name, in.Addr))
 			}
 			if in.Quarantine != nil {
