@@ -13,7 +13,7 @@ func TestSetTakesDurationsAndPromptsForThePassword(t *testing.T) {
 	s.start("set", s.Name, "failover-timeout=90s").expectExit(exit.OK)
 	s.start("set", s.Name, "failover-timeout=2m").expectExit(exit.OK, "failover-timeout: 120000 (was 90000)")
 
-	s.runOnTerminal("\n", "set", s.Name, "auth-pass=-").expectExit(exit.Usage, "no password was entered")
+	s.runOnTerminal("\n", "set", s.Name, "auth-pass=-").expectExit(exit.Usage, "the password is empty")
 	for _, v := range s.Servers {
 		s.must(v.Client.Do(t.Context(), "ACL", "SETUSER", "nodes", "on", ">typed", "+@all").Err())
 	}
