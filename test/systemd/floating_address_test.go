@@ -34,7 +34,8 @@ func (l *lab) installAddressScript(t *testing.T) string {
 	for _, h := range l.hosts {
 		must(t, h.write(addressScript, addressScriptText, 0o755))
 		// Debian's unit lets the Sentinel run no script.
-		must(t, h.write("/etc/systemd/system/redis-sentinel.service.d/scripts.conf", "[Service]\nNoExecPaths=\n", 0o644))
+		const dropIn = "/etc/systemd/system/redis-sentinel.service.d/scripts.conf"
+		must(t, h.write(dropIn, "[Service]\nNoExecPaths=\n", 0o644))
 		sh(t, h, "systemctl", "daemon-reload")
 	}
 	return "sentinel client-reconfig-script " + masterName + " " + addressScript + "\n"
