@@ -47,13 +47,13 @@ func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	c.rollNode(n3, old, level)
 	c.rollNode(n3, present, level)
 	c.rollNode(n1, present, level)
-	c.upgradeLast(n2, level)
+	c.upgradeLast(n2, level, secret)
 	c.checkNothingLost(synchronous)
 }
 
 // upgradeLast upgrades the last node. If that raises the feature level, it checks that a downgrade
 // is no longer possible: the old program can neither start as that node nor join as a new one.
-func (c *cluster) upgradeLast(n *node, before uint32) {
+func (c *cluster) upgradeLast(n *node, before uint32, secretFile string) {
 	c.t.Helper()
 	old := n.version
 	c.rollNode(n, present, raftfsm.Level)
@@ -66,7 +66,7 @@ func (c *cluster) upgradeLast(n *node, before uint32) {
 	c.checkDowngradeRefused(n, old)
 	blank := c.add(old, launcher.NodeOptions{
 		Name: "blank", Peers: []string{n.GRPCAddr()},
-		Config: []string{"cluster-name " + c.name(), "bootstrap-expect 0"},
+		Config: []string{"cluster-name " + c.name(), "bootstrap-expect 0", "cluster-secret-file " + secretFile},
 	})
 	if err := blank.Launch(); err != nil {
 		c.t.Fatal(err)
