@@ -15,7 +15,7 @@ const (
 )
 
 func TestBackupIsOptInAndRendersCronJobWithDefaults(t *testing.T) {
-	render(t, chartDir, allObjects).wantNowhere(t, "backup")
+	render(t, chartDir, allObjects).wantNowhere(t, "r-backup") // The alert rules mention backups regardless.
 
 	m := render(t, chartDir, withBackup)
 	m.want(t, fields{
