@@ -15,7 +15,9 @@ const (
 )
 
 func TestBackupIsOptInAndRendersCronJobWithDefaults(t *testing.T) {
-	render(t, chartDir, allObjects).wantNowhere(t, "r-backup") // The alert rules mention backups regardless.
+	defaults := render(t, chartDir, allObjects)
+	delete(defaults, "PrometheusRule/r-sentineld") // Its alerts also cover backups that are made elsewhere.
+	defaults.wantNowhere(t, "backup")
 
 	m := render(t, chartDir, withBackup)
 	m.want(t, fields{
