@@ -311,9 +311,9 @@ func TestCopiedStateIsNoSecondVoice(t *testing.T) {
 	}
 }
 
-// rewriteLog replaces text in the log of a stopped node. The changed entries have no checksum, like
-// those of a release before v0.16.0.
-func (n *simNode) rewriteLog(old, wrong string) error {
+// rewriteOption changes the value of an option in the log of a stopped node. The entries then have no
+// checksum, like those of a release before v0.16.0.
+func (n *simNode) rewriteOption(option, old, wrong string) error {
 	store, err := raftboltdb.NewBoltStore(filepath.Join(n.dir, logFile))
 	if err != nil {
 		return err
@@ -322,7 +322,11 @@ func (n *simNode) rewriteLog(old, wrong string) error {
 	for index := uint64(1); index <= last && err == nil; index++ {
 		var entry raft.Log
 		if err = store.GetLog(index, &entry); err == nil {
-			entry.Data, entry.Extensions = bytes.ReplaceAll(entry.Data, []byte(old), []byte(wrong)), nil
+			// Other entries can have the same digits by chance, for example in the cluster ID.
+			if bytes.Contains(entry.Data, []byte(option)) {
+				entry.Data = bytes.ReplaceAll(entry.Data, []byte(old), []byte(wrong))
+			}
+			entry.Extensions = nil
 			err = store.StoreLog(&entry)
 		}
 	}
@@ -340,7 +344,10 @@ func TestCopiedLogOfAnOlderReleaseIsNoSecondVoice(t *testing.T) {
 		w.mustSendCommand(wrong, "SENTINEL", "SET", "m", "parallel-syncs", "2")
 		wrong.crash()
 		repaired.crash()
-		err := errors.Join(wrong.rewriteLog("60000", "70000"), os.Remove(filepath.Join(repaired.dir, logFile)))
+		err := errors.Join(
+			wrong.rewriteOption("failover-timeout", "60000", "70000"),
+			os.Remove(filepath.Join(repaired.dir, logFile)),
+		)
 		if err != nil {
 			t.Fatal(err)
 		}
