@@ -115,6 +115,10 @@ func (n *simNode) start() {
 	n.w.t.Helper()
 	p := newProcess(n.host, &n.w.links)
 	n.w.net.Revive(n.host)
+	// A node that had adopted the leader's state returns to the state of its own log.
+	if lost := n.w.losses.lost; lost != nil && n.disk.log.has(lost) {
+		n.ahead = true
+	}
 	o := daemon.Options{
 		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + n.logSuffix + " "},
 		Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
