@@ -283,6 +283,23 @@ func (s *hangingStore) StoreLogs(logs []*raft.Log) error {
 }
 
 // An observer never votes, under any leader. It votes once it is configured as a voter.
+func TestVoterDoesNotStartAsAnObserver(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		h.converge()
+		l := h.leader()
+		m := h.others(l)[0]
+		m.watches, m.peers = true, []string{l.o.GRPC.String()}
+		m.restart()
+		time.Sleep(time.Second)
+		if err := m.halt(); !errors.Is(err, errVoterAsObserver) {
+			t.Errorf("got %v; want %v", err, errVoterAsObserver)
+		}
+		m.watches = false
+		m.restart()
+		h.converge()
+	})
+}
+
 func TestObserverVotesOnlyOnceConfiguredAsAVoter(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

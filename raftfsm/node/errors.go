@@ -49,6 +49,12 @@ var (
 	// ErrOldVoter is returned by [Node.Run] if a running voter is too old for a rolling upgrade. The node
 	// has not changed its data.
 	ErrOldVoter = errors.New("a rolling upgrade needs " + minRelease + " or later on every voter")
+	// errVoterAsObserver keeps a voter from running without probes. It would count as healthy, but would
+	// report no failure, and could not fail over as the leader.
+	errVoterAsObserver = errors.New(
+		"node-role is observer, but this node is a voter. Delete that line to keep it a voter. " +
+			"To make it an observer, remove it from the cluster, empty its data directory, and start it again",
+	)
 	// errCannotApply stops Run after an entry or snapshot that this build cannot apply. If the node
 	// continued, its state would diverge from that of the other nodes.
 	errCannotApply = errors.New(

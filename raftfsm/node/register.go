@@ -88,18 +88,11 @@ func (n *Node) AnnounceRESP(a raftfsm.Addr) {
 }
 
 // keepRegistered proposes this node's registration whenever the state lacks it or has outdated
-// values, until ctx is done. It also warns once if a node that is configured as an observer is a
-// voter.
+// values, until ctx is done.
 func (rg *registrar) keepRegistered(ctx context.Context) {
 	refused := sparselog.New(rg.log)
-	for warned := false; ; {
+	for {
 		changed, announced := rg.server.changed(), rg.announced.next()
-		if rg.o.Observer && !warned && rg.server.state().IsVoter(string(rg.server.self)) {
-			rg.log.Warn(
-				"node-role is observer, but this node is a voter: it stays a voter until it is removed and joins again",
-			)
-			warned = true
-		}
 		wait := (<-chan time.Time)(nil)
 		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.isRegistered(s) {
 			res, err := rg.proposer.propose(ctx, rg.command())

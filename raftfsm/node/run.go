@@ -165,6 +165,9 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	if err != nil {
 		return false, err
 	}
+	if n.o.Observer && state.IsVoter(n.RaftID()) {
+		return false, errVoterAsObserver
+	}
 	has, err := raft.HasExistingState(st.logs, st.stable, st.snaps)
 	if err != nil {
 		return false, fmt.Errorf("check for raft state: %w", err)
