@@ -136,7 +136,7 @@ func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Serv
 // appended. If the transfer fails, a new leadership is requested and ErrNotTaken is returned.
 //
 // A duty may call transfer. Because a duty's context is canceled when the leadership ends, the
-// election uses only the deadline of ctx and ignores cancellation.
+// election uses only the deadline of ctx and ignores cancellation. It is abandoned if the node stops.
 func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	delays := ho.server.delays()
 	until := time.Now().Add(delays.ForChange(ho.o.Timing.Election + time.Second))
@@ -176,6 +176,8 @@ func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target ra
 		}
 		select {
 		case <-updated:
+		case <-ho.server.stopping:
+			return errStopping
 		case <-ctx.Done():
 			return fmt.Errorf("it did not replicate the latest log entries in time")
 		}
@@ -186,6 +188,8 @@ func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target ra
 	for ho.server.raftState(r) == raft.Leader && r.CurrentTerm() == term {
 		select {
 		case <-time.After(electionPollInterval):
+		case <-ho.server.stopping:
+			return errStopping
 		case <-ctx.Done():
 			return fmt.Errorf("it was not elected in time")
 		}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 )
 
 // After two failed transfers to a dead node whose log is behind, the leader still accepts changes
@@ -67,6 +69,44 @@ func TestDutyTransfersLeadership(t *testing.T) {
 		}
 		stop()
 		<-ended
+	})
+}
+
+// ignoredTransport loses every TimeoutNow without an error.
+type ignoredTransport struct{ raftTransport }
+
+func (ignoredTransport) TimeoutNow(
+	raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse,
+) error {
+	return nil
+}
+
+// Until Raft has stopped, the heartbeats of a damaged leader keep the other nodes from electing another.
+func TestDamagedLeaderDoesNotWaitForItsSuccessor(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.others(h.leader())[0]
+		if err := l.halt(); err != nil {
+			t.Fatal(err)
+		}
+		l.create(l.server.id, l.hooks.voters)
+		l.hooks.transport = func() raftTransport { return ignoredTransport{l.transport()} }
+		l.start()
+		h.converge()
+		if err := h.leader().TransferLeadership(t.Context(), string(l.server.self)); err != nil {
+			t.Fatal(err)
+		}
+		h.mustPropose(h.leader(l), monitor("a", 100))
+
+		in := l.server.integrity
+		in.diverged.Store(true)
+		in.changed.signal()
+		time.Sleep(stepDownInterval) // The transfer is now waiting for the election.
+		in.reportDamage(&checksum.DamageError{Path: "raft.db", Detail: "a page is invalid"})
+		time.Sleep(stepDownInterval)
+		if l.server.raft.Load() != nil {
+			t.Errorf("Raft still runs %v after the damage", stepDownInterval)
+		}
+		_ = l.halt() // The node may have begun its repair.
 	})
 }
 

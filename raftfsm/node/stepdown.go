@@ -18,7 +18,7 @@ const stepDownInterval = 100 * time.Millisecond
 // log.
 func (ho *handover) stepDownWhenUntrusted(ctx context.Context, r *raft.Raft) {
 	log, in := sparselog.New(ho.log), ho.server.integrity
-	for attempt := 0; ; {
+	for attempt := 0; ctx.Err() == nil; {
 		changed, leaderChanged := in.changed.next(), ho.server.leaderChanged.next()
 		wait := (<-chan time.Time)(nil)
 		if !in.isTrusted() && ho.server.raftState(r) == raft.Leader {
@@ -26,7 +26,7 @@ func (ho *handover) stepDownWhenUntrusted(ctx context.Context, r *raft.Raft) {
 			// The voters take turns, because one that has diverged too refuses to take over.
 			if voters := ho.lastResorts(r); len(voters) > 0 {
 				ho.leader.slot.end(ErrLeadershipLost)
-				if err := ho.transfer(ctx, r, voters[attempt%len(voters)]); err != nil {
+				if err := ho.transfer(ctx, r, voters[attempt%len(voters)]); err != nil && ctx.Err() == nil {
 					log.Warn("", "a node with an untrusted state is still the leader", "error", err)
 					attempt++
 				}
