@@ -131,8 +131,12 @@ func (w *harness) acceptLoss(lost *raft.Log, successor *simNode, isAhead func(*s
 	l.forgotten = map[*group]*forgottenMaster{}
 	for _, g := range w.groups {
 		had, _ := before.Master(g.name)
-		if has, _ := w.newest.Master(g.name); has.Address != had.Address {
-			in := w.redis.Instance(had.Address)
+		if has, _ := w.newest.Master(g.name); has.Address == had.Address {
+			continue
+		}
+		// Without a second offset, the instance has restarted since its promotion, and has lost its history.
+		// The restart guard then replaces it, as it replaces any such master.
+		if in := w.redis.Instance(had.Address); in.State().Second >= 0 {
 			l.forgotten[g] = &forgottenMaster{in, in.State(), commands}
 		}
 	}
