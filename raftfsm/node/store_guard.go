@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/checksum"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
@@ -36,10 +37,12 @@ func newStoreGuard(st *stores, in *integrity) *storeGuard {
 	return &storeGuard{stores: st, integrity: in, snapshotWanted: make(chan struct{}, 1)}
 }
 
-// stopOnDamage reports err if it is damage. It never returns such an error to a running Raft, which may panic. It
+// stopIfFatal reports err if it is damage. It never returns such an error to a running Raft, which may panic. It
 // terminates the calling goroutine instead, and [Node.Run] shuts Raft down.
-func (g *storeGuard) stopOnDamage(err error) error {
-	if g.integrity.reportDamage(err) && g.raft.Load() != nil {
+func (g *storeGuard) stopIfFatal(err error) error {
+	// With a slow disk, Raft can outlast the time limit of its shutdown, and then finds the stores closed.
+	closed := errors.Is(err, bolterrors.ErrDatabaseNotOpen)
+	if (g.integrity.reportDamage(err) || closed) && g.raft.Load() != nil {
 		runtime.Goexit()
 	}
 	return err
@@ -120,13 +123,13 @@ func (l guardedLogStore) FirstIndex() (uint64, error) {
 	if l.guard.tolerate(err, 0) {
 		return 0, err
 	}
-	return first, l.guard.stopOnDamage(err)
+	return first, l.guard.stopIfFatal(err)
 }
 
 // LastIndex implements raft.LogStore.
 func (l guardedLogStore) LastIndex() (uint64, error) {
 	last, err := l.LogStore.LastIndex()
-	return last, l.guard.stopOnDamage(err)
+	return last, l.guard.stopIfFatal(err)
 }
 
 // GetLog implements raft.LogStore.
@@ -141,7 +144,7 @@ func (l guardedLogStore) GetLog(index uint64, log *raft.Log) error {
 		// Raft is about to apply the entry. bbolt loses its last transaction silently if a meta page is damaged.
 		err = l.guard.stores.missingEntry(index)
 	}
-	return l.guard.stopOnDamage(err)
+	return l.guard.stopIfFatal(err)
 }
 
 // StoreLog implements raft.LogStore.
@@ -149,7 +152,7 @@ func (l guardedLogStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*r
 
 // StoreLogs implements raft.LogStore.
 func (l guardedLogStore) StoreLogs(logs []*raft.Log) error {
-	return l.guard.stopOnDamage(l.LogStore.StoreLogs(logs))
+	return l.guard.stopIfFatal(l.LogStore.StoreLogs(logs))
 }
 
 // DeleteRange implements raft.LogStore.
@@ -158,7 +161,7 @@ func (l guardedLogStore) DeleteRange(first, last uint64) error {
 	if l.guard.tolerate(err, last) {
 		return err
 	}
-	return l.guard.stopOnDamage(err)
+	return l.guard.stopIfFatal(err)
 }
 
 // guardedStableStore applies a storeGuard to the term and the vote.
@@ -169,24 +172,24 @@ type guardedStableStore struct {
 
 // Set implements raft.StableStore.
 func (s guardedStableStore) Set(key, value []byte) error {
-	return s.guard.stopOnDamage(s.store.Set(key, value))
+	return s.guard.stopIfFatal(s.store.Set(key, value))
 }
 
 // Get implements raft.StableStore.
 func (s guardedStableStore) Get(key []byte) ([]byte, error) {
 	value, err := s.store.Get(key)
-	return value, s.guard.stopOnDamage(err)
+	return value, s.guard.stopIfFatal(err)
 }
 
 // SetUint64 implements raft.StableStore.
 func (s guardedStableStore) SetUint64(key []byte, value uint64) error {
-	return s.guard.stopOnDamage(s.store.SetUint64(key, value))
+	return s.guard.stopIfFatal(s.store.SetUint64(key, value))
 }
 
 // GetUint64 implements raft.StableStore.
 func (s guardedStableStore) GetUint64(key []byte) (uint64, error) {
 	value, err := s.store.GetUint64(key)
-	return value, s.guard.stopOnDamage(err)
+	return value, s.guard.stopIfFatal(err)
 }
 
 // guardedSnapshotStore applies a storeGuard to the snapshots, and keeps the sources of the state from being lost.
