@@ -43,7 +43,8 @@ var integrityEntries = map[string]Entry{
 		Why: "the node serves no master lookups or proxy clients until an operator acts. Repeated damage " +
 			"suggests faulty hardware",
 		Advice: checkHardwareAdvice + beforeReplacementAdvice +
-			"Then stop the node, empty its data directory (dir) except for lost-writes, and start it again" + replacementAdvice,
+			"Then stop the node, empty its data directory (dir) except for lost-writes, and start it again. " +
+			"This deletes the node's copy of the cluster state, and the node joins as a new member",
 		Commands: run("journalctl -u sentineld -n 50"),
 	},
 	"node_log_damaged": {
