@@ -80,19 +80,25 @@ func TestBlankNodeDoesNotJoinOlderVoters(t *testing.T) {
 // no TLS.
 func (c *cluster) securityConfig(version string) []string {
 	c.t.Helper()
-	dir := c.t.TempDir()
-	secret := filepath.Join(dir, "secret")
+	secret := filepath.Join(c.t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat(password, 3)), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
 	if version == "v0.5.0" { // It has no TLS.
 		return []string{"cluster-secret-file " + secret}
 	}
+	return append(c.tlsConfig(), "cluster-secret-file "+secret)
+}
+
+// tlsConfig creates a CA and a certificate, and returns the directives for TLS between the nodes.
+func (c *cluster) tlsConfig() []string {
+	c.t.Helper()
+	dir := c.t.TempDir()
 	if code, _, errs := c.ctl("tls", "init", "127.0.0.1", "--dir", dir); code != 0 {
 		c.t.Fatalf("tls init: exit %d: %s; want 0", code, errs)
 	}
 	return []string{
-		"cluster-secret-file " + secret, "tls-cluster optional", "tls-ca-cert-file " + dir + "/ca.crt",
+		"tls-cluster optional", "tls-ca-cert-file " + dir + "/ca.crt",
 		"tls-cert-file " + dir + "/127.0.0.1/node.crt", "tls-key-file " + dir + "/127.0.0.1/node.key",
 	}
 }

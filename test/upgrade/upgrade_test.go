@@ -15,7 +15,8 @@ import (
 )
 
 // TestRollingUpgradeFromNewestRelease upgrades a cluster of the latest release to this build, and
-// downgrades one node on the way, or two in the long tier. One group uses synchronous mode and replicated users.
+// downgrades one node on the way, or two in the long tier. The nodes use TLS, and one group uses synchronous mode
+// and replicated users.
 func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	c := newCluster(t)
 	versions := must(released())(t)
@@ -25,7 +26,8 @@ func TestRollingUpgradeFromNewestRelease(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("\ufeff"+strings.Repeat(password, 3)+"\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.create(old, "user "+fileUser+" on >"+password+" +sentinel|get-master-addr-by-name", "cluster-secret-file "+secret)
+	c.create(old, append(c.tlsConfig(),
+		"user "+fileUser+" on >"+password+" +sentinel|get-master-addr-by-name", "cluster-secret-file "+secret)...)
 	proxies := c.addProxies("a")
 	c.startAll()
 	c.waitFormed()
