@@ -290,7 +290,7 @@ var nodeEntries = map[string]Entry{
 		Severity: Warning, Effect: effectSomeClients,
 		Condition: "A node has refused at least four logins from one host, the last of them within 3 minutes. On " +
 			"the Sentinel port, a missing password and a denied lookup count too. Clients count as failing only if " +
-			"[every login of a Sentinel client is refused](health-checks.md#refused-logins).",
+			"[every login of a Sentinel client is refused](../guides/health-checks.md#refused-logins).",
 		Why: "an application that cannot log in cannot look up its master, and does not follow a failover",
 		Advice: "if an application or an exporter runs on a host that the finding names, give it sentineld's " +
 			"password, which may differ from the Redis password, and the permission for lookups. " +

@@ -88,7 +88,7 @@ var guides = map[string][]string{
 	"[Restore a backup](../guides/data-backup.md#undo-a-flushall-restore-a-backup)": {
 		"keys_vanished",
 	},
-	"[Overdue backups](backups.md#overdue-backups)": slices.Collect(maps.Keys(backupEntries)),
+	"[Overdue backups](../guides/data-backup.md#overdue-backups)": slices.Collect(maps.Keys(backupEntries)),
 	"[Rotate a Redis password](../guides/security.md#rotate-a-redis-password)": {
 		"rotation_unfinished",
 	},

@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the {{ if eq $labels.code "state_backup_overdue" }}backup of the cluster state{{ else }}data backup of {{ with $labels.master }}Redis master {{ . }}{{ else }}more Redis masters{{ end }}{{ end }} is overdue'
           description: 'Check the log of the timer or CronJob. To see the last success, and how to dismiss a backup that you no longer make, run: sentinelctl doctor'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/backups.md#overdue-backups
+          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/guides/data-backup.md#overdue-backups
           findings_url: 'https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#{{ $labels.code }}'
 
       - alert: SentineldNodeMissing

@@ -477,13 +477,13 @@ tests:
             exp_annotations:
               summary: 's: the backup of the cluster state is overdue'
               description: &overdue 'Check the log of the timer or CronJob. To see the last success, and how to dismiss a backup that you no longer make, run: sentinelctl doctor'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/backups.md#overdue-backups
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/guides/data-backup.md#overdue-backups
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#state_backup_overdue
           - exp_labels: {job: s, severity: warning, code: data_backup_overdue, master: m}
             exp_annotations:
               summary: 's: the data backup of Redis master m is overdue'
               description: *overdue
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/backups.md#overdue-backups
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/guides/data-backup.md#overdue-backups
               findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#data_backup_overdue
     promql_expr_test:
       - expr: count by (alertname, master) (ALERTS{alertstate="firing"})

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A node that is told that it was removed never asks again, so one failed connection must not cause that.
+// A node never asks again after a response that it was removed, so one failed connection must not cause that.
 func TestFormerMemberAtAnUnreachableAddressIsNotRemoved(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()

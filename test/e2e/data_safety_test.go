@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// The tests in this file run the three setups of the page about data safety, and then restart the master
-// without its data.
+// The tests in this file run the setups of the page about data safety, and then restart the master without
+// its data.
 
 func dataSafetySetup(t *testing.T, heading string) string {
 	t.Helper()
