@@ -138,9 +138,13 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 			return fmt.Errorf("%w: index %d is not applied on this node yet: %w", ErrNoLeader, index, err)
 		}
 		s = n.State()
-		return nil
+		// While it caught up, the node may have found that its state includes entries that the cluster has lost.
+		return n.server.integrity.check()
 	})
-	return s, err
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // readIndex returns the log index that this node must have applied to serve a linearizable read

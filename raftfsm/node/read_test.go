@@ -133,3 +133,22 @@ func TestLeaderWithASlowDiskKeepsServingReads(t *testing.T) {
 		}
 	})
 }
+
+func TestReadFailsIfTheNodeDivergesMeanwhile(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		h.converge()
+		m := h.others(h.leader())[0]
+		h.isolate(m, true)
+		result := make(chan error, 1)
+		go func() {
+			_, err := m.Read(t.Context())
+			result <- err
+		}()
+		synctest.Wait()
+		m.server.integrity.diverged.Store(true)
+		h.isolate(m, false)
+		if err := <-result; !errors.Is(err, ErrUntrusted) {
+			t.Errorf("got %v; want %v", err, ErrUntrusted)
+		}
+	})
+}
