@@ -283,21 +283,30 @@ func (s *hangingStore) StoreLogs(logs []*raft.Log) error {
 }
 
 // An observer never votes, under any leader. It votes once it is configured as a voter.
-func TestVoterDoesNotStartAsAnObserver(t *testing.T) {
-	inBubble(t, func(t *testing.T, h *harness) {
-		h.converge()
-		l := h.leader()
-		m := h.others(l)[0]
-		m.watches, m.peers = true, []string{l.o.GRPC.String()}
-		m.restart()
-		time.Sleep(time.Second)
-		if err := m.halt(); !errors.Is(err, errVoterAsObserver) {
-			t.Errorf("got %v; want %v", err, errVoterAsObserver)
-		}
-		m.watches = false
-		m.restart()
-		h.converge()
-	})
+func TestVoterDoesNotRunAsAnObserver(t *testing.T) {
+	// Without its applied index, the node learns only from the leader that it is a voter.
+	for _, loseAppliedIndex := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, h *harness) {
+			h.converge()
+			l := h.leader()
+			m := h.others(l)[0]
+			if err := m.halt(); err != nil {
+				t.Fatal(err)
+			}
+			if loseAppliedIndex {
+				m.stores.applied = &appliedMemory{}
+			}
+			m.watches, m.peers = true, []string{l.o.GRPC.String()}
+			m.restart()
+			time.Sleep(time.Second)
+			if err := m.halt(); !errors.Is(err, errVoterAsObserver) {
+				t.Errorf("lost applied index %v: got %v; want %v", loseAppliedIndex, err, errVoterAsObserver)
+			}
+			m.watches = false
+			m.restart()
+			h.converge()
+		})
+	}
 }
 
 func TestObserverVotesOnlyOnceConfiguredAsAVoter(t *testing.T) {

@@ -88,11 +88,15 @@ func (n *Node) AnnounceRESP(a raftfsm.Addr) {
 }
 
 // keepRegistered proposes this node's registration whenever the state lacks it or has outdated
-// values, until ctx is done.
-func (rg *registrar) keepRegistered(ctx context.Context) {
+// values, until ctx is done. It returns errVoterAsObserver if an observer turns out to be a voter, which a
+// restored node may learn only from the leader.
+func (rg *registrar) keepRegistered(ctx context.Context) error {
 	refused := sparselog.New(rg.log)
 	for {
 		changed, announced := rg.server.changed(), rg.announced.next()
+		if rg.o.Observer && rg.server.state().IsVoter(string(rg.server.self)) {
+			return errVoterAsObserver
+		}
 		wait := (<-chan time.Time)(nil)
 		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.isRegistered(s) {
 			res, err := rg.proposer.propose(ctx, rg.command())
@@ -108,7 +112,7 @@ func (rg *registrar) keepRegistered(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-wait:
 		case <-changed:
 		case <-announced:

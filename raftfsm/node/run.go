@@ -165,9 +165,6 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	if err != nil {
 		return false, err
 	}
-	if n.o.Observer && state.IsVoter(n.RaftID()) {
-		return false, errVoterAsObserver
-	}
 	has, err := raft.HasExistingState(st.logs, st.stable, st.snaps)
 	if err != nil {
 		return false, fmt.Errorf("check for raft state: %w", err)
@@ -308,7 +305,8 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft, guard *storeGuard) error
 	wg.Go(func() { n.finder.watchLeader(life, r) })
 	wg.Go(func() { n.reporter.renewReports(life, r) })
 	wg.Go(func() { n.reporter.reportProbes(life, r) })
-	wg.Go(func() { n.registrar.keepRegistered(life) })
+	wrongRole := make(chan error, 1)
+	wg.Go(func() { wrongRole <- n.registrar.keepRegistered(life) })
 	wg.Go(func() { n.finder.findLeader(life, r) })
 	wg.Go(func() { n.pruneFormerMembers(life, r) })
 	wg.Go(func() { n.server.recordHasState(life) })
@@ -333,6 +331,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft, guard *storeGuard) error
 	var err error
 	select {
 	case <-ctx.Done():
+	case err = <-wrongRole:
 	case <-n.server.removed:
 	case <-n.server.integrity.refused:
 	case <-n.server.integrity.damaged:
