@@ -310,9 +310,10 @@ var masterEntries = map[string]Entry{
 		Condition: "Within the last 15 minutes, the leader demoted a replica that had been promoted outside the " +
 			"cluster, for example with `REPLICAOF NO ONE`. The finding shows the size of the writes that the " +
 			"instance accepted in between.",
-		Why: "the cluster allows only one master in a group. Writes to the second master are dropped by its resync",
-		Advice: "to move the master, use a switchover. To change the role of an instance yourself, first put it " +
-			"into maintenance mode",
+		Why: "the cluster allows only one master in a group. The second master's resync has removed its " +
+			"writes, which keep-lost-writes saves to a file",
+		Advice: "to move the master, use a switchover. To change the role of an instance yourself, first pause " +
+			"the master",
 		Commands: run(switchoverCommand),
 	},
 	"master_silent": {

@@ -130,7 +130,7 @@ var optionTable = []Option{
 		omitDefault: true,
 		allowed:     onOff,
 		Pointer:     func(o *Options) any { return &o.Fence },
-		Help:        "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
+		Help:        "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and after a failover they must be recovered manually.",
 	},
 	{
 		Name:     KeepLostWritesOption,
