@@ -139,7 +139,7 @@ func (d Deployment) addTLSFlags(st *raftfsm.State, f *Finding) {
 		}
 	}
 	withFlags := strings.NewReplacer("redis-cli -h ", shellJoin(words...)+" -h ")
-	f.Advice = withFlags.Replace(f.Advice)
+	f.What, f.Text, f.Advice = withFlags.Replace(f.What), withFlags.Replace(f.Text), withFlags.Replace(f.Advice)
 	f.Commands = slices.Clone(f.Commands) // the original slice may belong to a cached finding
 	for i, command := range f.Commands {
 		f.Commands[i] = withFlags.Replace(command)

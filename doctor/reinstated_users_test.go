@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -36,6 +37,18 @@ func TestReinstatedUsersAreReportedForADay(t *testing.T) {
 	}
 	if got := reinstatedUserFindings(24 * time.Hour); len(got) > 0 {
 		t.Errorf("got %v after a day; want no finding", got)
+	}
+}
+
+func TestCommandInTheMessageUsesTLS(t *testing.T) {
+	st := applied(stateWithVoters("a"), &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+		Name: "m", Address: at("a").Proto(), Options: []*raftlogv1.OptionValue{raftfsm.OptionValue("quorum", "1")},
+	}}})
+	found := reinstatedUserFindings(0)
+	Deployment{Platform: OnHost, RedisTLS: true, RedisCAFile: "/ca"}.Adapt(st, found)
+	const want = "run: redis-cli --tls --cacert /ca -h a -p 1 ACL DELUSER '$app'"
+	if f := found[0]; !strings.HasSuffix(f.What, want) || !strings.HasSuffix(f.Text, want) {
+		t.Errorf("got %q and %q; want both to end with %q", f.What, f.Text, want)
 	}
 }
 
