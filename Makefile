@@ -200,7 +200,7 @@ e2e-long: redis cc nft runner ## all end-to-end tests with 20 rounds, 200 random
 	@$(RUN) TEST_LONG=1 CGO_ENABLED=1 -race -timeout 0 ./test/e2e
 
 .PHONY: releases
-releases: ## bin/releases: sentineld of the last release and of three older ones, from their commits
+releases: ## bin/releases: the last release, and with TEST_LONG=1 the older ones, from their commits
 	@GO=$(GO) scripts/get-releases.sh
 
 .PHONY: keep

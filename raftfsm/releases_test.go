@@ -41,6 +41,9 @@ func TestReleasesApplyLogsIdentically(t *testing.T) {
 	}
 	for version, span := range levels {
 		t.Run(version, func(t *testing.T) {
+			if span[1] < raftfsm.MinLevel && !tier.Long() {
+				tier.Elsewhere(t, "make test-long")
+			}
 			p := startRelease(t, filepath.Join(*releases, version, "applylog"))
 			for seed := range uint64(*logs) {
 				entries, states := randomLog(t, seed, span[0], span[1])

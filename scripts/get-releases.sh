@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds released versions into bin/releases/VERSION, from the commits listed in
-# test/upgrade/releases. It builds sentineld for the given versions, or by default for those that
-# test/upgrade upgrades to this build: the newest, and three older ones. For every version it builds
-# applylog, which applies a log with that version's state machine. Existing builds are kept.
+# test/upgrade/releases. For the given versions, or by default for the newest, it builds sentineld and
+# applylog, which applies a log with that version's state machine. With TEST_LONG, it also builds
+# sentineld for three older versions, and applylog for all. Existing builds are kept.
 # If PROGRAMS is set, it builds only those programs of the given versions.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -56,9 +56,15 @@ if [ -n "${PROGRAMS:-}" ]; then
 	exit
 fi
 
-for version in ${*:-$older $(tail -n 1 "$list" | cut -d' ' -f1)}; do
+for version in ${*:-$(tail -n 1 "$list" | cut -d' ' -f1)}; do
 	build sentineld "$version"
-done
-for version in $(grep -v '^#' "$list" | cut -d' ' -f1); do
 	build applylog "$version"
 done
+if [ -n "${TEST_LONG:-}" ]; then
+	for version in $older; do
+		build sentineld "$version"
+	done
+	for version in $(grep -v '^#' "$list" | cut -d' ' -f1); do
+		build applylog "$version"
+	done
+fi

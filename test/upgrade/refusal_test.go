@@ -19,6 +19,7 @@ import (
 // TestRollingUpgradeFromOlderReleaseIsRefused starts this build next to older voters, which use a cluster
 // secret, and TLS if they support it.
 func TestRollingUpgradeFromOlderReleaseIsRefused(t *testing.T) {
+	needOlderReleases(t)
 	t.Parallel()
 	for _, old := range []string{olderReleases[0], olderReleases[len(olderReleases)-1]} {
 		t.Run(old, func(t *testing.T) {
@@ -55,6 +56,7 @@ func TestRollingUpgradeFromOlderReleaseIsRefused(t *testing.T) {
 // TestBlankNodeDoesNotJoinOlderVoters starts a new node whose cluster-peers lists only one member. It finds
 // the older voters even if that member runs v0.16.0.
 func TestBlankNodeDoesNotJoinOlderVoters(t *testing.T) {
+	needOlderReleases(t)
 	c := newCluster(t)
 	c.create(olderReleases[len(olderReleases)-1])
 	c.startAll()

@@ -13,15 +13,25 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // olderReleases are too old for a rolling upgrade. scripts/get-releases.sh builds them.
 var olderReleases = []string{"v0.5.0", "v0.9.0", "v0.15.0"}
 
+// needOlderReleases skips a test outside the long tier, because building those releases takes minutes.
+func needOlderReleases(t *testing.T) {
+	t.Helper()
+	if !tier.Long() {
+		tier.Elsewhere(t, "make test-long")
+	}
+}
+
 // TestUpgradeOfAllNodesTogether upgrades three nodes that have different snapshots. Each node then replays
 // another part of the old log, and all must reach the same state.
 func TestUpgradeOfAllNodesTogether(t *testing.T) {
+	needOlderReleases(t)
 	t.Parallel()
 	for _, old := range olderReleases {
 		t.Run(old, func(t *testing.T) {
@@ -52,6 +62,7 @@ func TestUpgradeOfAllNodesTogether(t *testing.T) {
 // TestUpgradeWithMissingVoter upgrades two of three nodes together. The third keeps the feature level down
 // until it is removed.
 func TestUpgradeWithMissingVoter(t *testing.T) {
+	needOlderReleases(t)
 	c := newCluster(t)
 	c.create(olderReleases[len(olderReleases)-1])
 	c.startAll()
