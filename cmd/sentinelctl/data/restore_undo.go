@@ -189,7 +189,7 @@ func (r *Restorer) undo(ctx context.Context, p *RestorePlan) error {
 		if err := r.disconnectFromListener(ctx, target, group); err != nil {
 			return err
 		}
-		if err := r.awaitSeenMasterProcess(ctx, instance{r.Redis, group, group.GetAddress()}); err != nil {
+		if err := r.awaitCurrentReadings(ctx, instance{r.Redis, group, group.GetAddress()}, target); err != nil {
 			r.Console.Noticef("warning: %s", r.Console.Describe(err))
 		}
 	case err != nil && !errors.Is(err, errFailedOver):
@@ -198,10 +198,14 @@ func (r *Restorer) undo(ctx context.Context, p *RestorePlan) error {
 	return cmp.Or(r.release(ctx, target), err)
 }
 
+// unusedAddress returns the address at which no master responds.
+func unusedAddress() *sentinelv1.Address {
+	return &sentinelv1.Address{Host: raftfsm.QuarantineAddr.Host, Port: uint32(raftfsm.QuarantineAddr.Port)}
+}
+
 // disconnectFromListener points the target to an unused address if it replicates from a server outside the
 // group m. The cluster would take a connected listener for another copy of the data, and overwrite the target.
 func (r *Restorer) disconnectFromListener(ctx context.Context, target instance, m *sentinelv1.Master) error {
-	unused := &sentinelv1.Address{Host: raftfsm.QuarantineAddr.Host, Port: uint32(raftfsm.QuarantineAddr.Port)}
 	respondedAt := r.Clock.Now()
 	return poll.UntilOn(ctx, r.Clock, func() error {
 		seen, err := target.info(ctx)
@@ -216,20 +220,25 @@ func (r *Restorer) disconnectFromListener(ctx context.Context, target instance, 
 			return nil
 		}
 		respondedAt = r.Clock.Now()
-		if err := target.replicateFrom(ctx, unused); !redis.HasErrorPrefix(err, "LOADING") {
+		if err := target.replicateFrom(ctx, unusedAddress()); !redis.HasErrorPrefix(err, "LOADING") {
 			return err
 		}
 		return poll.NotYet("%s is loading", target)
 	})
 }
 
-// awaitSeenMasterProcess waits until the leader has read the master's present process, if the master responds.
-// A leader that has not noticed a restart yet would repoint the target to an empty master.
-func (r *Restorer) awaitSeenMasterProcess(ctx context.Context, master instance) error {
+// awaitCurrentReadings waits until the leader has seen what has happened to the master and the target, if they respond.
+func (r *Restorer) awaitCurrentReadings(ctx context.Context, master, target instance) error {
 	return r.changeGroup(ctx, master.group.GetName(), func(m *sentinelv1.Master) error {
+		// A leader that has not noticed a restart yet would repoint the target to an empty master.
 		seenRunID := render.InstanceAt(m, master.at).GetObservation().GetRunId()
 		if now, err := master.info(ctx); err == nil && now.fields["run_id"] != seenRunID {
 			return poll.NotYet("the cluster has not seen the restart of %s", master)
+		}
+		// A leader that still sees the link to the listener would take that for an unknown master, and hold the group.
+		seenLinkUp := render.InstanceAt(m, target.at).GetObservation().GetLinkUp()
+		if now, err := target.info(ctx); err == nil && seenLinkUp && now.replicatesFrom(unusedAddress()) {
+			return poll.NotYet("the cluster has not seen that %s is disconnected", target)
 		}
 		return nil
 	})
