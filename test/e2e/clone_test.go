@@ -31,6 +31,7 @@ func (l *testLab) newClone(original *node) *node {
 // A clone must not displace its original, even if the clone is damaged and asks for a repair. It must
 // serve no lookups, because it does not learn of failovers.
 func TestCloneIsRefusedAndServesNoLookups(t *testing.T) {
+	t.Parallel()
 	for _, files := range []string{"intact", "torn"} {
 		t.Run(files, func(t *testing.T) {
 			if files == "torn" {

@@ -99,6 +99,7 @@ func (q *jobQueue) finish() {
 // TestPlannedOperationsLoseNoJob runs a switchover, and stops a standalone proxy and a node, while
 // their clients are blocked in pops and jobs keep arriving.
 func TestPlannedOperationsLoseNoJob(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"off", "on"} {
 		t.Run("sync-replication "+mode, func(t *testing.T) {
 			if mode == "on" {

@@ -71,6 +71,7 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 	if !tier.Long() {
 		tier.Elsewhere(t, "set TEST_LONG=1 to run it")
 	}
+	t.Parallel()
 	for name, loseData := range map[string]func(*testLab, *node){
 		"follower repairs itself": (*testLab).truncateLog,
 		"follower is replaced":    (*testLab).wipe,

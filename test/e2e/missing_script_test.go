@@ -44,6 +44,7 @@ func TestMissingScriptIsReportedAndMasterIsMonitored(t *testing.T) {
 // A pod must register its group with shared nodes, although they refuse the script in masterOptions.
 func TestPodRegistersItsGroupWithoutARefusedScript(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for name, config := range map[string]string{"denied": "yes", "missing": "no"} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, "sentinel deny-scripts-reconfig "+config)

@@ -49,6 +49,7 @@ func TestLongDisconnectedReplicaNeedsAnOperator(t *testing.T) {
 // down after a power failure.
 func TestLeftoverFileNeedsAnOperator(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for name, nodesFail := range map[string]bool{"nodes keep running": false, "nodes lose power": true} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)

@@ -65,6 +65,7 @@ func TestQuarantineEndsWhenKeysExpire(t *testing.T) {
 // while the last field is live, and while the nodes may not read the keys.
 func TestReleasesWithExpiringFields(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for _, release := range []string{redis8, valkey9} {
 		t.Run(release, func(t *testing.T) { quarantineExpiringFields(t, serverPath(t, release)) })
 	}
@@ -127,6 +128,7 @@ func quarantineExpiringFields(t *testing.T, path string) {
 // field. The replica cannot be promoted, and still counts those hashes. It must not stay quarantined for them.
 func TestReleasesWithFieldsThatExpireInARestart(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for _, release := range []string{redis8, valkey9} {
 		t.Run(release, func(t *testing.T) { expireFieldsInRestart(t, serverPath(t, release)) })
 	}

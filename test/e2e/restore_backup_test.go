@@ -16,6 +16,7 @@ import (
 // master is replaced. It then repeats the restart during a pause, which must restore the backup.
 func TestStatusExplainsAnUndoneRestore(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	o := groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second}
 	t.Run("restart guard", func(t *testing.T) {
 		restoreTwice(newLab(t).newGroup("restore", o), "with no data or possibly older data")

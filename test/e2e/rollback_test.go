@@ -82,6 +82,7 @@ func (l *testLab) waitClusterFinding(code string, words ...string) {
 // majority with the third, which changes the master. The other returns with a state that is ahead of
 // the new leader's log, and names the former master.
 func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
+	t.Parallel()
 	for _, change := range []string{"switchover", "failover"} {
 		t.Run(change, func(t *testing.T) {
 			if change == "switchover" {
@@ -122,6 +123,7 @@ func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
 // The lost changes include a new replica and its promotion, so the restored state does not know the real master.
 func TestGroupIsHeldIfItsMasterIsUnknownAfterARollback(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	t.Run("former master is a replica", func(t *testing.T) { loseThePromotionOfANewReplica(t, false) })
 	t.Run("former master restarts empty", func(t *testing.T) { loseThePromotionOfANewReplica(t, true) })
 }
@@ -192,6 +194,7 @@ func (l *testLab) truncateLog(n *node) {
 // with the node's name.
 func TestNodeWithOutdatedIdentityJoinsAgain(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for name, restart := range map[string]func(l *testLab, n *node) (memberID string){
 		"rolled back to before a repair": func(l *testLab, n *node) string {
 			first, image := l.raftID(n), l.takeImage(n)

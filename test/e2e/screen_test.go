@@ -16,6 +16,7 @@ import (
 // columns. Each incident has its own cluster, because status shows all masters.
 func TestStatusOfAnIncidentFitsOneScreen(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for name, incident := range map[string]func(*testLab){
 		"dead master":            func(l *testLab) { screenOfDeadMaster(l, 1, (*server).Kill) },
 		"hung master":            func(l *testLab) { screenOfDeadMaster(l, 2, (*server).Freeze) },

@@ -17,6 +17,7 @@ import (
 // and [TestSyncFindingsAreFixedByPrintedCommands].
 func TestPrintedCommandsResolveWaitsForOperator(t *testing.T) {
 	tier.Extended(t)
+	t.Parallel()
 	for name, wait := range map[string]func(*testLab){
 		"held":             waitOfHeldGroup,
 		"paused":           waitOfPausedGroup,
