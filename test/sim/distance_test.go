@@ -132,6 +132,7 @@ func (w *harness) diagnose(n *simNode) *sentinelv1.DiagnosisSummary {
 // Distant nodes form a cluster, keep their leader, fail over, replace a node, and survive the loss of the leader's
 // host.
 func TestDistantNodes(t *testing.T) {
+	tier.Extended(t)
 	for _, d := range distances() {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
@@ -167,6 +168,7 @@ func TestDistantNodes(t *testing.T) {
 // A route that suddenly becomes longer must not be taken for packet loss. After a crash of the leader, the other nodes
 // must then be able to connect to each other.
 func TestRoundTripRises(t *testing.T) {
+	tier.Extended(t)
 	for _, d := range longestDistances {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()

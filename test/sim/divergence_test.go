@@ -19,6 +19,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // detectionLimit is how long a node may serve a state that differs from the majority's.
@@ -183,6 +184,7 @@ func TestDivergenceIsFoundInABusyCluster(t *testing.T) {
 }
 
 func TestNodesAreRepairedOneAtATime(t *testing.T) {
+	tier.Extended(t)
 	simulate(t, 5, func(t *testing.T, w *harness) {
 		w.start()
 		w.addRedis(2)
@@ -204,6 +206,7 @@ func TestNodesAreRepairedOneAtATime(t *testing.T) {
 
 // The node stays out of service, also after a restart, but the cluster still needs its vote.
 func TestDivergedNodeKeepsVoting(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		n := w.divergeTwice()
 		id, leader := n.Status().RaftID, w.leader()
@@ -241,6 +244,7 @@ func TestDivergedNodeKeepsVoting(t *testing.T) {
 
 // A fault in Apply changes only the memory, so a restart rebuilds the correct state from the log.
 func TestNodeServesAgainIfItsStateIsCorrectAfterARestart(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(_ *testing.T, w *harness) {
 		n := w.divergeTwice()
 		n.restart()
@@ -268,6 +272,7 @@ func (w *harness) expectDispute(states int, warnings ...string) {
 }
 
 func TestAllNodesKeepServingWithoutAMajority(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(_ *testing.T, w *harness) {
 		wrong := w.others(w.leader())
 		w.diverge(wrong...)
@@ -285,6 +290,7 @@ func TestAllNodesKeepServingWithoutAMajority(t *testing.T) {
 
 // A diverged leader must not outvote a correct node by passing its state on.
 func TestCopiedStateIsNoSecondVoice(t *testing.T) {
+	tier.Extended(t)
 	for name, pass := range map[string]func(w *harness, to *simNode){
 		"adoption": func(w *harness, to *simNode) {
 			defer failDisk(errKilled)(w, target{node: to})()
@@ -335,6 +341,7 @@ func (n *simNode) rewriteOption(option, old, wrong string) error {
 
 // A new member replays the leader's log, and gets its wrong entries too if they have no checksum.
 func TestCopiedLogOfAnOlderReleaseIsNoSecondVoice(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		w.expectsDivergence = true
 		wrong := w.leader()
@@ -358,6 +365,7 @@ func TestCopiedLogOfAnOlderReleaseIsNoSecondVoice(t *testing.T) {
 }
 
 func TestDamagedNodeWaitsForAMajority(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		leader := w.leader()
 		n, third := w.others(leader)[0], w.others(leader)[1]
@@ -384,6 +392,7 @@ func TestDamagedNodeWaitsForAMajority(t *testing.T) {
 }
 
 func TestIdleClusterIsVerifiedWithoutWriting(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		w.advanceCoarsely(time.Minute)
 		index, n := w.state().Index(), w.others(w.leader())[0]

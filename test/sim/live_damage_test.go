@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // metaPages is the number of pages at the start of a log file that lead to all others.
@@ -132,6 +134,7 @@ func TestNodeRepairsALogThatIsDamagedWhileItRuns(t *testing.T) {
 // The leader finds the damage when it sends its snapshot to a node that has lost its data. If it
 // stopped, only one of three nodes would be left.
 func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
+	tier.Extended(t)
 	flip := func(file string) func(*simNode) error {
 		return func(n *simNode) error {
 			_, err := flipInFile(newRNG(1), n.glob(snapshotsDir, "*", file)[0])
@@ -172,6 +175,7 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 // The leader finds the damage when it sends its log to a node that has lost its data. It may stop only after that
 // node is a voter again.
 func TestLeaderWithDamagedOldEntriesKeepsTheMajority(t *testing.T) {
+	tier.Extended(t)
 	// Raft neither caches the first of so many entries, nor takes a snapshot yet.
 	const entries = 700
 	threeNodes(t, func(t *testing.T, w *harness) {

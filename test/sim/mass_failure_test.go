@@ -57,11 +57,11 @@ var overloads = []overload{
 // A leader that stalls during a mass failure remains the leader. Each group is failed over in one epoch, to the
 // same replica as without a stall, and at a cost that does not depend on the number of failures.
 func TestMassFailure(t *testing.T) {
+	tier.Extended(t)
 	for _, o := range overloads {
 		t.Run(o.name, func(t *testing.T) {
 			few := measureMassFailure(t, o, fewFailures)
 			t.Run("ten times as many", func(t *testing.T) {
-				tier.Extended(t)
 				many := measureMassFailure(t, o, manyFailures)
 				if many.steps > few.steps*massFailureGrowth ||
 					many.connections > few.connections*massFailureGrowth {

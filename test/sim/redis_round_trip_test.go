@@ -25,6 +25,7 @@ type distantGroup struct {
 
 // TestRedisRoundTrip sweeps the round trip between the nodes and Redis, with the shortest supported down-after.
 func TestRedisRoundTrip(t *testing.T) {
+	tier.Extended(t)
 	type kind struct {
 		name  string
 		group distantGroup
@@ -36,7 +37,7 @@ func TestRedisRoundTrip(t *testing.T) {
 		{"replicated users", distantGroup{replicateUsers: new(true)}},
 	}
 	for _, ms := range tier.Pick([]time.Duration{400}, []time.Duration{0, 50, 100, 200, 300, 400}) {
-		for _, k := range kinds[:tier.PickOfThree(2, len(kinds), len(kinds))] {
+		for _, k := range kinds {
 			g := k.group
 			g.roundTrip = ms * time.Millisecond
 			g.downAfter = max(downAfter, 10*g.roundTrip)

@@ -10,6 +10,7 @@ import (
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // aheadLimit is how long a node may serve lost changes after it has returned to the cluster.
@@ -91,6 +92,7 @@ func (w *harness) bringBack(ahead *simNode) {
 // be the same as that of the lost entries. If it is lower, the returning node can be elected, and the
 // two other nodes are then ahead of the log.
 func TestNodeAheadOfARolledBackMajorityRepairsItself(t *testing.T) {
+	tier.Extended(t)
 	for name, tt := range map[string]struct{ lostElections, lostChanges, laterChanges, laterElections int }{
 		"shorter log":                       {0, 100, 0, 0},
 		"longer log":                        {0, 3, 50, 0},
@@ -146,6 +148,7 @@ func TestReturningNodeIsElectedWithLostEntriesOfTheSameTerm(t *testing.T) {
 // The rolled-back state names a former master. The real master must be adopted or the group held, and
 // the writes since the lost failover must survive.
 func TestRolledBackMajorityKeepsTheDataOfALostFailover(t *testing.T) {
+	tier.Extended(t)
 	nothing := func(*fakeredis.Instance) {}
 	crash, hang, resume := (*fakeredis.Instance).Crash, (*fakeredis.Instance).Hang, (*fakeredis.Instance).Resume
 	restart := func(in *fakeredis.Instance) { in.Restart(false) }
@@ -227,6 +230,7 @@ func TestNodeRolledBackPastItsRepairJoinsAgain(t *testing.T) {
 
 // The copy records a repair within the hour, so the node waits for an operator.
 func TestOtherNodesGiveTheFixForARestoredNodeThatCannotJoin(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		leader := w.leader()
 		n := w.others(leader)[0]

@@ -60,6 +60,7 @@ func TestCrashFailover(t *testing.T) {
 // If all nodes die before the candidate is promoted, and the master is healthy when they return, no
 // replica is promoted.
 func TestFailoverIsAbortedIfMasterRecoversWhileNodesAreDown(t *testing.T) {
+	tier.Extended(t)
 	for _, c := range []struct {
 		name   string
 		when   func(m *raftfsm.Master) bool
@@ -263,6 +264,7 @@ func TestMajorityFailsOverIfLeaderIsIsolatedWithMaster(t *testing.T) {
 
 // A flapping link is not a failure as long as each outage is shorter than down-after.
 func TestFlappingShorterThanDownAfterCausesNoFailover(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := newRNG(6)
 		w.mustSendCommand(w.nodes[0], "SENTINEL", "SET", "m", "down-after-milliseconds", "3200")
@@ -293,6 +295,7 @@ func TestFlappingShorterThanDownAfterCausesNoFailover(t *testing.T) {
 // A flapping master causes at most one failover for each outage that lasts for down-after.
 // Goroutines, disk usage and retained events stay bounded.
 func TestFlappingMasterFailsOverAtMostOncePerOutage(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := newRNG(61)
 		before, outages := w.restingGoroutines(), 0
@@ -330,6 +333,7 @@ func TestFlappingMasterFailsOverAtMostOncePerOutage(t *testing.T) {
 // A password that every instance rejects is not a Redis failure. All nodes report it, and none
 // reconfigures an instance.
 func TestWrongPasswordCausesNoFailover(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		for _, in := range w.instances {
 			in.SetAuth("", "right")
@@ -376,6 +380,7 @@ func TestWrongPasswordCausesNoFailover(t *testing.T) {
 // A node that was down for minutes catches up within 1.5 s of its return, and counts toward a
 // majority again.
 func TestReturningNodeCatchesUp(t *testing.T) {
+	tier.Extended(t)
 	for _, away := range []time.Duration{45 * time.Second, tier.Pick(2*time.Minute, 4*time.Minute)} {
 		threeNodes(t, func(t *testing.T, w *harness) {
 			leader := w.leader()
@@ -403,6 +408,7 @@ func TestReturningNodeCatchesUp(t *testing.T) {
 // If a frozen old master returns while the current master is down, it is not promoted within
 // failover-timeout. Promoting it would undo a committed failover and lose the writes made since.
 func TestReturningOldMasterIsNotPromoted(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		failOver := func(down func(*fakeredis.Instance)) (from, to *fakeredis.Instance) {
 			t.Helper()

@@ -6,6 +6,7 @@ import (
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // inZones runs a test with a node in each of nodeZones, and an instance in each of instanceZones. The
@@ -70,6 +71,7 @@ func TestDrainedLeaderHandsOverDespiteABrokenLink(t *testing.T) {
 // If the link between two sites fails while the leader is not in the master's site, the drained
 // witness leads until the link returns.
 func TestWitnessLeadsWhileTheLinkIsBroken(t *testing.T) {
+	tier.Extended(t)
 	zones := []string{"east", "east", "west", "west", "witness"}
 	inZones(t, zones, zones[:4], func(w *harness, hosts map[string][]string) {
 		west, witness := w.nodes[2], w.nodes[4]
