@@ -491,7 +491,7 @@ func TestDiagnoseReportsEachFault(t *testing.T) {
 		}
 	}
 	for _, x := range slices.Concat(
-		userReplicationFindings(), reinstatedUserFindings(0), missingUserFindings(func(*Group) {}),
+		userReplicationFindings(), reinstatedUserFindings("a", 0), missingUserFindings(func(*Group) {}),
 		stallFindings(func(*Group) {}), harmFindings(harmCases["HarmDatabases"].change, func(*raftfsm.Master) {}),
 		CheckGroups(withSentinel(Sentinel{Addr: sentinelPortOfB})),
 		CheckLogins("a", LoginFacts{Refused: []RefusedHost{{Count: minRefusals}}}),

@@ -105,9 +105,13 @@ func (d Deployment) Adapt(st *raftfsm.State, findings []Finding) {
 		f.Advice = strings.ReplaceAll(f.Advice, "redis-cli "+direct, d.adaptRedisCLI(f, direct))
 		var commands []string // the original slice may belong to a cached finding
 		for _, command := range f.Commands {
-			if command = d.adaptCommand(st, f, pods[f.Subject.Node], command); command != "" {
-				commands = append(commands, command)
+			adapted := d.adaptCommand(st, f, pods[f.Subject.Node], command)
+			if adapted == "" {
+				continue
 			}
+			commands = append(commands, adapted)
+			inMessage := strings.NewReplacer("run: "+command, "run: "+adapted)
+			f.What, f.Text = inMessage.Replace(f.What), inMessage.Replace(f.Text)
 		}
 		f.Commands = commands
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func reinstatedUserFindings(age time.Duration) []Finding {
-	a, b := raftfsm.Addr{Host: "a", Port: 1}, raftfsm.Addr{Host: "b", Port: 1}
+func reinstatedUserFindings(masterHost string, age time.Duration) []Finding {
+	a, b := raftfsm.Addr{Host: masterHost, Port: 1}, raftfsm.Addr{Host: "b", Port: 1}
 	m := &raftfsm.Master{Name: "m", Address: a, RedisUsers: &raftfsm.RedisUsers{Reinstated: []raftfsm.ReinstatedUser{
 		{Name: "$app", Instance: b, WasMissing: true}, {Name: "$app", Instance: a}, {Name: "default", Instance: b},
 	}}}
@@ -24,7 +24,7 @@ func reinstatedUserFindings(age time.Duration) []Finding {
 
 func TestReinstatedUsersAreReportedForADay(t *testing.T) {
 	var got []string
-	for _, f := range reinstatedUserFindings(23 * time.Hour) {
+	for _, f := range reinstatedUserFindings("a", 23*time.Hour) {
 		got = append(got, f.What)
 	}
 	want := []string{
@@ -35,20 +35,25 @@ func TestReinstatedUsersAreReportedForADay(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q; want %q", got, want)
 	}
-	if got := reinstatedUserFindings(24 * time.Hour); len(got) > 0 {
+	if got := reinstatedUserFindings("a", 24*time.Hour); len(got) > 0 {
 		t.Errorf("got %v after a day; want no finding", got)
 	}
 }
 
-func TestCommandInTheMessageUsesTLS(t *testing.T) {
+func TestCommandInTheMessageSuitsTheDeployment(t *testing.T) {
 	st := applied(stateWithVoters("a"), &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 		Name: "m", Address: at("a").Proto(), Options: []*raftlogv1.OptionValue{raftfsm.OptionValue("quorum", "1")},
 	}}})
-	found := reinstatedUserFindings(0)
-	Deployment{Platform: OnHost, RedisTLS: true, RedisCAFile: "/ca"}.Adapt(st, found)
-	const want = "run: redis-cli --tls --cacert /ca -h a -p 1 ACL DELUSER '$app'"
-	if f := found[0]; !strings.HasSuffix(f.What, want) || !strings.HasSuffix(f.Text, want) {
-		t.Errorf("got %q and %q; want both to end with %q", f.What, f.Text, want)
+	const command = "redis-cli --tls --cacert /ca -h " + redisPod + " -p 1 ACL DELUSER '$app'"
+	for platform, want := range map[Platform]string{
+		OnHost:       "run: " + command,
+		InKubernetes: "run: kubectl exec -it -n ns r-0 -- " + command,
+	} {
+		found := reinstatedUserFindings(redisPod, 0)
+		Deployment{Platform: platform, RedisTLS: true, RedisCAFile: "/ca"}.Adapt(st, found)
+		if f := found[0]; !strings.HasSuffix(f.What, want) || !strings.HasSuffix(f.Text, want) {
+			t.Errorf("got %q and %q; want both to end with %q", f.What, f.Text, want)
+		}
 	}
 }
 
