@@ -68,6 +68,7 @@ func (r *release) startStrictWriters() (stop func()) {
 			failed, first := w.Failures()
 			w.Stop()
 			lost, err := w.lost(r.Context())
+			_ = w.client.Close() // It would keep trying its password after a rotation, and the nodes would warn of that.
 			r.Logf("%s: %d writes, %d failed, %d lost", w.name, w.Count(), failed, lost)
 			if failed > 0 || lost > 0 || err != nil {
 				r.Errorf("%s: want no failed or lost write; first failure: %v; read error: %v", w.name, first.Err, err)
