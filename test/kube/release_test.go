@@ -145,10 +145,16 @@ func (r *release) waitHealthy() {
 	r.master()
 }
 
-// waitNoFindings waits until status reports neither a problem nor a warning.
+// waitNoFindings waits until clients are served, and status reports neither a problem nor a warning.
 func (r *release) waitNoFindings() {
 	r.Helper()
-	r.retry(r.ctl("status | tee /dev/stderr | grep -x 'Clients are served. No problems found'"))
+	r.waitVerdict("Clients are served. No problems found")
+}
+
+// waitVerdict waits until status prints the given line.
+func (r *release) waitVerdict(line string) {
+	r.Helper()
+	r.retry(r.ctl("status | tee /dev/stderr | grep -x '" + line + "'"))
 }
 
 // lastStart waits for all pods, and returns the start time of the newest container. Kubernetes

@@ -45,7 +45,7 @@ func TestGroupsOnSharedNodes(t *testing.T) {
 	nodes := newLongRelease(t, "shared", "chart")
 	nodes.helm("redis.enabled=false")
 	nodes.waitReady()
-	nodes.waitNoFindings()
+	nodes.waitVerdict("No master is monitored. No problems found")
 
 	shop := sharedGroup(t, nodes, "shop", 7001, "masterOptions.parallel-syncs=2")
 	shop.startServiceWriter()
