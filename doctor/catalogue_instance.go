@@ -171,7 +171,7 @@ var instanceEntries = map[string]Entry{
 		Severity:  Warning,
 		Effect:    effectNone,
 		Condition: "sentineld cannot read some settings of an instance, usually because `CONFIG GET` is not permitted.",
-		Why:       "sentineld cannot check whether the instance's settings would cause problems after a promotion",
+		Why:       "the cluster cannot check whether the instance's settings would cause problems after a promotion",
 		Advice: "grant the permission to sentineld's user on the instance, and persist it {persist-acl}. " +
 			"Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),

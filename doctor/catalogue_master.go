@@ -41,7 +41,7 @@ var masterEntries = map[string]Entry{
 		Condition: "The actual roles or data of a group's instances conflict with what the cluster has recorded. " +
 			"For example, two instances accept writes as masters (split-brain). " +
 			"The cluster puts the group into the `held` state, and stops reconfiguring the instances until an operator chooses the master. " +
-			"Automatic failover still works: if the recorded master fails, the cluster promotes a replica that has the failed master's data.",
+			"If the recorded master fails, the cluster can [usually](../concepts/operator-waits.md#paused-held-maintenance-drained-and-quarantined) still promote a replica that has its data.",
 		Why: "the cluster does not reconfigure this group until you choose the master. Until then, clients may write to several instances, and only the chosen instance keeps its writes",
 		Advice: "inspect and back up the data of each instance. Then choose which instance is to be the master. " +
 			"Any data that is not on that instance is lost",

@@ -233,8 +233,7 @@ var optionTable = []Option{
 		Pointer:     func(o *Options) any { return &o.ConfigRewrite },
 		Help: "If yes, sentineld saves each change of an instance's role with CONFIG REWRITE. " +
 			"If no, neither the nodes nor sentinelctl send that command. " +
-			"The value no is safe only if every instance starts as a replica of 127.0.0.1:1 (safe restarts), " +
-			"and has no other replicaof line.",
+			"The value no is safe only if every instance starts as a replica of 127.0.0.1:1 (safe restarts).",
 	},
 	{
 		Name:     "tls",

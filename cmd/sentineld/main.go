@@ -254,8 +254,9 @@ Run one node of a sentineld cluster. Every configuration directive can also be s
 environment variable (SENTINELD_CONF_GRPC_PORT). Flags override environment variables, which override the file.
 
 On SIGHUP, the node reopens its log file and reloads its configuration. These changes take effect immediately: the Sentinel
-port, announce-ip, announce-port, loglevel, logfile, users, certificates, cluster-secret-file, scripts-dir,
-ckquorum-nodes-only, webhooks and proxies. For other changes, the node logs that a restart is required.
+port, announce-ip, announce-port, loglevel, logfile, users, the cluster secrets, scripts-dir, ckquorum-nodes-only,
+webhooks, proxies, and the tls-* directives except tls-cluster and tls-replication. For other changes, the node logs
+that a restart is required.
 
   --dev                 run a single node with in-memory state; starts in under a second
   --check-config FILE   report every configuration error with its file and line, without opening any ports

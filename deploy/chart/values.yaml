@@ -58,7 +58,7 @@ nodes:
     enabled: true
     # Size of each PersistentVolumeClaim.
     size: 1Gi
-    # Annotations for each PersistentVolumeClaim. Kubernetes rejects a change after installation; see docs/guides/kubernetes.md.
+    # Annotations for each PersistentVolumeClaim. Kubernetes rejects a change after installation; see docs/reference/helm-chart.md.
     annotations: {}
     # Storage class. If empty, the Kubernetes cluster's default is used.
     storageClass: ""
@@ -120,7 +120,7 @@ redis:
     enabled: true
     # Size of each PersistentVolumeClaim.
     size: 8Gi
-    # Annotations for each PersistentVolumeClaim. Kubernetes rejects a change after installation; see docs/guides/kubernetes.md.
+    # Annotations for each PersistentVolumeClaim. Kubernetes rejects a change after installation; see docs/reference/helm-chart.md.
     annotations: {}
     # Storage class. If empty, the Kubernetes cluster's default is used.
     storageClass: ""
