@@ -19,6 +19,7 @@ import (
 // TestGroupWithoutAMasterRecoversOrIsExplained covers groups in which every instance reports the replica role, and groups
 // whose master dies before any node has seen it.
 func TestGroupWithoutAMasterRecoversOrIsExplained(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
 		"fresh": freshInstallOfReplicas, "restarted": allRestartAsReplicas, "outside": masterReplicatesForeignData,
@@ -27,9 +28,6 @@ func TestGroupWithoutAMasterRecoversOrIsExplained(t *testing.T) {
 		"missing": oneInstanceStartsLate, "misconfigured": masterRestartsAsReplica, "keyless": keylessGroupCrashes,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "fresh" {
-				tier.Extended(t)
-			}
 			t.Parallel()
 			try(l.in(t).emptyGroup(name))
 		})

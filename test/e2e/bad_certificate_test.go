@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 const (
@@ -149,6 +150,7 @@ func (s *group) checkMasterKept() {
 // TestMasterWithBadCertificateIsFailedOver gives only the master an untrusted or an expired certificate. After
 // the failover and the repair of its certificate, the former master becomes a replica.
 func TestMasterWithBadCertificateIsFailedOver(t *testing.T) {
+	tier.Extended(t)
 	f := newRedisTLSLab(t)
 	untrusted, expired := f.newTLSGroup("untrusted"), f.newTLSGroup("expired")
 	f.install(f.reissue(f.other, time.Now().Add(time.Hour)), untrusted.Servers[0])
@@ -175,6 +177,7 @@ func TestMasterWithBadCertificateIsFailedOver(t *testing.T) {
 // connections to the replicas. Once one replica has a valid certificate, only that replica can replace a master that
 // the replicas have lost.
 func TestSharedExpiredCertificateCausesNoFailover(t *testing.T) {
+	tier.Extended(t)
 	f := newRedisTLSLab(t)
 	linked, unlinked := f.newTLSGroup("linked"), f.newTLSGroup("unlinked")
 	f.expire(slices.Concat(linked.Servers, unlinked.Servers)...)
@@ -196,6 +199,7 @@ func TestSharedExpiredCertificateCausesNoFailover(t *testing.T) {
 // TestWrongCAOnNodesCausesNoFailover replaces the CA file of the running nodes, which keep their connections to the
 // replicas.
 func TestWrongCAOnNodesCausesNoFailover(t *testing.T) {
+	tier.Extended(t)
 	f := newRedisTLSLab(t)
 	linked, unlinked := f.newTLSGroup("linked"), f.newTLSGroup("unlinked")
 	f.must(os.Rename(f.other.file("ca.crt"), f.nodesCA))

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // waitCkquorum waits until the node's reply to SENTINEL CKQUORUM, or its error, begins with want.
@@ -25,6 +27,7 @@ func (s *group) waitCkquorum(n *node, want string) {
 }
 
 func TestCkquorumCanCheckOnlyTheNodes(t *testing.T) {
+	tier.Extended(t)
 	const (
 		ok      = "OK 3 usable Sentinels. Quorum and failover authorization can be reached"
 		blocked = "NOQUORUM 3 usable Sentinels. No failover could succeed now"

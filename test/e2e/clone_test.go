@@ -31,12 +31,10 @@ func (l *testLab) newClone(original *node) *node {
 // A clone must not displace its original, even if the clone is damaged and asks for a repair. It must
 // serve no lookups, because it does not learn of failovers.
 func TestCloneIsRefusedAndServesNoLookups(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	for _, files := range []string{"intact", "torn"} {
 		t.Run(files, func(t *testing.T) {
-			if files == "torn" {
-				tier.Extended(t)
-			}
 			l := newLab(t)
 			s := l.newGroup("cloned", groupOptions{replicas: 1})
 			original := l.follower()
@@ -76,6 +74,7 @@ func TestCloneIsRefusedAndServesNoLookups(t *testing.T) {
 
 // The followers accept a candidate with the Raft ID and the address of their leader, so no node would refuse this clone.
 func TestCloneOfTheLeaderWithItsAddressDoesNotTakeOver(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	original := l.leader()
 	var port int

@@ -18,6 +18,7 @@ import (
 // configuration drift when pasted, also after a restart. They must lose no key and break no replication
 // link.
 func TestDiffCommandsRemoveConfigurationDrift(t *testing.T) {
+	tier.Extended(t)
 	const password, appPassword, former = "open-sesame", "app-sesame", "former-sesame"
 	l := newLab(t)
 	ctx := t.Context()

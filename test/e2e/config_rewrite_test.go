@@ -56,6 +56,7 @@ func (s *group) waitSeenLinked(v *server) {
 // TestInstancesRestartWithoutConfigRewrite defines a user in an included file. As with a module, a rewrite would
 // repeat the definition in redis.conf, and Redis 7.0 and later could not start.
 func TestInstancesRestartWithoutConfigRewrite(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	users := filepath.Join(t.TempDir(), "users.conf")
 	l.must(os.WriteFile(users, []byte("user app on\n"), 0o600))

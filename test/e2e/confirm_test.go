@@ -4,10 +4,13 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestConfirmedFailoverSparesANewMaster confirms a forced failover after an automatic one has replaced the master.
 func TestConfirmedFailoverSparesANewMaster(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("confirm", groupOptions{})
 	former := s.Servers[0]

@@ -1,9 +1,9 @@
 // Package e2e tests whole clusters: real sentineld processes, real Redis servers and real signals.
 // The tests use only the ports of the daemon and the output and exit codes of the programs.
 //
-// "make test" runs one test per feature. A further test of a feature begins with tier.Extended, and
-// runs in "make e2e". Tests run in parallel, except those that assert a tight real time limit: see
-// schedule_test.go.
+// "make test" runs one test per main feature. Every other test begins with tier.Extended, and runs in
+// "make e2e". Tests run in parallel, except those that assert a tight real time limit: see
+// schedule_test.go. A test whose labs are all in subtests must call t.Parallel itself.
 //
 // These environment variables change a run:
 //

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // diagnosis is what sentinelctl doctor -o json prints.
@@ -86,6 +87,7 @@ func (l *testLab) waitDiagnosis(n *node, want ...string) diagnosis {
 // and names each fault, including the loss of the leader. It also checks that a debug bundle covers
 // every running node, names the missing node and contains no secret.
 func TestDoctorReportsEachFaultAndWritesDebugBundle(t *testing.T) {
+	tier.Extended(t)
 	const password, clusterSecret, hookPath, hookToken, hookSecret = "geheim-password", "geheim-cluster-0123456789",
 		"geheim-path",
 		"geheim-token", "geheim-hook-0123456789"

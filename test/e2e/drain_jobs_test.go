@@ -99,12 +99,10 @@ func (q *jobQueue) finish() {
 // TestPlannedOperationsLoseNoJob runs a switchover, and stops a standalone proxy and a node, while
 // their clients are blocked in pops and jobs keep arriving.
 func TestPlannedOperationsLoseNoJob(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	for _, mode := range []string{"off", "on"} {
 		t.Run("sync-replication "+mode, func(t *testing.T) {
-			if mode == "on" {
-				tier.Extended(t)
-			}
 			l := newLab(t, "proxy-grace 0")
 			s := l.newGroup("m", groupOptions{})
 			producer, onNode := l.newProxyClient(), l.newProxyClient()

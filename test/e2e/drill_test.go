@@ -75,6 +75,7 @@ func (s *group) waitHealthy(master *server) {
 // only do the writes of a drill. A failed precondition, wrong credentials or a proxy that routes
 // elsewhere must change nothing.
 func TestDrillSwitchesOverAndBackWithoutLosingWrites(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{
 		password: "secret", downAfter: 5 * time.Second,

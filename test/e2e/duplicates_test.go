@@ -42,6 +42,7 @@ func (s *group) checkMasterUndisturbed(master *server) {
 }
 
 func TestMasterGivenAsItsOwnReplicaIsNeitherDemotedNorHeld(t *testing.T) {
+	tier.Extended(t)
 	s := newLab(t).newServers("m", groupOptions{replicas: 1, config: []string{"bind 127.0.0.1 127.0.0.2"}})
 	master := s.Servers[0]
 	secondIP := fmt.Sprint("127.0.0.2:", master.Port())
@@ -57,6 +58,7 @@ func TestMasterGivenAsItsOwnReplicaIsNeitherDemotedNorHeld(t *testing.T) {
 }
 
 func TestReplicasGivenByNameAreListedOnce(t *testing.T) {
+	tier.Extended(t)
 	s := newLab(t).newServers("m", groupOptions{})
 	master, next := s.Servers[0], s.Servers[1]
 	s.ctl(s.Nodes[0], 0, "monitor", s.Name, "127.0.0.1", fmt.Sprint(master.Port()), "2", longFailoverTimeout,

@@ -51,6 +51,7 @@ var replicaFaults = []struct {
 // promoted when the master dies, and that no replica is promoted if explain names none. E2E_SETS sets
 // the number of groups.
 func TestExplainPredictsThePromotedReplica(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	groups := envInt(t, "E2E_SETS", tier.Pick(concurrentGroups, 200))
 	seed := uint64(envInt(t, "E2E_SEED", rand.IntN(1<<30)))

@@ -105,6 +105,7 @@ func (s *group) leaderDiesAt(n *node, p procedure.Point, master *server) *server
 // TestFailoverAtOffsetZeroSurvivesRestartOfAllNodes restarts all nodes after the leader has chosen a replica that
 // has received nothing since its first sync. No node then has a reading of the master.
 func TestFailoverAtOffsetZeroSurvivesRestartOfAllNodes(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("new")
 	master := s.add(launcher.RedisOptions{Config: []string{"repl-ping-replica-period 3600"}})
@@ -258,6 +259,7 @@ func (s *group) waitSettledDespiteCrashes(deaths int, master *server) {
 // TestStaleCommandOfThawedLeaderHasNoEffect freezes a leader between its check and its command, and
 // thaws it after another leader has done the failover. The stale command must have no effect.
 func TestStaleCommandOfThawedLeaderHasNoEffect(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("asleep", groupOptions{})
 	master := s.Servers[0]

@@ -35,6 +35,7 @@ func TestFenceKeepsMinimumOfEarlierPromotion(t *testing.T) {
 // TestFenceSuspendsMinimumUntilAnyReplicaIsInSync changes the leader during and after the suspension, which a
 // replica with priority 0 ends.
 func TestFenceSuspendsMinimumUntilAnyReplicaIsInSync(t *testing.T) {
+	tier.Extended(t)
 	s, old, master := newGroupWithSuspendedMinimum(t)
 	s.makeLeader(s.follower())
 	s.waitStatusWarning("min_replicas_suspended", ownMinimum)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // waitOutput waits until the text that ask returns contains want.
@@ -38,6 +39,7 @@ func (l *testLab) startAndWaitLog(name, want string, args ...string) {
 // next step, reports to every plaintext client that it requires TLS, and names the cause if a master's
 // port is wrong.
 func TestFirstRunMistakesGetHelpfulMessages(t *testing.T) {
+	tier.Extended(t)
 	f := &secureLab{testLab: newEmptyLab(t), certs: t.TempDir()}
 	if code, _, stderr := execute(t, paths.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
 		t.Fatal(stderr)
@@ -83,6 +85,7 @@ func TestFirstRunMistakesGetHelpfulMessages(t *testing.T) {
 // TestMessagesOfSingleNodeWithPassword checks that a standalone proxy without credentials suggests its own
 // flags, and that messages use the singular for a count of one.
 func TestMessagesOfSingleNodeWithPassword(t *testing.T) {
+	tier.Extended(t)
 	f := &secureLab{testLab: newEmptyLab(t)}
 	grpc, dir := fmt.Sprint(f.port()), t.TempDir()
 	password, backup := filepath.Join(dir, "password"), filepath.Join(dir, "backup")

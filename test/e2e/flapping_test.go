@@ -99,6 +99,7 @@ func (s *group) failoverStartTimes() []time.Time {
 // all masters stop responding at the same time, none is reported down, and explain gives the reason. As
 // soon as one instance responds, the others count as down.
 func TestFailoverBrakeEngagesIfAllInstancesAreUnresponsive(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	var groups []*group
 	for n := range 10 { // The brake needs at least this many masters.

@@ -12,6 +12,7 @@ import (
 // TestPlannedMovesSkipReplicaThatCannotServeClients checks that no planned move promotes a replica that
 // cannot serve the clients, except for a switchover that an operator requests.
 func TestPlannedMovesSkipReplicaThatCannotServeClients(t *testing.T) {
+	tier.Extended(t)
 	s := newGroupInZones(t)
 	a, b, c := s.Servers[0], s.Servers[1], s.Servers[2]
 	s.must(a.Client.Set(t.Context(), "large", strings.Repeat("x", 4<<20), 0).Err())

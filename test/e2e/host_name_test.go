@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // deleteNodeID deletes node-id from a node's configuration. The names of the lab's nodes differ from the host
@@ -36,6 +37,7 @@ func (l *testLab) waitRefusedAsClone(clone, original *node) {
 // TestNodeKeepsItsNameOnARenamedHost restarts a node on a renamed host, and then starts clones of it on hosts
 // with other names. The node is the only voter, so no leader could refuse a clone.
 func TestNodeKeepsItsNameOnARenamedHost(t *testing.T) {
+	tier.Extended(t)
 	l := newEmptyLab(t)
 	n, err := l.stage.NewNode(launcher.NodeOptions{Binary: paths.node, Name: "former-host-name"})
 	l.must(err)

@@ -24,6 +24,7 @@ import (
 // TestInputIsNeverMisread sends the values that earlier releases accepted by mistake, or refused although their
 // meaning is clear.
 func TestInputIsNeverMisread(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t, "zone north")
 	s := l.newServers("input", groupOptions{replicas: 1})
 	s.monitor(l.Nodes[0], groupOptions{})
@@ -87,6 +88,7 @@ func (l *testLab) checkZoneLimitOfApply() {
 }
 
 func TestShowKeepsBinaryKeysAndValuesInJSON(t *testing.T) {
+	tier.Extended(t)
 	l, file := newEmptyLab(t), filepath.Join(t.TempDir(), "m-1.resp")
 	l.must(os.WriteFile(file, []byte("*3\r\n$3\r\nSET\r\n$2\r\nk\xff\r\n$2\r\n\x80\x04\r\n"), 0o600))
 	shown := l.startProgram(paths.ctl, "lost-writes", "show", file, "-o", "json").expectExit(exit.OK)
@@ -103,6 +105,7 @@ func TestShowKeepsBinaryKeysAndValuesInJSON(t *testing.T) {
 }
 
 func TestPodRestoreNamesTheCause(t *testing.T) {
+	tier.Extended(t)
 	l := newEmptyLab(t)
 	server := l.newServers("cause", groupOptions{}).Servers[0]
 	l.must(server.Client.Set(t.Context(), "key", "value", 0).Err())

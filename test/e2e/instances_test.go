@@ -10,11 +10,13 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestInstancesShowsCurrentReadings lists a master with too many keys for the routine probes to read its memory,
 // and then replicas that are dead or in maintenance mode, with and without a leader.
 func TestInstancesShowsCurrentReadings(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	o := groupOptions{replicaHost: "127.0.0.2", config: []string{"maxmemory 64mb"}, downAfter: 2 * time.Second}
 	s := l.newServers("m", o)

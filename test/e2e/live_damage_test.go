@@ -24,6 +24,7 @@ func (l *testLab) overwrite(path string, offset int, content []byte) {
 
 // All data pages of a running follower's log turn to zeros. The same process must repair itself.
 func TestNodeRepairsLogThatIsDamagedWhileItRuns(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("zeroed", groupOptions{replicas: 1})
 	leader, n := l.leader(), l.follower()

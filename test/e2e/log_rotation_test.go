@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestLogFollowsItsPathWithoutASignal rotates a node's log as a logrotate rule for Redis Sentinel does.
 func TestLogFollowsItsPathWithoutASignal(t *testing.T) {
+	tier.Extended(t)
 	l := newEmptyLab(t)
 	log := filepath.Join(t.TempDir(), "log")
 	n, err := l.stage.NewNode(launcher.NodeOptions{Binary: paths.node, Config: []string{"logfile " + log}})

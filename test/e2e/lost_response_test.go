@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // responseDropper forwards SetUser to a node. After a success, it waits until the node requires the new
@@ -40,6 +41,7 @@ func (d responseDropper) SetUser(
 // TestPasswordChangeWithALostResponseHasAnUnknownOutcome makes sentinelctl repeat a change at a node that
 // rejects it because of the first attempt.
 func TestPasswordChangeWithALostResponseHasAnUnknownOutcome(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	n := l.Nodes[0]
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

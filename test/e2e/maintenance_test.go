@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestReplicaInMaintenanceIsNotPromotedOrReconfigured checks that a replica in maintenance mode is not
@@ -93,6 +94,7 @@ func (s *group) instance(ctx context.Context, n *node, v *server) (*sentinelv1.I
 // puts its instances into maintenance mode, even if the leader dies meanwhile. The last replica of a
 // group is refused. The test then undrains the host.
 func TestHostDrainMovesMastersDespiteLeaderCrash(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	const near, far = "127.0.0.1", "127.0.0.2"
 	var groups []*group

@@ -63,6 +63,7 @@ func (l *testLab) raftID(n *node) string {
 // TestDrainedNodeIsNotElectedLeader checks that a drained leader hands over leadership and is not
 // elected again, even after a restart, until it is undrained. Failovers continue meanwhile.
 func TestDrainedNodeIsNotElectedLeader(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("drained", groupOptions{})
 	first := l.leader()

@@ -34,6 +34,7 @@ func TestFrozenNodesCauseNoFalseFailover(t *testing.T) {
 // TestOnePartitionedNodeCausesOnlySDown checks that, with quorum 2, a single node that cannot reach the
 // master causes only its own +sdown.
 func TestOnePartitionedNodeCausesOnlySDown(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	var p *faultProxy
 	s := l.newGroup("cut", groupOptions{proxied: func(addr string) string {
@@ -169,6 +170,7 @@ func TestLeaderOnlyRequestsSucceedAfterLeaderStops(t *testing.T) {
 // TestRejectedPasswordIsReportedAndCausesNoFailover checks that a rejected password causes no failover,
 // and that every node reports it.
 func TestRejectedPasswordIsReportedAndCausesNoFailover(t *testing.T) {
+	tier.Extended(t)
 	const former, right, wrong = "opensesame", "swordfish", "tiddlywinks"
 	l := newLab(t)
 	s := l.newGroup("locked", groupOptions{password: former})

@@ -10,12 +10,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/cmd/sentinelctl/exit"
 	"github.com/raftsentinel/raftsentinel/internal/redisacl"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 const notRecorded = "the cluster has not recorded it"
 
 // TestBackupThatARotationBreaksIsNoticed leaves a backup job with the old Redis password.
 func TestBackupThatARotationBreaksIsNoticed(t *testing.T) {
+	tier.Extended(t)
 	s := newLab(t).newGroup("m", rotationGroup)
 	const warning = sentinelv1.Severity_SEVERITY_WARNING
 	host, err := os.Hostname()
@@ -78,6 +80,7 @@ func (s *group) checkStatusOmits(word string) {
 }
 
 func TestBackupSucceedsIfItCannotBeRecorded(t *testing.T) {
+	tier.Extended(t)
 	s := newLab(t).newGroup("m", groupOptions{})
 	job := []string{
 		"data", "backup", s.Name, "-", "--user", "backup", "--password-file", s.tempFile("password", []byte("door")),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // These are user IDs for nodes. They need no accounts.
@@ -76,6 +77,7 @@ func (l usersLab) awaitRefusal(n *lab.Node) {
 // TestNodesWithoutASecretRefuseOtherUsers checks that a node of another local user cannot join, which would give it
 // the stored secrets. A node does not connect to the node of another user either, even if that node accepts it.
 func TestNodesWithoutASecretRefuseOtherUsers(t *testing.T) {
+	tier.Extended(t)
 	l := newUsersLab(t)
 	founder := l.start(firstUser, nil)
 	l.awaitVoters(founder, 1)
@@ -91,6 +93,7 @@ func TestNodesWithoutASecretRefuseOtherUsers(t *testing.T) {
 // TestExistingMembersOfOtherUsersStay starts nodes of two users with data directories that have no record of the
 // users, as v0.16.0 leaves them. They must keep their cluster, and refuse a third user.
 func TestExistingMembersOfOtherUsersStay(t *testing.T) {
+	tier.Extended(t)
 	l := newUsersLab(t)
 	secret := filepath.Join(l.Dir(), "secret")
 	l.must(os.WriteFile(secret, []byte("a-secret-that-is-long-enough-for-a-cluster"), 0o600))

@@ -102,6 +102,7 @@ func TestPodAppliesTheSecret(t *testing.T) {
 
 // TestPodPassesItsZoneToValkey checks that Valkey gets the pod's zone, and that Redis starts without it.
 func TestPodPassesItsZoneToValkey(t *testing.T) {
+	tier.Extended(t)
 	p := newRedisPod(t)
 	for _, zone := range []string{"", "east", "not-overwritten"} {
 		p.env = append(p.env, "SENTINELD_POD_ZONE="+zone)
@@ -115,6 +116,7 @@ func TestPodPassesItsZoneToValkey(t *testing.T) {
 }
 
 func TestPodRestoresAnRDBFile(t *testing.T) {
+	tier.Extended(t)
 	p := newRedisPod(t)
 	set := func(value string) { p.must(p.login("one").Set(t.Context(), "key", value, 0).Err()) }
 	restartAndExpect := func(want string) {

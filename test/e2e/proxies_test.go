@@ -267,6 +267,7 @@ func TestProxyAddWithDownNodeAndPortConflict(t *testing.T) {
 // TestProxyAddAndRemoveApplyToEveryNode checks that proxy add opens the same port on every node, and
 // that proxy remove closes it.
 func TestProxyAddAndRemoveApplyToEveryNode(t *testing.T) {
+	tier.Extended(t)
 	hosts := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 	l := newLabOn(t, hosts)
 	s := l.newGroup("m", steady)

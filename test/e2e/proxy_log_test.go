@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestStandaloneProxyReopensItsLog renames the log file and sends SIGHUP, as logrotate does. The file
 // is reopened even if the configuration has become invalid.
 func TestStandaloneProxyReopensItsLog(t *testing.T) {
+	tier.Extended(t)
 	l := newEmptyLab(t)
 	dir := t.TempDir()
 	config, log := filepath.Join(dir, "proxy.conf"), filepath.Join(dir, "proxy.log")

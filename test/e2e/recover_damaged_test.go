@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestRecoverUsesTheIntactPagesOfTheLog damages one page of the only voter's log, which has no snapshot.
 func TestRecoverUsesTheIntactPagesOfTheLog(t *testing.T) {
+	tier.Extended(t)
 	l := newEmptyLab(t)
 	n, err := l.stage.NewNode(launcher.NodeOptions{Binary: paths.node})
 	l.must(err)

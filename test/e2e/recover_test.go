@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // recover runs sentineld recover with the node's configuration file, and checks the exit status and
@@ -129,6 +130,7 @@ func TestRecoverRebuildsClusterFromOneSurvivor(t *testing.T) {
 // Nothing is reconfigured while the master is paused. On resume, the actual master is adopted without a
 // demotion or any change to its replicas. The backup also restores a user.
 func TestRestoreOfOutdatedBackupAdoptsActualMaster(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("old", groupOptions{password: "correct-horse-battery"})
 	first, second := s.Servers[0], s.Servers[1]

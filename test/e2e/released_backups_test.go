@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestBackupsOfReleasedVersionsCanBeRestored restores the backups of released versions, one after the other.
 func TestBackupsOfReleasedVersionsCanBeRestored(t *testing.T) {
+	tier.Extended(t)
 	files, err := filepath.Glob(filepath.Join("..", "..", "raftfsm", "node", "testdata", "v*.backup"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found no backups of released versions: %v", err)

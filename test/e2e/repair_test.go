@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // rewriteLog replaces text in the log of a stopped node. The changed entries have no checksum, like
@@ -32,6 +34,7 @@ func (l *testLab) rewriteLog(n *node, old, wrong string) {
 // TestDivergedNodeRepairsItself starts a node whose log gives another state than the other nodes have.
 // The same process must join again with the correct state, and report where its former data is.
 func TestDivergedNodeRepairsItself(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("right", groupOptions{})
 	n := l.follower()

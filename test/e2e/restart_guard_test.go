@@ -74,6 +74,7 @@ func TestReplicaTakesOverIfMasterRestartsEmpty(t *testing.T) {
 // restarts empty. That replica counts as down only long after the other one would have resynced, so the
 // failover must not wait for it.
 func TestEmptyRestartDoesNotWaitForUnresponsiveReplica(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	for name, silence := range map[string]func(*server) error{"dies": (*server).Kill, "hangs": (*server).Freeze} {
 		s := l.newGroup(name, groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second})

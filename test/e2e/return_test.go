@@ -34,6 +34,7 @@ func undrainAndReturn(l *testLab, flags ...string) *runningCommand {
 }
 
 func TestUndrainReturnsTheMasterAfterAReboot(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s, successor := drainedGroup(l)
 	original := s.Servers[0]

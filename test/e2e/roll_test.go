@@ -137,6 +137,7 @@ func (s *group) checkCleanRoll() {
 // host while clients write. If E2E_NEWER is the path of a newer server, the instances are upgraded
 // to it. "make test-servers" provides one.
 func TestRollRestartsHostsUnderWrites(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	hosts, newer := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, os.Getenv("E2E_NEWER")
 	var groups []*group

@@ -82,12 +82,10 @@ func (l *testLab) waitClusterFinding(code string, words ...string) {
 // majority with the third, which changes the master. The other returns with a state that is ahead of
 // the new leader's log, and names the former master.
 func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	for _, change := range []string{"switchover", "failover"} {
 		t.Run(change, func(t *testing.T) {
-			if change == "switchover" {
-				tier.Extended(t)
-			}
 			l := newLab(t)
 			s := l.newGroup("ahead", groupOptions{replicas: 1})
 			former, next := s.Servers[0], s.Servers[1]

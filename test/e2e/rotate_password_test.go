@@ -137,6 +137,7 @@ func (r rotation) rotateAcrossFailover() {
 
 // TestRotatePasswordWithFailoverBetweenTheSteps starts with a master that has no masterauth.
 func TestRotatePasswordWithFailoverBetweenTheSteps(t *testing.T) {
+	tier.Extended(t)
 	s := newLab(t).newGroup("m", rotationGroup)
 	s.configure(s.Servers[0], "masterauth", "")
 	rotation{s, redisacl.DefaultUser}.rotateAcrossFailover()

@@ -332,6 +332,7 @@ func TestClusterStaysHealthyWhileEnablingAndDisablingTLS(t *testing.T) {
 // TestFailoverWorksDuringCredentialRotation rotates the certificates, the cluster secret and the Redis
 // password while the cluster runs. The master dies during each rotation and must be replaced.
 func TestFailoverWorksDuringCredentialRotation(t *testing.T) {
+	tier.Extended(t)
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")
 	servers := f.startServers("requirepass one", "masterauth one")

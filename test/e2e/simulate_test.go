@@ -3,6 +3,8 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // askNode sends one command to the node's Sentinel port and returns the reply.
@@ -15,6 +17,7 @@ func askNode(t *testing.T, n *node, command string) string {
 // the point that SENTINEL SIMULATE-FAILURE selects, and that another node finishes the failover. It also
 // checks that SHUTDOWN stops a node as SIGTERM does.
 func TestSimulateFailureAndShutdownStopTheNode(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("simulated", groupOptions{})
 	master := s.Servers[0]

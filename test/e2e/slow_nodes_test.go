@@ -149,6 +149,7 @@ func (l *slowLab) failOver(s *group) {
 // At the longest supported round trips, the cluster forms, keeps its leader, replaces a node, and fails over after it
 // has lost its leader.
 func TestDistantNodesWithTLS(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	for raftTiming, roundTrip := range map[string]time.Duration{
 		"default": 200 * time.Millisecond, "wan": 400 * time.Millisecond,

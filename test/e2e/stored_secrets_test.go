@@ -8,10 +8,12 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/localkey"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestOpenNodesKeepTheirSecrets uses nodes without a password, with and without access to a data directory.
 func TestOpenNodesKeepTheirSecrets(t *testing.T) {
+	tier.Extended(t)
 	const name = "hush-config"
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1, config: []string{"rename-command SLOWLOG " + name}})

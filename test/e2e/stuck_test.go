@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestRejectedPromotionIsReportedAndCanBeFixed checks that every node reports the reason if the only
 // candidate rejects its promotion, and that the failover succeeds after the printed command.
 func TestRejectedPromotionIsReportedAndCanBeFixed(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1})
 	master, replica := s.Servers[0], s.Servers[1]

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestNoAdviceServesStaleMaster brings back a state that names a replaced master in strict mode, which is running
 // again. No screen may advise a change that makes the proxies serve it, and the adoption of the real master keeps the
 // acknowledged write.
 func TestNoAdviceServesStaleMaster(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	t.Run("recover", func(t *testing.T) {
 		s := newLab(t).newSyncGroup("strict", groupOptions{})

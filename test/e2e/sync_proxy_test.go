@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // standaloneProxy is a process of `sentineld proxy` for the master m.
@@ -60,6 +61,7 @@ func (p *standaloneProxy) waitProxyz(code int, text string) {
 // only with Redis credentials, follows a switchover, and needs no majority while the members
 // acknowledge.
 func TestStandaloneProxyInSynchronousMode(t *testing.T) {
+	tier.Extended(t)
 	const password = "redis-secret"
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{password: password})

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func TestTLSGroupsRestrictClients(t *testing.T) {
+	tier.Extended(t)
 	f := &secureLab{testLab: newLab(t), certs: t.TempDir()}
 	if code, _, stderr := execute(t, paths.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
 		t.Fatal(stderr)

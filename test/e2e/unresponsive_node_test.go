@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // dropLargeReplies returns an address that forwards to a node until the node has sent more than a handshake.
@@ -49,6 +51,7 @@ func (l *testLab) waitAdvice(asked *node, want string) {
 }
 
 func TestReadsSkipAnEndpointThatNeverResponds(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	working, hung := l.leader(), l.follower()
 	read := func(first string, doctorExit int) {
@@ -67,6 +70,7 @@ func TestReadsSkipAnEndpointThatNeverResponds(t *testing.T) {
 }
 
 func TestAdviceNamesWhatRunsAtTheAddressOfANode(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	asked, broken := l.leader(), l.follower()
 	l.must(broken.Kill())
@@ -88,6 +92,7 @@ func TestAdviceNamesWhatRunsAtTheAddressOfANode(t *testing.T) {
 }
 
 func TestTwoVotersAreNotHealthy(t *testing.T) {
+	tier.Extended(t)
 	l := newLabOn(t, []string{"127.0.0.2", "127.0.0.3", "127.0.0.1"})
 	s := l.newGroup("two", groupOptions{replicas: 2, downAfter: steady.downAfter})
 	asked, removed := l.Nodes[2], l.Nodes[0]

@@ -18,6 +18,7 @@ import (
 // default user. The least privileged user can look up masters, check the quorum and receive failover
 // events, but nothing else. Unauthenticated clients can do nothing. The other nodes are unaffected.
 func TestACLUsersInOneNodesFileApplyOnlyToThatNode(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	closed := l.Nodes[0]

@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestZoneLabels follows the zones of a group through all three sources, apply, the death of the
 // master and a restore. Only Valkey reports a zone, so "make test-servers" covers that source.
 func TestZoneLabels(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t, "zone north")
 	s := l.newServers("zoned", groupOptions{replicas: 1})
 	master := s.Servers[0]
