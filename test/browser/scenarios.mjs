@@ -611,12 +611,16 @@ const scenarios = {
     // A tab that stays hidden closes its connection, and catches up when it becomes visible.
     const closed = () => page.evaluate(() => !!source.closed)
     await overview([]) // Without a new event, the time for the screenshots would count as silence of the node.
+    // On a busy machine, real time would otherwise add to the periods that the tab is hidden.
+    await page.clock.pauseAt(await page.evaluate(() => Date.now() + 2000))
+    await overview([])
     await hide(page, true)
     await page.clock.fastForward(3000)
     await hide(page, false)
     await overview([])
     await page.clock.fastForward(3000)
     assert.equal(await closed(), false)
+    await page.clock.resume()
     await hide(page, true)
     await page.clock.fastForward(5000)
     assert.equal(await closed(), true)
