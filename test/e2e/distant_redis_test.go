@@ -64,9 +64,7 @@ func (f *secureLab) writeEverywhere(master distantServer, key string, replicas i
 
 // TestLongestRoundTripToRedis runs a switchover and a failover over the slowest supported links, with TLS.
 func TestLongestRoundTripToRedis(t *testing.T) {
-	if !tier.Long() {
-		tier.Elsewhere(t, "set TEST_LONG=1 to run it")
-	}
+	tier.LongOnly(t)
 	const password = "secret"
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")

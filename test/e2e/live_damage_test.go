@@ -69,9 +69,7 @@ func (l *testLab) waitSnapshot(n *node, index int) (path string) {
 // The leader finds its snapshot damaged when it sends it to a follower that has lost its data. If the
 // leader stopped, only one of three nodes would be left.
 func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
-	if !tier.Long() {
-		tier.Elsewhere(t, "set TEST_LONG=1 to run it")
-	}
+	tier.LongOnly(t)
 	t.Parallel()
 	for name, loseData := range map[string]func(*testLab, *node){
 		"follower repairs itself": (*testLab).truncateLog,

@@ -42,9 +42,7 @@ type slowLab struct {
 // newSlowLab starts three nodes, and waits until they have formed a cluster.
 func newSlowLab(t *testing.T, raftTiming string, roundTrip time.Duration) *slowLab {
 	t.Helper()
-	if !tier.Long() {
-		tier.Elsewhere(t, "set TEST_LONG=1 to run it")
-	}
+	tier.LongOnly(t)
 	l, dir := &slowLab{testLab: newEmptyLab(t), roundTrip: roundTrip}, t.TempDir()
 	if code, _, stderr := execute(t, paths.ctl, "tls", "init", "--dir", dir, relayHost); code != 0 {
 		t.Fatal(stderr)

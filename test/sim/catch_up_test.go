@@ -110,7 +110,7 @@ func TestElectionWithSlowDisks(t *testing.T) {
 
 // The leader commits a quarantine before it demotes an old master. The writes must stop first, and must not resume.
 func TestSlowCommitDoesNotDelayStoppingAnOldMaster(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for _, keep := range []string{"off", "on"} {
 		t.Run("keep-lost-writes "+keep, func(t *testing.T) {
 			simulate(t, 3, func(t *testing.T, w *harness) {

@@ -27,7 +27,7 @@ var longestDistances = []distance{
 
 // distances returns the round trips to sweep.
 func distances() (all []distance) {
-	steps := tier.Pick(1, 8)
+	const steps = 8
 	for _, longest := range longestDistances {
 		for step := 1; step <= steps; step++ {
 			roundTrip := longest.roundTrip * time.Duration(step) / time.Duration(steps)
@@ -132,7 +132,7 @@ func (w *harness) diagnose(n *simNode) *sentinelv1.DiagnosisSummary {
 // Distant nodes form a cluster, keep their leader, fail over, replace a node, and survive the loss of the leader's
 // host.
 func TestDistantNodes(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for _, d := range distances() {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
@@ -152,7 +152,7 @@ func TestDistantNodes(t *testing.T) {
 
 				replaceNode(w, target{node: follower})()
 				w.until("the new node votes", time.Minute, func() bool { return w.membershipProblem() == "" })
-				w.advanceCoarsely(tier.Pick(12*time.Second, 5*time.Minute))
+				w.advanceCoarsely(5 * time.Minute)
 				if now := w.leader().Status().Term; now != term {
 					t.Errorf("the term went from %d to %d; want no election", term, now)
 				}
@@ -168,7 +168,7 @@ func TestDistantNodes(t *testing.T) {
 // A route that suddenly becomes longer must not be taken for packet loss. After a crash of the leader, the other nodes
 // must then be able to connect to each other.
 func TestRoundTripRises(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for _, d := range longestDistances {
 		t.Run(d.String(), func(t *testing.T) {
 			t.Parallel()
@@ -177,7 +177,7 @@ func TestRoundTripRises(t *testing.T) {
 				w.start()
 				w.addRedis(2)
 				w.monitorDefaultGroup(2)
-				for range tier.Pick(3, 50) {
+				for range 50 {
 					shorten := w.breakLinks(&linkFault{directions: w.allNodeLinks(), latency: d.roundTrip / 2})
 					w.wantNoElection(3 * time.Second)
 					shorten()

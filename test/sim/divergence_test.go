@@ -206,7 +206,7 @@ func TestNodesAreRepairedOneAtATime(t *testing.T) {
 
 // The node stays out of service, also after a restart, but the cluster still needs its vote.
 func TestDivergedNodeKeepsVoting(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		n := w.divergeTwice()
 		id, leader := n.Status().RaftID, w.leader()
@@ -272,7 +272,7 @@ func (w *harness) expectDispute(states int, warnings ...string) {
 }
 
 func TestAllNodesKeepServingWithoutAMajority(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	threeNodes(t, func(_ *testing.T, w *harness) {
 		wrong := w.others(w.leader())
 		w.diverge(wrong...)
@@ -290,7 +290,7 @@ func TestAllNodesKeepServingWithoutAMajority(t *testing.T) {
 
 // A diverged leader must not outvote a correct node by passing its state on.
 func TestCopiedStateIsNoSecondVoice(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for name, pass := range map[string]func(w *harness, to *simNode){
 		"adoption": func(w *harness, to *simNode) {
 			defer failDisk(errKilled)(w, target{node: to})()
@@ -392,7 +392,7 @@ func TestDamagedNodeWaitsForAMajority(t *testing.T) {
 }
 
 func TestIdleClusterIsVerifiedWithoutWriting(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		w.advanceCoarsely(time.Minute)
 		index, n := w.state().Index(), w.others(w.leader())[0]

@@ -134,7 +134,7 @@ func TestNodeRepairsALogThatIsDamagedWhileItRuns(t *testing.T) {
 // The leader finds the damage when it sends its snapshot to a node that has lost its data. If it
 // stopped, only one of three nodes would be left.
 func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	flip := func(file string) func(*simNode) error {
 		return func(n *simNode) error {
 			_, err := flipInFile(newRNG(1), n.glob(snapshotsDir, "*", file)[0])

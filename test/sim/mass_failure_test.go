@@ -57,7 +57,7 @@ var overloads = []overload{
 // A leader that stalls during a mass failure remains the leader. Each group is failed over in one epoch, to the
 // same replica as without a stall, and at a cost that does not depend on the number of failures.
 func TestMassFailure(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for _, o := range overloads {
 		t.Run(o.name, func(t *testing.T) {
 			few := measureMassFailure(t, o, fewFailures)

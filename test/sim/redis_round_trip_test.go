@@ -25,7 +25,7 @@ type distantGroup struct {
 
 // TestRedisRoundTrip sweeps the round trip between the nodes and Redis, with the shortest supported down-after.
 func TestRedisRoundTrip(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	type kind struct {
 		name  string
 		group distantGroup
@@ -36,7 +36,7 @@ func TestRedisRoundTrip(t *testing.T) {
 		{"fence", distantGroup{fence: new(true)}},
 		{"replicated users", distantGroup{replicateUsers: new(true)}},
 	}
-	for _, ms := range tier.Pick([]time.Duration{400}, []time.Duration{0, 50, 100, 200, 300, 400}) {
+	for _, ms := range []time.Duration{0, 50, 100, 200, 300, 400} {
 		for _, k := range kinds {
 			g := k.group
 			g.roundTrip = ms * time.Millisecond

@@ -92,7 +92,7 @@ func (w *harness) bringBack(ahead *simNode) {
 // be the same as that of the lost entries. If it is lower, the returning node can be elected, and the
 // two other nodes are then ahead of the log.
 func TestNodeAheadOfARolledBackMajorityRepairsItself(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for name, tt := range map[string]struct{ lostElections, lostChanges, laterChanges, laterElections int }{
 		"shorter log":                       {0, 100, 0, 0},
 		"longer log":                        {0, 3, 50, 0},

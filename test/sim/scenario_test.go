@@ -295,11 +295,11 @@ func TestFlappingShorterThanDownAfterCausesNoFailover(t *testing.T) {
 // A flapping master causes at most one failover for each outage that lasts for down-after.
 // Goroutines, disk usage and retained events stay bounded.
 func TestFlappingMasterFailsOverAtMostOncePerOutage(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := newRNG(61)
 		before, outages := w.restingGoroutines(), 0
-		limit := time.Duration(minutes(tier.Pick(1, 2))) * time.Minute
+		limit := time.Duration(minutes(2)) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
 			at := w.master(w.nodes[0]).Address
 			away := 300*time.Millisecond + r.Duration(2700*time.Millisecond)
@@ -380,8 +380,8 @@ func TestWrongPasswordCausesNoFailover(t *testing.T) {
 // A node that was down for minutes catches up within 1.5 s of its return, and counts toward a
 // majority again.
 func TestReturningNodeCatchesUp(t *testing.T) {
-	tier.Extended(t)
-	for _, away := range []time.Duration{45 * time.Second, tier.Pick(2*time.Minute, 4*time.Minute)} {
+	tier.LongOnly(t)
+	for _, away := range []time.Duration{45 * time.Second, 4 * time.Minute} {
 		threeNodes(t, func(t *testing.T, w *harness) {
 			leader := w.leader()
 			one, other := w.others(leader)[0], w.others(leader)[1]

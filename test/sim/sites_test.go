@@ -80,7 +80,7 @@ func TestSurvivingSiteTakesOverAfterSiteLoss(t *testing.T) {
 
 // If only the link between the sites fails, there is no failover and no election.
 func TestBrokenLinkBetweenSitesCausesNoFailover(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for name, masterWithLeader := range map[string]bool{"master with the leader": true, "remote master": false} {
 		t.Run(name, func(t *testing.T) {
 			twoSites(t, masterWithLeader, func(t *testing.T, w *harness, s sites) {

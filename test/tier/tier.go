@@ -3,7 +3,7 @@
 //   - the default, which "make test" runs;
 //   - extended (TEST_EXTENDED=1), which .ci/run runs: slow tests, further real-process tests, and tests that need
 //     root or more programs than Go and Redis;
-//   - long (TEST_LONG=1), which "make test-long" runs: more seeds and rounds.
+//   - long (TEST_LONG=1), which "make test-long" runs: the slowest tests, and more seeds and rounds.
 package tier
 
 import (
@@ -20,6 +20,14 @@ func Extended(t testing.TB) {
 	t.Helper()
 	if !isExtended() {
 		Elsewhere(t, "set TEST_EXTENDED=1 to run it")
+	}
+}
+
+// LongOnly skips the test unless the long tier is selected.
+func LongOnly(t testing.TB) {
+	t.Helper()
+	if !Long() {
+		Elsewhere(t, "set TEST_LONG=1 to run it")
 	}
 }
 
