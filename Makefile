@@ -75,7 +75,7 @@ SLOWEST := ./failover/executor ./test/sim
 UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
 PURE     = . ./test/docs $(addprefix ./,$(shell grep '^[a-z]' pure_packages.txt))
-# The simulation takes minutes with the race detector, so only the long suite runs it that way.
+# The simulation is slow with the race detector, so only the long suite runs it that way.
 SLOW_RACE := $(if $(TEST_LONG),,./test/sim)
 
 .PHONY: test
@@ -92,8 +92,9 @@ test-units: redis $(if $(TEST_LONG),tmux) runner ## runs make test without the e
 .PHONY: test-race
 # -cpu 1: in Go 1.26, all timers of a testing/synctest bubble share one context of the race detector, which crashes if two threads
 # run timers at the same time. The detector compares happens-before orders, so it finds races on one thread too.
+# The tests of the long tier would take hours with the race detector, so the extended tier runs in both cases.
 test-race: redis cc tmux runner ## the tests of all concurrent code, with the race detector
-	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 30m $(filter-out $(PURE) $(SLOW_RACE),$(UNITS))
+	@$(RUN) TEST_LONG= TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 40m $(filter-out $(PURE) $(SLOW_RACE),$(UNITS))
 
 .PHONY: e2e
 e2e: redis nft runner ## runs all end-to-end tests; those with network partitions need root
@@ -109,7 +110,7 @@ LONG_PARTS := $(addprefix test-long-,units simulation e2e servers deploy kube ch
 test-long: ## before a release: all of the following parts, one at a time; needs root
 	$(MAKE) -j1 $(LONG_PARTS)
 
-test-long-units: ## unit tests with more seeds, without and with the race detector
+test-long-units: ## unit tests with more seeds, and the race detector
 	TEST_LONG=1 $(MAKE) -j1 test-units test-race
 
 test-long-simulation: ## the simulation with more seeds, and the mutants
