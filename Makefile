@@ -70,8 +70,8 @@ runner:
 PACKAGES = $(patsubst github.com/raftsentinel/raftsentinel%,.%,$(shell $(GO) list -e ./...))
 # Each of these suites has a target of its own.
 SUITES  := $(addprefix ./test/,browser chart clients e2e kube packages soak systemd upgrade)
-# The slowest packages start first, so that neither is left running alone at the end.
-SLOWEST := ./failover/executor ./test/sim
+# The slowest packages start first, so that none of them is left running alone at the end.
+SLOWEST := ./failover ./test/sim ./failover/executor
 UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
 PURE     = . ./test/docs $(addprefix ./,$(shell grep '^[a-z]' pure_packages.txt))
@@ -296,7 +296,7 @@ test-servers: redis nft runner ## the core of e2e with six Redis and Valkey vers
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^Test(SwitchoversWithIOThreads|BlockedOldMaster|StuckFailover)' ./test/e2e; \
 		case $$dir in *bullseye*) ;; *) $(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '^TestRedisUsers' ./test/e2e;; esac; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^Test(DemotionKeepsOffsets|KeyPositionsMatchTheServer|RealEviction.*)$$' ./detector/redisconn; \
-		$(RUN) PATH=$$dir:$$PATH -run '^Test(Sync|Drain|Stop)' ./proxy; \
+		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^Test(Sync|Drain|Stop)' ./proxy; \
 	done
 	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \
 		echo "roll from $${upgrade%:*} to $${upgrade#*:}"; \

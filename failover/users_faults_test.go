@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // This file interrupts the rounds of user replication. A request is a command to an instance, a commit, or a
@@ -87,6 +89,7 @@ func (t *userTerm) request(name string, perform func() error) error {
 
 // TestInterruptedUserRounds plays every fault at every request of some busy rounds.
 func TestInterruptedUserRounds(t *testing.T) {
+	tier.Extended(t)
 	enable := []string{"an operator sets replicate-users to yes", "2s later"}
 	revoke := []string{"user app is deleted on master", "user web has its passwords replaced on master"}
 	for _, test := range []struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/launcher"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // untilFewRounds waits until two seconds pass with hardly more rounds than the limit for an echo.
@@ -39,6 +40,7 @@ func (c *redisClient) monitor() (output *lockedBuffer, closed <-chan struct{}) {
 }
 
 func TestSyncMonitorIsRateLimited(t *testing.T) {
+	tier.Extended(t)
 	for _, mode := range []string{"plain", "end-to-end TLS", "terminated TLS"} {
 		t.Run(mode, func(t *testing.T) {
 			s := newSyncSite(t)
@@ -80,6 +82,7 @@ func (s *syncSite) serveIn(mode string) func() *redisClient {
 }
 
 func TestSyncReplicaThroughProxyIsRateLimited(t *testing.T) {
+	tier.Extended(t)
 	forEachBarrierUser(t, func(t *testing.T, s *syncSite) {
 		s.serve(s.replicas...)
 		proxied := s.startRedis(launcher.RedisOptions{ReplicaOf: s.addr})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // These tests check that a reply is released only on acknowledgements that were sent after it was read.
@@ -131,6 +132,7 @@ func (c *lateConn) Wait(n int, timeout time.Duration) ([]Ack, error) {
 
 // New clients wait during a stall, so a stall must clear without a client's help.
 func TestSyncStallClearsWithoutClients(t *testing.T) {
+	tier.Extended(t)
 	forEachBarrierUser(t, func(t *testing.T, s *syncSite) {
 		dialBarrier := s.options.DialBarrier
 		s.options.DialBarrier = func(ctx context.Context, name string, at Backend, v uint64) (BarrierConn, error) {

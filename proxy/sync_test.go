@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // These tests cover the safety rules of synchronous mode.
@@ -292,6 +294,7 @@ func TestSyncPortsShareOneBarrier(t *testing.T) {
 
 // Without clients, a stall is reported and cleared, and a healthy master's offset does not move.
 func TestSyncIdleChecksReportStallsWithoutWriting(t *testing.T) {
+	tier.Extended(t)
 	s := newSyncSite(t, "")
 	s.direct("CONFIG", "SET", "repl-ping-replica-period", "3600")
 	s.serve(s.replicas...)

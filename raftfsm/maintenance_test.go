@@ -8,6 +8,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // level3 is a log at feature level 3, with a master and two replicas.
@@ -157,6 +158,7 @@ func TestCooldownDelaysRepeatedAutomaticFailovers(t *testing.T) {
 
 // The cooldown uses times that survive both the dropping of failover records and a snapshot.
 func TestCooldownSurvivesDroppedHistoryAndSnapshot(t *testing.T) {
+	tier.Extended(t)
 	l := groupOfThree(t)
 	ms := func(c *raftlogv1.Command, ms int64) *raftlogv1.Command {
 		c.Header = &raftlogv1.Header{Level: releasedLevelOf(c), Proposer: "a", ProposedAtMs: ms}

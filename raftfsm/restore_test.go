@@ -17,6 +17,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func restore(b *raftfsm.Backup, era string, replace bool) *raftlogv1.Command {
@@ -375,6 +376,7 @@ func stateWithMasters(t testing.TB, masters int) *raftfsm.State {
 
 // The largest supported cluster is restored in one entry, with room left for past failovers.
 func TestRestoreOfTenThousandMastersFitsOneEntry(t *testing.T) {
+	tier.Extended(t)
 	b := &raftfsm.Backup{State: stateWithMasters(t, 10_000)}
 	c := restore(b, "era-2", false)
 	c.Header = &raftlogv1.Header{Level: 4}

@@ -16,6 +16,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // countingInspector returns the same result for every instance, and refuses one command.
@@ -170,6 +171,7 @@ func TestBackgroundChecksAreRateLimited(t *testing.T) {
 // Even if a round of checks takes minutes, a group with new symptoms is examined in the next
 // second.
 func TestGroupWithNewSymptomsIsCheckedFirst(t *testing.T) {
+	tier.Extended(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := &countingInspector{}
 		fleet := lateSymptom{at: "10.2.39.249:6379", since: time.Now().Add(5500 * time.Millisecond)}

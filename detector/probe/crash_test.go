@@ -6,6 +6,7 @@ import (
 	"time"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // A crash counts only if the port still refuses connections when crash-after expires.
@@ -32,6 +33,7 @@ func TestCrashTimerStopsIfThePortNoLongerRefuses(t *testing.T) {
 
 // However many instances restart at once, each is dialed again before its crash counts.
 func TestManyQuickRestartsCauseNoSDown(t *testing.T) {
+	tier.Extended(t)
 	withHarness(t, nil, func(r *harness) {
 		const masters = 150
 		name := func(i, n int) string { return fmt.Sprintf("10.9.%d.%d:6379", n, 1+i) }

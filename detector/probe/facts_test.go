@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -349,6 +350,7 @@ func TestFollowerReportsEveryRestartAfterTheSameDelay(t *testing.T) {
 
 // Two nodes may reach different processes at one address. The follower yields and backs off.
 func TestNodesThatDisagreeAboutAnAddressDoNotFloodTheLog(t *testing.T) {
+	tier.Extended(t)
 	withGroup(t, func(r *harness) {
 		r.fakeCluster.set(false, nil)
 		before := len(r.fakeCluster.facts())

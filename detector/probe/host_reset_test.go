@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // resetHosts is a network on which hosts lose power. Unlike [fakeredis.Net.Drop], it never delivers the
@@ -80,6 +81,7 @@ func TestReturnOfAHostIsNoticedWithinTwoSeconds(t *testing.T) {
 }
 
 func TestDialsToManyResetHostsAreRateLimited(t *testing.T) {
+	tier.Extended(t)
 	var hosts resetHosts
 	withHarness(t, hosts.dialer, func(r *harness) {
 		const masters, seconds = 600, 25

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func (r *harness) lend(a string) (*redisconn.Conn, func(), error) {
@@ -112,6 +113,7 @@ func TestLendFailsQuicklyWithoutAConnection(t *testing.T) {
 
 // Repeatedly closing the connections of all nodes does not look like a crash.
 func TestKilledConnectionsCauseNoSDown(t *testing.T) {
+	tier.Extended(t)
 	withGroup(t, func(r *harness) {
 		ctx := r.t.Context()
 		killer, err := (&redisconn.Dialer{DialContext: r.net.From("b")}).Dial(ctx,

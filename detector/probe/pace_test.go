@@ -8,6 +8,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // asked counts the PING and INFO commands that an instance receives during d.
@@ -148,6 +149,7 @@ func TestUnreachableInstancesAreCounted(t *testing.T) {
 
 // Processes that return just before the SDOWN deadline are found in time, however many there are.
 func TestManyInstancesThatReturnInTimeCauseNoSDown(t *testing.T) {
+	tier.Extended(t)
 	withHarness(t, nil, func(r *harness) {
 		const masters = 300
 		name := func(i int) string { return fmt.Sprintf("10.9.%d.%d:6379", i/200, 1+i%200) }

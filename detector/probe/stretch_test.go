@@ -7,11 +7,13 @@ import (
 	"time"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // If the demand is twice the probe budget, each period doubles, and a hang still counts from its
 // first unanswered probe. Removing half of the masters restores the periods.
 func TestProbePeriodsAreStretchedOverTheProbeBudget(t *testing.T) {
+	tier.Extended(t)
 	withHarness(t, nil, func(r *harness) {
 		const masters = 2 * probesPerSecond / 10 // ten a second each
 		for i := range masters {

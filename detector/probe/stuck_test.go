@@ -18,6 +18,7 @@ func (r *harness) stuck(within time.Duration) (longest time.Duration) {
 
 // A fleet that is idle, or is waiting for instances or a leader, is not stuck.
 func TestIdleOrWaitingFleetIsNotStuck(t *testing.T) {
+	tier.Extended(t)
 	for name, what := range map[string]func(r *harness){
 		"idle":           func(*harness) {},
 		"instances hang": func(r *harness) { r.at(master).Hang(); r.at(replica).Hang() },

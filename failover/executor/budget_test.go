@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/test/budget"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // Raising a budget needs a reason in the commit message. The observations also cover a loop that
@@ -15,6 +16,7 @@ var (
 )
 
 func TestBudgetOfIdleGroups(t *testing.T) {
+	tier.Extended(t)
 	const minutes = 2
 	budget.Check(t, func(groups int) (costs budget.Costs) {
 		play(t, func(t *testing.T, w *harness) {

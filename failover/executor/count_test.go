@@ -11,6 +11,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // quarantineOldMaster quarantines the old master all[0], with the given value of MayHaveExpired. Every key of
@@ -165,6 +166,7 @@ func TestKeyCountDoesNotDelayFailover(t *testing.T) {
 
 // A long count stops as soon as it is no longer wanted.
 func TestKeyCountStopsWhenNoLongerNeeded(t *testing.T) {
+	tier.Extended(t)
 	for name, stop := range map[string]func(w *harness, endLeadership func()){
 		"the leadership ends": func(_ *harness, endLeadership func()) { endLeadership() },
 		"the group is paused": func(w *harness, _ func()) {

@@ -7,12 +7,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // The masters of a group die one after another. Two failovers happen without delay, the third waits
 // for failover-cooldown after the second, and a manual one does not wait. Each failover records the
 // lag of its candidates.
 func TestThirdAutomaticFailoverWaitsForCooldown(t *testing.T) {
+	tier.Extended(t)
 	for _, c := range []struct {
 		name    string
 		options []string

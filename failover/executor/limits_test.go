@@ -8,6 +8,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // limits returns an instance's min-replicas-to-write and min-replicas-max-lag.
@@ -70,6 +71,7 @@ func TestFenceTracksInSyncReplicas(t *testing.T) {
 // A new master's writes depend on a replica as soon as one is in sync. Until then, its replicas may
 // be promoted, and it accepts writes without them.
 func TestNewMasterIsFencedOnceAReplicaIsInSync(t *testing.T) {
+	tier.Extended(t)
 	for delay := time.Duration(0); delay < time.Second; delay += 100 * time.Millisecond {
 		play(t, func(t *testing.T, w *harness) {
 			all := w.redis(2, "fence", "on")

@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // lostStream fakes the replication stream, which simulated servers do not have, and the disk that
@@ -45,6 +46,7 @@ func (s streaming) ReadWrites(
 // A partitioned master accepted writes. They are saved before the resync erases them, and any
 // failure to save them delays the demotion by at most a second.
 func TestLostWritesAreSavedBeforeTheDemotion(t *testing.T) {
+	tier.Extended(t)
 	const text = "set a 1"
 	whole := func(_ context.Context, _ redisconn.StreamPosition, out, _ io.Writer) (redisconn.Writes, error) {
 		_, err := io.WriteString(out, text)

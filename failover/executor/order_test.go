@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // The leader that commits a manual failover treats it as its own and not as resumed. It locks
@@ -102,6 +103,7 @@ func TestManualFailoverIsResumedInTheNextTerm(t *testing.T) {
 
 // A request whose failover was aborted before the loop saw it is not kept forever.
 func TestAbortedFailoverRequestsExpire(t *testing.T) {
+	tier.Extended(t)
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(2)
 		o, end := w.newLeadership("a", nil)

@@ -40,6 +40,7 @@ func (w *harness) pairs(n int) (masters, replicas []*fakeredis.Instance) {
 // More groups have replicas to repoint than there are workers, and each attempt hangs until its
 // deadline. A master that goes down in the meantime is replaced before the next attempt starts.
 func TestFailoverHasPriorityOverQueuedRepoints(t *testing.T) {
+	tier.Extended(t)
 	play(t, func(t *testing.T, w *harness) {
 		w.parallel = 2
 		_, replicas := w.pairs(40)
@@ -75,6 +76,7 @@ func TestFailoverHasPriorityOverQueuedRepoints(t *testing.T) {
 // Far more masters than workers (200 with TEST_LONG) die at the same moment. Each is replaced once,
 // and each failover completes.
 func TestManySimultaneousFailoversComplete(t *testing.T) {
+	tier.Extended(t)
 	play(t, func(t *testing.T, w *harness) {
 		n := tier.Pick(50, 200)
 		w.parallel = 20

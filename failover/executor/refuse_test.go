@@ -118,6 +118,7 @@ func TestDataOfAnotherGroupIsNotPromoted(t *testing.T) {
 // One voter is dead, and the other does not take over leadership. It is asked again after a while,
 // but not constantly.
 func TestFailedLeadershipTransferIsRetried(t *testing.T) {
+	tier.Extended(t)
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		w.lead("b", nil)

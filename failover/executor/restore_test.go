@@ -10,12 +10,14 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // The state of a group is old, because a backup was restored or the survivor of a lost cluster was
 // lagging. The state is compared with the instances first, so that none is demoted or repointed on
 // outdated information.
 func TestRestoredStateIsCheckedBeforeReconfiguring(t *testing.T) {
+	tier.Extended(t)
 	for _, c := range []struct {
 		name string
 		// since is what has happened since the state was current.
@@ -149,6 +151,7 @@ func (w *harness) back(old *raftfsm.State, by string) {
 // but no node can reach it. That replica is neither promoted nor repointed, whether the former
 // master is down or has come back.
 func TestRestoredStateWaitsForUnreachableNewMaster(t *testing.T) {
+	tier.Extended(t)
 	for _, by := range []string{"restore", "recover"} {
 		for _, replicas := range []int{1, 2} {
 			for _, back := range []bool{false, true} {

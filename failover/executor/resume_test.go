@@ -136,6 +136,7 @@ func variantPoints() []procedure.Point {
 // The same test if no control connection can be opened, so that all commands use the probes'
 // connections.
 func TestStaleLeaderOnBorrowedConnectionsHarmsNothing(t *testing.T) {
+	tier.Extended(t)
 	for _, target := range variantPoints() {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -149,6 +150,7 @@ func TestStaleLeaderOnBorrowedConnectionsHarmsNothing(t *testing.T) {
 
 // The same test if the connections of earlier leaders cannot be listed.
 func TestStaleLeaderWithSentinelACLHarmsNothing(t *testing.T) {
+	tier.Extended(t)
 	for _, target := range variantPoints() {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {

@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 var errInjected = errors.New("injected failure")
@@ -109,6 +110,7 @@ func TestAttemptsToMoveClientsAreLimited(t *testing.T) {
 }
 
 func TestFailedCommitOfACorrectionIsRetried(t *testing.T) {
+	tier.Extended(t)
 	const demoted = "+convert-to-slave 10.0.0.2"
 	for _, tt := range []struct {
 		name      string

@@ -13,6 +13,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // documented lists the ACL permissions that the Redis and Valkey documentation grants to Sentinel,
@@ -61,6 +62,7 @@ func (w *harness) executed(words string) (n int) {
 }
 
 func TestFailoverWithSentinelACL(t *testing.T) {
+	tier.Extended(t)
 	for _, c := range []struct {
 		name        string
 		user        string
@@ -168,6 +170,7 @@ func (w *harness) full(all []*fakeredis.Instance) {
 // The candidate and the other replicas accept no new connections, so the commands use the leader's
 // probe connections.
 func TestFailoverWithoutNewConnections(t *testing.T) {
+	tier.Extended(t)
 	for _, c := range []struct {
 		name   string
 		refuse func(w *harness, all []*fakeredis.Instance)

@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/procedure"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // setRoundTrips sets the round trips from all nodes to the first instances, in milliseconds.
@@ -31,6 +32,7 @@ func recordedPause(f *raftfsm.Failover) time.Duration {
 
 // Each case switches over and back, so that the distant instance is the master once.
 func TestSwitchoverOverSlowLinks(t *testing.T) {
+	tier.Extended(t)
 	const downAfter = "down-after-milliseconds"
 	for _, c := range []struct {
 		name         string

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // replaceInFiles replaces text in the files of the node's directory that match a pattern.
@@ -41,6 +42,7 @@ func (p *process) withFiles(t *testing.T) *process {
 
 // The last node of a cluster keeps running with damaged files, and a recovery saves the intact part.
 func TestDamagedNodeIsRecovered(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	procs := clusterWithTwoMasters(t)
 	survivor := procs[0]
@@ -90,6 +92,7 @@ func TestDamagedNodeIsRecovered(t *testing.T) {
 
 // A kill may interrupt a repair after the removal, with only some of the files moved.
 func TestInterruptedRepairIsFinished(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	procs := clusterWithTwoMasters(t)
 	p := procs[0]

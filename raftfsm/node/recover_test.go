@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // lostCluster returns three stopped nodes of a cluster with two masters, on real disks.
@@ -151,6 +152,7 @@ func TestClusterIsRecoveredFromOneSurvivor(t *testing.T) {
 // A recovery keeps the drain that an operator has asked for. The survivor leads anyway, but only until
 // another voter can take over.
 func TestDrainedSurvivorLeadsUntilAnotherNodeJoins(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	procs := clusterWithTwoMasters(t)
 	survivor := procs[0]
@@ -181,6 +183,7 @@ func TestDrainedSurvivorLeadsUntilAnotherNodeJoins(t *testing.T) {
 
 // A recovery that was interrupted can be repeated, also after the node was started in between.
 func TestInterruptedRecoveryCanBeRepeated(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	procs := lostCluster(t)
 	p := procs[0]

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // A member with a full disk serves the leader's state. It serves nothing if that state cannot be
@@ -72,6 +74,7 @@ func TestLaggingMemberServesNothingWhileThereIsALeader(t *testing.T) {
 
 // A member's log advances, but falls behind. It copies the leader's state, except in a mass failure.
 func TestSlowMemberCopiesNoStateInAMassFailure(t *testing.T) {
+	tier.Extended(t)
 	for name, busy := range map[string]bool{"mass failure": true, "normal operation": false} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, h *harness) {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // inSequence gives the operations consecutive times that do not overlap.
@@ -122,6 +124,7 @@ func TestCheckerOptimizationsDoNotChangeTheResult(t *testing.T) {
 
 // To reject a history, the checker must rule out every order of its unknown operations.
 func TestManyUnknownOutcomesAreChecked(t *testing.T) {
+	tier.Extended(t)
 	for o := range numObjects {
 		ops := randomHistory(rand.New(rand.NewPCG(1, 1)), o, 1000, 0)
 		if got, detail := checkHistory(ops); got != porcupine.Ok {

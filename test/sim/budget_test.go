@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/test/budget"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // Raising a budget needs a reason in the commit message. Three complete nodes monitor groups of a
@@ -52,6 +53,7 @@ type trafficBudgets struct {
 const instancesPerGroup = 2
 
 func TestBudgetOfIdleInstances(t *testing.T) {
+	tier.Extended(t)
 	// The steady state must last long enough to include the periodic full examination.
 	const steadyMinutes = 3
 	checkBudgets(t, func(w *harness, groups int) budget.Costs {
@@ -71,6 +73,7 @@ func TestBudgetOfIdleInstances(t *testing.T) {
 }
 
 func TestBudgetOfLiveHeap(t *testing.T) {
+	tier.Extended(t)
 	// Libraries such as protobuf build tables on first use. Those belong to the process, not to an instance.
 	simulate(t, 3, func(_ *testing.T, w *harness) {
 		w.start()
@@ -89,6 +92,7 @@ func TestBudgetOfLiveHeap(t *testing.T) {
 }
 
 func TestBudgetOfFailovers(t *testing.T) {
+	tier.Extended(t)
 	checkBudgets(t, func(w *harness, groups int) budget.Costs {
 		w.addPairs(groups)
 		w.monitorWithDefaults()

@@ -69,6 +69,7 @@ func runCatchUp(t *testing.T, slowDown func(w *harness, behind *simNode)) {
 }
 
 func TestNodeWithSlowDiskCatchesUp(t *testing.T) {
+	tier.Extended(t)
 	for _, fsync := range fsyncTimes() {
 		t.Run(fmt.Sprint(fsync, " on one node"), func(t *testing.T) {
 			runCatchUp(t, func(_ *harness, behind *simNode) { slowDownDisks(fsync, behind) })
@@ -80,6 +81,7 @@ func TestNodeWithSlowDiskCatchesUp(t *testing.T) {
 }
 
 func TestNodeOnSlowLinkCatchesUp(t *testing.T) {
+	tier.Extended(t)
 	for _, megabits := range tier.Pick([]int{1}, []int{1, 2, 10}) {
 		t.Run(fmt.Sprint(megabits, " Mbit per s"), func(t *testing.T) {
 			runCatchUp(t, func(w *harness, _ *simNode) { w.net.SetBandwidth(megabits * 1_000_000) })
@@ -90,6 +92,7 @@ func TestNodeOnSlowLinkCatchesUp(t *testing.T) {
 // If all disks are slow, a vote takes several election timeouts. The nodes must still form a cluster, accept changes,
 // and replace their leader.
 func TestElectionWithSlowDisks(t *testing.T) {
+	tier.Extended(t)
 	for _, fsync := range fsyncTimes() {
 		for _, size := range tier.Pick([]int{3}, []int{3, 5}) {
 			t.Run(fmt.Sprint(fsync, " on ", size, " nodes"), func(t *testing.T) {
@@ -147,6 +150,7 @@ func TestSlowCommitDoesNotDelayStoppingAnOldMaster(t *testing.T) {
 
 // Redis 7 begins a resync 5 s after its master has restarted. That leaves no time for a second slow commit.
 func TestRestartGuardWinsWithSlowDisks(t *testing.T) {
+	tier.Extended(t)
 	for _, phase := range []time.Duration{0, 300 * time.Millisecond, 700 * time.Millisecond} {
 		t.Run(phase.String(), func(t *testing.T) {
 			threeNodes(t, func(t *testing.T, w *harness) {

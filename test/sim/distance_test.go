@@ -194,6 +194,7 @@ func TestRoundTripRises(t *testing.T) {
 
 // A single node that is further away than raft-timing supports gets a warning, but every node can still judge clients.
 func TestOneDistantNode(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		followers := w.others(w.leader())
 		w.breakLinks(&linkFault{

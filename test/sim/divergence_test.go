@@ -167,6 +167,7 @@ func TestDivergedNodeRepairsItself(t *testing.T) {
 
 // The log is never quiet, so the nodes can only agree on the index of a Mark.
 func TestDivergenceIsFoundInABusyCluster(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(_ *testing.T, w *harness) {
 		leader := w.leader()
 		n := w.others(leader)[0]

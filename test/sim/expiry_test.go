@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // One follower crashes, and the other has such a slow disk that the expiry of the first one's votes takes longer to
 // commit than a vote lives. The leader checks the nodes in a fixed order, so each follower crashes in one run.
 func TestSlowExpiryOfOneNodeKeepsTheVotesOfTheOthers(t *testing.T) {
+	tier.Extended(t)
 	for first := range 2 {
 		t.Run(fmt.Sprint("follower ", first+1), func(t *testing.T) {
 			simulate(t, 3, func(t *testing.T, w *harness) {

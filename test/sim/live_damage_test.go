@@ -108,6 +108,7 @@ func (n *simNode) overwritePages(first, count int, next func() byte) (string, er
 }
 
 func TestNodeRepairsALogThatIsDamagedWhileItRuns(t *testing.T) {
+	tier.Extended(t)
 	for name, first := range map[string]int{"data pages": metaPages, "all pages": 0} {
 		for i, role := range []string{"leader", "follower"} {
 			t.Run(name+" of the "+role, func(t *testing.T) {

@@ -122,6 +122,7 @@ func TestNodeAheadOfARolledBackMajorityRepairsItself(t *testing.T) {
 // Both majorities have used the same term, and the returning node wins the election with its longer log.
 // Raft then appends that node's last entries to the other logs, because index and term match.
 func TestReturningNodeIsElectedWithLostEntriesOfTheSameTerm(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(_ *testing.T, w *harness) {
 		ahead := w.loseChanges(func() {
 			w.restartLeader(1)
@@ -258,6 +259,7 @@ func TestOtherNodesGiveTheFixForARestoredNodeThatCannotJoin(t *testing.T) {
 
 // The returning node has joined after the snapshots of the others were taken, so they know only its predecessor.
 func TestNodeThatARolledBackMajorityDoesNotKnowReportsTheLoss(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(_ *testing.T, w *harness) {
 		leader := w.leader()
 		joined, other := w.others(leader)[0], w.others(leader)[1]

@@ -168,6 +168,7 @@ func TestNoFailoverIfOnlyOneNodeCannotReachTheMaster(t *testing.T) {
 // A node without a majority changes nothing and keeps returning the last known master, even after
 // it restarts.
 func TestNodeWithoutMajorityServesLastKnownMaster(t *testing.T) {
+	tier.Extended(t)
 	threeNodes(t, func(t *testing.T, w *harness) {
 		w.instances[0].Crash()
 		w.until("a failover", 5*time.Second, func() bool { return w.master(w.nodes[0]).Address != address(1) })

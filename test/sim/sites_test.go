@@ -57,6 +57,7 @@ func twoSites(t *testing.T, masterWithLeader bool, test func(t *testing.T, w *ha
 // After the loss of the site with the leader and the master, the other site has both within
 // down-after plus 3 s, even if only the witness can win the election.
 func TestSurvivingSiteTakesOverAfterSiteLoss(t *testing.T) {
+	tier.Extended(t)
 	for name, witnessIsAhead := range map[string]bool{"equal logs": false, "witness has the longest log": true} {
 		t.Run(name, func(t *testing.T) {
 			twoSites(t, true, func(t *testing.T, w *harness, s sites) {

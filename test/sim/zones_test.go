@@ -129,6 +129,7 @@ func TestLeaderBehindBrokenLinkHandsOverInsteadOfPromotingStaleReplica(t *testin
 
 // If the failover were recorded as dropping nothing, a resync could overwrite the only copy of the writes.
 func TestLeaderBehindBrokenLinkRecordsDroppedWritesAsUnknown(t *testing.T) {
+	tier.Extended(t)
 	zones := []string{"east", "east", "west", "west", "witness"}
 	inZones(t, zones, []string{"east", "west"}, func(w *harness, hosts map[string][]string) {
 		if f := w.crashMasterBehindBrokenLink(hosts); f.Dropped.Known {

@@ -22,6 +22,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // liveFields are the fields of a configuration that a reload changes.
@@ -408,6 +409,7 @@ func TestReloadChangesLogFileAndScriptsDir(t *testing.T) {
 // Reloads change the secret on one node after another. No connection breaks, and new connections
 // use the new secret. An invalid file changes nothing.
 func TestReloadRotatesTheClusterSecret(t *testing.T) {
+	tier.Extended(t)
 	simulate(t, func(t *testing.T, w *harness) {
 		const former, next = "former-former-former", "next-next-next-next"
 		write := func(name, secret string) string {

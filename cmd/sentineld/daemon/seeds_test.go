@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 const seedLine = "sentinel monitor m 10.9.0.1 6379 2"
@@ -25,6 +26,7 @@ var (
 // This tests the crash-after default of a master from a file and from SENTINEL MONITOR, and how
 // SENTINEL SET changes it.
 func TestCrashAfterOfNewMasters(t *testing.T) {
+	tier.Extended(t)
 	const monitor, long = "SENTINEL MONITOR m 10.9.0.1 6379 2", "SENTINEL SET m down-after-milliseconds 30001"
 	for _, c := range []struct {
 		name           string

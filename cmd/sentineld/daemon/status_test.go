@@ -83,6 +83,7 @@ func (m *fakeServiceManager) supervises(watchdog time.Duration) func(*Options) {
 // A node is ready before it has a leader or a cluster. It reports what it is waiting for, then its
 // role, and finally that it is stopping. Each status is sent once.
 func TestServiceManagerGetsTheStatus(t *testing.T) {
+	tier.Extended(t)
 	simulate(t, func(t *testing.T, w *harness) {
 		var m fakeServiceManager
 		w.redis.Add(first.String())
@@ -226,6 +227,7 @@ func TestReloadIsReportedToTheServiceManager(t *testing.T) {
 // The watchdog gets keep-alives from an idle node and from a busy one. They stop while a component
 // hangs or reports that it is stuck, and resume afterwards.
 func TestWatchdogKeepAlivesStopWhileAComponentIsStuck(t *testing.T) {
+	tier.Extended(t)
 	simulate(t, func(t *testing.T, w *harness) {
 		const interval = 30 * time.Second
 		var m fakeServiceManager

@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/setup"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 var (
@@ -54,6 +55,7 @@ func (w *harness) certificate(ca, name string, usages []x509.ExtKeyUsage) string
 }
 
 func TestClusterFormsAndUsesTLSIfItCan(t *testing.T) {
+	tier.Extended(t)
 	const replication = "tls-replication yes\n"
 	for _, c := range []struct {
 		name string

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func TestDamagedStructureIsReportedWithoutAPanic(t *testing.T) {
@@ -55,6 +57,7 @@ func TestDamagedStructureIsReportedWithoutAPanic(t *testing.T) {
 
 // bbolt would crash the process, or omit entries, after some of these flips.
 func TestNoFlippedBitInAPageHeaderGoesUnnoticed(t *testing.T) {
+	tier.Extended(t)
 	const entries, headerBytes = 100, pageHeaderSize + 2*elementSize
 	path := filepath.Join(t.TempDir(), "raft.db")
 	withStore(t, path, func(bolt *raftboltdb.BoltStore) {
