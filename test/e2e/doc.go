@@ -3,7 +3,7 @@
 //
 // "make test" runs one test per main feature. Every other test begins with tier.Extended, and runs in
 // "make e2e". Tests run in parallel, except those that assert a tight real time limit: see
-// schedule_test.go. A test whose labs are all in subtests must call t.Parallel itself.
+// schedule_test.go. A test whose labs are all in subtests runs alone, unless it calls t.Parallel itself.
 //
 // These environment variables change a run:
 //

@@ -28,7 +28,6 @@ var defaultResyncConfig = []string{"repl-diskless-sync yes", "repl-diskless-sync
 // subtests run together.
 func TestReplicaTakesOverIfMasterRestartsEmpty(t *testing.T) {
 	tier.Extended(t)
-	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		config []string

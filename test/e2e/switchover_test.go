@@ -370,7 +370,6 @@ func (s *group) failLeaderDuringRollback(w *app, n *node, point string) {
 // The test has a real time limit, so it is not parallel: only its two subtests run together.
 func TestLateCommandAfterSwitchoverRollbackIsCorrected(t *testing.T) {
 	tier.Extended(t)
-	t.Parallel()
 	for _, point := range []procedure.Point{procedure.BeforeStepDown, procedure.BeforePromote} {
 		t.Run(string(point), func(t *testing.T) {
 			l := newLab(t)
