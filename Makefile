@@ -97,7 +97,7 @@ test-race: redis cc tmux runner ## the tests of all concurrent code, with the ra
 	@$(RUN) TEST_LONG= TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 40m $(filter-out $(PURE) $(SLOW_RACE),$(UNITS))
 
 .PHONY: e2e
-e2e: redis nft runner ## runs all end-to-end tests; those with network partitions need root
+e2e: redis nft runner ## runs the end-to-end tests, except the slowest; those with network partitions need root
 	@$(RUN) TEST_EXTENDED=1 -timeout 20m ./test/e2e
 
 .PHONY: test-clients

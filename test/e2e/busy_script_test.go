@@ -45,7 +45,7 @@ func TestPrintedCommandsStopEndlessScriptInSyncMode(t *testing.T) {
 // TestPrintedCommandsStopEndlessScriptWithTLSAndPassword pastes each printed command, for a master that
 // requires a client certificate and a password.
 func TestPrintedCommandsStopEndlessScriptWithTLSAndPassword(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	const password = "redis-secret"
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")

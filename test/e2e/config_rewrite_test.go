@@ -73,7 +73,7 @@ func TestInstancesRestartWithoutConfigRewrite(t *testing.T) {
 // TestSynchronousGroupWithoutConfigRewrite follows docs/guides/config-rewrite.md for a group whose files have
 // already been rewritten, and then crashes a promoted master.
 func TestSynchronousGroupWithoutConfigRewrite(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	const code = "start_role_unsafe"
 	s := newLab(t).newSafeGroup()
 	first, stale := s.Servers[0], s.Servers[2]

@@ -1,9 +1,11 @@
 // Package e2e tests whole clusters: real sentineld processes, real Redis servers and real signals.
 // The tests use only the ports of the daemon and the output and exit codes of the programs.
 //
-// "make test" runs one test per main feature. Every other test begins with tier.Extended, and runs in
-// "make e2e". Tests run in parallel, except those that assert a tight real time limit: see
-// schedule_test.go. A test whose labs are all in subtests runs alone, unless it calls t.Parallel itself.
+// "make test" runs one test per main feature. Most other tests begin with tier.Extended, and run in
+// "make e2e". Most tests that take more than 20 s begin with tier.LongOnly, and run only in "make e2e-long".
+//
+// Tests run in parallel, except those that assert a tight real time limit: see schedule_test.go. A
+// test whose labs are all in subtests runs alone, unless it calls t.Parallel itself.
 //
 // These environment variables change a run:
 //

@@ -127,7 +127,7 @@ func TestDrillSwitchesOverAndBackWithoutLosingWrites(t *testing.T) {
 // fourth round, starting with the second, the leader dies with the master. E2E_ROUNDS sets the number of
 // rounds.
 func TestCrashDrillLosesNoWriteAndReportsOutage(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	runAlone(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second})

@@ -164,7 +164,7 @@ func TestFailoverRollbackSurvivesLeaderCrash(t *testing.T) {
 // TestAdoptionAndReappointmentSurviveLeaderCrash reconfigures the group manually, and kills the leader
 // while it reappoints the recorded master or adopts the new one.
 func TestAdoptionAndReappointmentSurviveLeaderCrash(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("byhand", groupOptions{})
 	master, other := s.Servers[0], s.Servers[1]

@@ -18,7 +18,7 @@ import (
 // immediately, the third and fourth wait for the cooldown, and the fifth starts immediately because it
 // is manual.
 func TestCooldownDelaysFailoverOfFlappingMaster(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("flapping", groupOptions{})
 	defer s.remove()
@@ -99,7 +99,7 @@ func (s *group) failoverStartTimes() []time.Time {
 // all masters stop responding at the same time, none is reported down, and explain gives the reason. As
 // soon as one instance responds, the others count as down.
 func TestFailoverBrakeEngagesIfAllInstancesAreUnresponsive(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	var groups []*group
 	for n := range 10 { // The brake needs at least this many masters.

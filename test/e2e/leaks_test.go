@@ -18,7 +18,7 @@ const installedConfig = "/etc/sentineld/sentineld.conf"
 // TestGeneratedSetupsRevealNoSecret checks that no setup that we generate or ship gives a secret to an application,
 // to a caller without credentials, or to another local user. test/chart does the same for the Helm chart.
 func TestGeneratedSetupsRevealNoSecret(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	for name, generate := range map[string]func(*testing.T) leaks.Setup{
 		"init":           initSetup,

@@ -30,7 +30,7 @@ func (s *group) waitService(want sentinelv1.Service) {
 
 // TestRefusedLoginsFailOnlyIfNoApplicationLogsIn runs an application and a scanner on the same host.
 func TestRefusedLoginsFailOnlyIfNoApplicationLogsIn(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t, "user app on >first +@all")
 	s := l.newGroup("m", steady)
 	// lookUp opens a new connection to each node in turn, until a node gives the address.

@@ -20,7 +20,7 @@ import (
 // down-after. The quorum is 1, so a single wrong vote would fail the test. With E2E_USUAL_CRASH_AFTER=1,
 // the masters keep the option's default.
 func TestNoCrashIsDetectedDuringShortFaults(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	runAlone(t)
 	if os.Getenv(namespaceEnv) == "" {
 		runInNamespaces(t)

@@ -16,7 +16,7 @@ import (
 // TestFrozenNodesCauseNoFalseFailover checks that nodes that were frozen do not mistake their own pause
 // for an outage of the master. E2E_ROUNDS sets how often one, two and all nodes are frozen.
 func TestFrozenNodesCauseNoFalseFailover(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("steady", groupOptions{})
 	for i := range rounds(t, 1) * len(l.Nodes) {

@@ -9,7 +9,7 @@ import (
 
 // TestOptionsJobSetsTheOptionsInItsEnvironment runs the containers of the chart's options Job.
 func TestOptionsJobSetsTheOptionsInItsEnvironment(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	setOptions := func(options string) *runningCommand {

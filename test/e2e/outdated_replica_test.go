@@ -19,7 +19,7 @@ const longDisconnection = 33 * time.Second
 // TestLongDisconnectedReplicaNeedsAnOperator breaks replication for more than 30 s in two groups. One master then
 // crashes with an AOF, and the other one freezes without persistence.
 func TestLongDisconnectedReplicaNeedsAnOperator(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	crashed := l.newGroup("crashed", groupOptions{replicas: 1, config: withPersistence})
 	frozen := l.newGroup("frozen", groupOptions{replicas: 1, config: withoutPersistence})

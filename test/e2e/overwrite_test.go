@@ -93,7 +93,7 @@ func TestDataFromRepairedAOFIsNotOverwritten(t *testing.T) {
 
 // The replica's old RDB file has expired and live keys, and the empty master rejects writes without a replica.
 func TestCacheRecoversFromARebootOfBothHosts(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	s, master, replica := newLab(t).newSlowResyncGroup("cache")
 	ctx := t.Context()
 	s.writeKeys(master, "short:", 1000, 5*time.Second)

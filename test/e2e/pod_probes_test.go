@@ -178,7 +178,7 @@ func TestPodStopsAfterSecretIsOverwritten(t *testing.T) {
 }
 
 func TestPodLivenessFailsIfRedisIsFrozenButNotIfBusy(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	p := newRedisPod(t)
 	p.hook(0, "alive "+p.port)
 	p.must(p.process.Freeze())

@@ -40,7 +40,7 @@ func (s *group) pointTo(v *server, p *proxyClient) {
 // TestReplicaOfAnnouncedProxyIsRepointed attaches replicas through the proxy of a node, and through a
 // standalone proxy. The cluster must find them at their own addresses, and repoint them.
 func TestReplicaOfAnnouncedProxyIsRepointed(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1, masterHost: "127.0.0.2"})
 	master, ofNode := s.Servers[0], l.newProxyClient()
@@ -103,7 +103,7 @@ func TestReplicaOfProxyIsRepointedInSyncMode(t *testing.T) {
 // TestReplicaOfTLSPassThroughProxyIsDiagnosed attaches a replica through a proxy that cannot read its
 // handshake. A finding must name the cause, and its fix must work.
 func TestReplicaOfTLSPassThroughProxyIsDiagnosed(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	f := newSecureLab(t, "yes")
 	f.waitHealthy("the cluster is formed")
 	master := f.startServers()[0]

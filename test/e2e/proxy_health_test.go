@@ -14,7 +14,7 @@ import (
 // TestHealthChecksDetectABrokenLinkToTheMaster breaks the link between one node and one master, and freezes
 // another master for all nodes. Only the broken link may fail a check, and it must do so before down-after.
 func TestHealthChecksDetectABrokenLinkToTheMaster(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	runAlone(t)
 	if os.Getenv(namespaceEnv) == "" {
 		runInNamespaces(t)

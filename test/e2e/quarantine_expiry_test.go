@@ -16,7 +16,7 @@ import (
 // TestQuarantineEndsWhenKeysExpire quarantines the replica of a cache. Every node reports why its live keys
 // cannot be counted. After the fixes, the quarantine ends, but not before the last key in any database has expired.
 func TestQuarantineEndsWhenKeysExpire(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l, ctx := newLab(t), t.Context()
 	s := l.newServers("expiry", groupOptions{replicas: 1})
 	master, kept := s.Servers[0], s.Servers[1]

@@ -16,7 +16,7 @@ import (
 
 // TestRepeatedStallsNameTheSlowCommand runs a job that blocks the master for 2.5 s at a time.
 func TestRepeatedStallsNameTheSlowCommand(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newDataLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1, downAfter: 10 * time.Second, config: l.config})
 	o := lab.Plain(s.Servers[0].At)
@@ -56,7 +56,7 @@ func (s *group) fillAndWait(master *server) {
 }
 
 func TestVanishedKeysAreReportedUntilARestore(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	const code = "keys_vanished"
 	s := newDataLab(t).newDataGroup(t, "m", groupOptions{replicas: 1})
 	master := s.Servers[0]
@@ -85,7 +85,7 @@ func TestVanishedKeysAreReportedUntilARestore(t *testing.T) {
 
 // TestEmptyRestartIsALossOnlyWithoutAReplica restarts two masters without persistence, of which one has a replica.
 func TestEmptyRestartIsALossOnlyWithoutAReplica(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	o := groupOptions{replicas: 1, downAfter: steady.downAfter, config: withoutPersistence}
 	guarded, alone := l.newGroup("guarded", o), l.newGroup("alone", o)
@@ -104,7 +104,7 @@ func TestEmptyRestartIsALossOnlyWithoutAReplica(t *testing.T) {
 }
 
 func TestReplicaHarmsAreFindings(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newServers("m", steady)
 	master, replica := s.Servers[0], s.Servers[1]

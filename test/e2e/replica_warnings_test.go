@@ -69,7 +69,7 @@ func TestUserMissingOnReplicaIsReported(t *testing.T) {
 
 // TestPortlessReplicationClientIsReported sends SYNC and discards the stream, like redis-cli --replica.
 func TestPortlessReplicationClientIsReported(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	const code = "replication_client"
 	s := newLab(t).newGroup("m", steady)
 	master := s.Servers[0]

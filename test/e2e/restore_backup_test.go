@@ -15,7 +15,7 @@ import (
 // TestStatusExplainsAnUndoneRestore restarts the master with a backup and without a pause, so the
 // master is replaced. It then repeats the restart during a pause, which must restore the backup.
 func TestStatusExplainsAnUndoneRestore(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	o := groupOptions{config: defaultResyncConfig, downAfter: 30 * time.Second}
 	t.Run("restart guard", func(t *testing.T) {

@@ -352,7 +352,7 @@ func TestRollKeepsOtherMaintenance(t *testing.T) {
 // TestRollStopsOnFailureAndCanBeResumed checks that roll stops if the command fails or does nothing, or
 // if a replica does not come back, and that it can be resumed after the fix.
 func TestRollStopsOnFailureAndCanBeResumed(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
 	a := s.newApp(l.GRPCAddrs()...)

@@ -82,7 +82,7 @@ func (l *testLab) waitClusterFinding(code string, words ...string) {
 // majority with the third, which changes the master. The other returns with a state that is ahead of
 // the new leader's log, and names the former master.
 func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	for _, change := range []string{"switchover", "failover"} {
 		t.Run(change, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestNodeAheadOfRolledBackMajorityRepairsItself(t *testing.T) {
 
 // The lost changes include a new replica and its promotion, so the restored state does not know the real master.
 func TestGroupIsHeldIfItsMasterIsUnknownAfterARollback(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	t.Run("former master is a replica", func(t *testing.T) { loseThePromotionOfANewReplica(t, false) })
 	t.Run("former master restarts empty", func(t *testing.T) { loseThePromotionOfANewReplica(t, true) })

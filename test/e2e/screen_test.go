@@ -15,7 +15,7 @@ import (
 // TestStatusOfAnIncidentFitsOneScreen checks that status and explain show one incident within 24 lines of 80
 // columns. Each incident has its own cluster, because status shows all masters.
 func TestStatusOfAnIncidentFitsOneScreen(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	for name, incident := range map[string]func(*testLab){
 		"dead master":            func(l *testLab) { screenOfDeadMaster(l, 1, (*server).Kill) },

@@ -69,7 +69,7 @@ func copyDelayed(to, from net.Conn, delay time.Duration) {
 // TestSwitchoverOverSlowLink switches away from a server that is 300 ms from the nodes, the clients
 // and its replica, and then back to it. No acknowledged write may be lost.
 func TestSwitchoverOverSlowLink(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	const roundTrip = 300 * time.Millisecond
 	l := newLab(t)
 	s := l.newGroup("distant", groupOptions{replicas: 1, downAfter: 3 * time.Second, proxied: func(addr string) string {

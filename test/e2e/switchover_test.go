@@ -167,7 +167,7 @@ func TestSwitchoverLosesNoAcknowledgedWrite(t *testing.T) {
 // while clients write. The next leader must finish it, with one master, one switch and no loss of
 // acknowledged writes.
 func TestSwitchoverSurvivesLeaderFailure(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	for name, points := range map[string][]procedure.Point{
 		"early": {
@@ -224,7 +224,7 @@ func (s *group) switchOverAndFailLeader(w *app, n *node, point string) {
 // switchover while clients write. The result must be one master with all acknowledged writes.
 // Losing an instance before writes are paused is an ordinary crash, and is not tested here.
 func TestSwitchoverSurvivesInstanceFailure(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	points := []procedure.Point{
 		procedure.AfterPause, procedure.BeforeStepDown, procedure.AfterStepDown, procedure.AfterCheck,
@@ -319,7 +319,7 @@ func (s *group) waitCaughtUp(master, replica *server) {
 // down, and kills or freezes the leader during the rollback. The next leader must restore the old
 // master with all acknowledged writes.
 func TestSwitchoverRollbackSurvivesLeaderFailure(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("rollback", groupOptions{})
 	w := s.newWatchingApp()
@@ -369,7 +369,7 @@ func (s *group) failLeaderDuringRollback(w *app, n *node, point string) {
 //
 // The test has a real time limit, so it is not parallel: only its two subtests run together.
 func TestLateCommandAfterSwitchoverRollbackIsCorrected(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	for _, point := range []procedure.Point{procedure.BeforeStepDown, procedure.BeforePromote} {
 		t.Run(string(point), func(t *testing.T) {
 			l := newLab(t)

@@ -19,7 +19,7 @@ import (
 // TestSyncFindingsAreFixedByPrintedCommands causes the findings of synchronous mode one after another in
 // one group, and runs the commands that they print.
 func TestSyncFindingsAreFixedByPrintedCommands(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	s := newLab(t).newSyncGroup("strict", groupOptions{downAfter: time.Minute})
 	s.checkSetupFindings()
 	s.checkRevokedPermissions()

@@ -16,7 +16,7 @@ import (
 // again. No screen may advise a change that makes the proxies serve it, and the adoption of the real master keeps the
 // acknowledged write.
 func TestNoAdviceServesStaleMaster(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	t.Run("recover", func(t *testing.T) {
 		s := newLab(t).newSyncGroup("strict", groupOptions{})

@@ -11,7 +11,7 @@ import (
 // TestSyncPrintedCommandFixesSlowMember stalls one of two members repeatedly, too briefly for its
 // removal. The printed command must make replies fast again while the stalls continue.
 func TestSyncPrintedCommandFixesSlowMember(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	s := newLab(t).newSyncGroup("strict", groupOptions{downAfter: time.Minute})
 	master, healthy, slow := s.Servers[0], s.Servers[1], s.Servers[2]
 	w := s.writeThrough(s.proxies[0])

@@ -161,7 +161,7 @@ func hasMoreKeys(ctx context.Context, master *server, replicas []*server) error 
 
 // TestSyncPausesOfRepliesAreShort checks how long replies pause when a member fails, and in planned work.
 func TestSyncPausesOfRepliesAreShort(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	runAlone(t)
 	l := newLab(t)
 	s := l.newSyncGroup("strict", groupOptions{downAfter: 30 * time.Second})

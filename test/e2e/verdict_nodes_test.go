@@ -21,7 +21,7 @@ import (
 // TestFindingsForDownNodeAndFullDisk checks the findings when a node is down while the quorum is 3, and
 // then when another node's disk fills up.
 func TestFindingsForDownNodeAndFullDisk(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	if os.Getenv(namespaceEnv) == "" {
 		runInNamespaces(t)
 		return

@@ -26,7 +26,7 @@ var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 // TestGroupIncidentsAreReportedAndFixedByPrintedCommands checks that the cluster detects each incident
 // automatically, that all user interfaces report it consistently, and that the printed commands fix it.
 func TestGroupIncidentsAreReportedAndFixedByPrintedCommands(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l, turn := newLab(t), parallelLimiter(6)
 	for name, incident := range map[string]func(*testLab){
 		"dead master without persistence":     deadWithoutPersistence,
@@ -328,7 +328,7 @@ func commandBlocksMasters(l *testLab) {
 
 // TestSwitchoverToReplicaWithLessMaxmemoryIsReported has its own cluster, because it changes the leader.
 func TestSwitchoverToReplicaWithLessMaxmemoryIsReported(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	l := newLab(t)
 	s := l.newGroup("smaller", steady)
 	small := s.Servers[1]

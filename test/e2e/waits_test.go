@@ -16,7 +16,7 @@ import (
 // [TestRejectedPromotionIsReportedAndCanBeFixed], [TestAOFRestartWithDetachedMembersWaitsForOperator]
 // and [TestSyncFindingsAreFixedByPrintedCommands].
 func TestPrintedCommandsResolveWaitsForOperator(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	for name, wait := range map[string]func(*testLab){
 		"held":             waitOfHeldGroup,

@@ -188,7 +188,7 @@ func TestWitnessSetupFromGuideSurvivesLossOfMasterSite(t *testing.T) {
 // TestSiteRecoveryGuideRecoversInOtherSiteAndFailsBack loses the main one of two data centres, recovers in
 // the other, and returns.
 func TestSiteRecoveryGuideRecoversInOtherSiteAndFailsBack(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	t.Run("same data", func(t *testing.T) { recoverSiteAndReturn(t, false) })
 	t.Run("diverged data", func(t *testing.T) { recoverSiteAndReturn(t, true) })

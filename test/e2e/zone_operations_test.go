@@ -116,7 +116,7 @@ func TestZoneDrainMovesMasterAndLeader(t *testing.T) {
 // TestZoneDrainDryRun checks that a dry run predicts the drain of the master's zone, although
 // the replicas in the other zone are not promotable before the switchover.
 func TestZoneDrainDryRun(t *testing.T) {
-	tier.Extended(t)
+	tier.LongOnly(t)
 	t.Parallel()
 	zones := []string{"east", "east", "west", "west"}
 	for _, c := range []struct {
