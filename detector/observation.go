@@ -131,7 +131,9 @@ func (o *Observation) Untouched() bool {
 }
 
 // IsVolatile reports whether the instance is known to have neither an AOF nor save points.
-func (o *Observation) IsVolatile() bool { return o.Info != nil && !o.Info.AOF && o.SavesNothing }
+func (o *Observation) IsVolatile() bool {
+	return o.Info != nil && !o.Info.MayHaveAOF() && o.SavesNothing
+}
 
 // CannotSave reports whether the instance rejects writes with MISCONF, or is parked for that reason. It may count
 // as down, but still accepts INFO and REPLICAOF.
@@ -253,7 +255,7 @@ type Info struct {
 	// writes for that reason depends on its settings: see [Observation.CannotSave].
 	SaveFailed bool
 	// AOF is true if the append-only file is enabled, and AOFComplete if the file also contains the
-	// whole dataset.
+	// whole dataset. Both are false while the instance is loading: see [Info.MayHaveAOF].
 	AOF         bool
 	AOFComplete bool
 	// Untouched is true if this reading alone shows that the process has received no write since it

@@ -128,3 +128,7 @@ func (i *Info) ClientChanges() int64 {
 	}
 	return i.Written
 }
+
+// MayHaveAOF reports whether the instance has an AOF, or whether the reading cannot show it. Redis reports its AOF as
+// disabled while it is loading, even if it loads that very file.
+func (i *Info) MayHaveAOF() bool { return i.AOF || i.Loading }

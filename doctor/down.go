@@ -241,7 +241,7 @@ func adviseWithoutSuccessor(f *Finding, rep *reporter, w MasterView) {
 		start = "start Redis on " + at.String()
 	}
 	switch o := w.Seen(at); {
-	case o.Info == nil:
+	case o.Info == nil, o.Info.Loading: // A reading from the loading period shows no AOF.
 		f.setAdvice(
 			fmt.Sprintf(
 				"start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+

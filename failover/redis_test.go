@@ -507,6 +507,11 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	}
 	if i.Loading { // it reports its history once the file is loaded
 		i.Keys, i.Expiring, i.ReplID, i.ReplID2, i.SecondOffset, i.Offset = r.keys/2, 0, "loading-"+r.runID, "", -1, 0
+		// Redis turns the AOF off until the data is loaded.
+		i.AOF, i.AOFComplete, i.AOFEmpty, i.AOFSize, i.AOFBaseSize = false, false, false, 0, 0
+		if i.Uptime == 0 { // It can respond before it has loaded the first key.
+			i.Keys, i.Written, i.Untouched = 0, 0, true
+		}
 	}
 	for _, other := range all {
 		if i.LimitsWrites && other.role == raftfsm.RoleReplica && other.of == r.addr && other.link {

@@ -138,7 +138,7 @@ func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 // survivesRestart reports whether, as far as is known, an instance has its data again after an
 // orderly restart. That is trivially true of an empty instance.
 func survivesRestart(o *detector.Observation) bool {
-	return o.Info.AOF || !o.SavesNothing || o.Info.Keys == 0
+	return !o.IsVolatile() || o.Info.Keys == 0
 }
 
 // PlanAwait returns how long the failover waits for an objectively down master before it promotes

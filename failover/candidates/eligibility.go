@@ -212,11 +212,11 @@ func syncObstacle(v observed.View, a raftfsm.Addr, i *detector.Info) string {
 }
 
 // loneMasterHasAOF reports whether a master without members has restarted as a replica, and has
-// loaded its AOF or is still loading it. No replica is known to have its last acknowledged writes.
+// loaded its AOF or is still loading a file that may be one. No replica is known to have its last acknowledged writes.
 func loneMasterHasAOF(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && master.Role == raftfsm.RoleReplica &&
-		(master.Loading && master.AOF || ReappointRelation(v, master) == lineage.FromAOF)
+		(master.Loading || ReappointRelation(v, master) == lineage.FromAOF)
 }
 
 // AwaitsFullResync reports whether the master lists a replica as waiting for, or receiving, a full

@@ -108,9 +108,9 @@ func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info)
 
 // CameBackEmpty reports whether the committed master has accepted no write since it started and has
 // no keys, while another member that is not down has some. A resync from such a master would erase
-// those keys. The result is false if master is nil.
+// those keys. The result is false if master is nil, or if it is loading and may not have reached its first key.
 func CameBackEmpty(v observed.View, master *detector.Info) bool {
-	return master != nil && master.Untouched && EmptyWhileOthersHaveKeys(v, v.Master.Address, master)
+	return master != nil && !master.Loading && master.Untouched && EmptyWhileOthersHaveKeys(v, v.Master.Address, master)
 }
 
 // hasWhatMasterLost reports whether a candidate has the data of a history that the master has lost.

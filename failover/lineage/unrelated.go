@@ -75,7 +75,7 @@ func mayHaveHadAOF(v observed.View, in raftfsm.Instance, start *detector.Start) 
 	case start.Witnessed():
 		return start.Before.AOF
 	}
-	return master.Info == nil || master.Info.AOF
+	return master.Info == nil || master.Info.MayHaveAOF()
 }
 
 // wasEverMaster reports whether the state shows that the instance at a has been the committed master.

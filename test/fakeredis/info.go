@@ -133,7 +133,7 @@ func (i *Instance) infoPersistence(b *infoText) {
 	b.field("rdb_changes_since_last_save", i.process.changes)
 	b.field("rdb_bgsave_in_progress", flag(i.saving))
 	b.field("rdb_last_bgsave_time_sec", -1)
-	b.field("aof_enabled", flag(i.aof))
+	b.field("aof_enabled", flag(i.aof && !i.loading))
 	b.field("aof_rewrite_in_progress", 0)
 	b.field("aof_rewrite_scheduled", 0)
 	b.field("aof_last_bgrewrite_status", "ok")
