@@ -197,6 +197,10 @@ func masterCases() []findingCase {
 		},
 		{"down before this node started", downWithInfo(nil), dead, "start Redis on r1:6379 only if it has an AOF"},
 		{
+			"down while it was loading", downWithInfo(&detector.Info{Loading: true}), dead,
+			"start Redis on r1:6379 only if it has an AOF",
+		},
+		{
 			"down and paused", masterFindings(down(time.Second), paused, withBlocker("paused")), dead + " paused",
 			"fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'",
 		},
