@@ -34,8 +34,9 @@ func TestPriorityZeroReplicaIsNotAdoptedAfterRestart(t *testing.T) {
 // restartAsMaster restarts a server without its replicaof directive.
 func (s *group) restartAsMaster(v *server) {
 	s.t.Helper()
+	s.must(v.Kill()) // Otherwise a CONFIG REWRITE by the leader could undo the edit.
 	s.editRedisConf(v, func(text string) string {
 		return regexp.MustCompile(`(?m)^replicaof.*`).ReplaceAllString(text, "")
 	})
-	s.must(v.Restart(s.t.Context()))
+	s.must(v.Start(s.t.Context()))
 }
