@@ -110,7 +110,20 @@ func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info)
 // no keys, while another member that is not down has some. A resync from such a master would erase
 // those keys. The result is false if master is nil, or if it is loading and may not have reached its first key.
 func CameBackEmpty(v observed.View, master *detector.Info) bool {
-	return master != nil && !master.Loading && master.Untouched && EmptyWhileOthersHaveKeys(v, v.Master.Address, master)
+	return master != nil && !master.Loading && master.Untouched &&
+		EmptyWhileOthersHaveKeys(v, v.Master.Address, master) && !hasReplicatedKeysSince(v, master)
+}
+
+// hasReplicatedKeysSince reports whether another instance has received keys from the committed master after the given
+// reading of that master. The reading is then from before the master's first write.
+func hasReplicatedKeysSince(v observed.View, master *detector.Info) bool {
+	if master.Role != raftfsm.RoleMaster { // A replica reports the history of the file that it has loaded, however old.
+		return false
+	}
+	return slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
+		o, _ := v.Info(in.Addr)
+		return o != nil && o.Keys > 0 && o.History().Continues(master.ReplID) && o.Offset > master.Offset
+	})
 }
 
 // hasWhatMasterLost reports whether a candidate has the data of a history that the master has lost.
