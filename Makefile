@@ -130,9 +130,10 @@ test-long-deploy: ## the dashboard, upgrades, systemd, the packages and publishi
 test-long-kube: ## the Helm chart, with all faults and operations
 	TEST_LONG=1 $(MAKE) -j1 test-chart test-kube
 
+# Stories with node restarts have their own clusters. If 60 stories overload two cores, these accumulate until no cluster has a leader.
 test-long-explore: ## an hour of random stories with fresh seeds
 	$(MAKE) explore STORY=old-aof-outranks-master
-	$(MAKE) explore EXPLORE=55m SEED=0
+	GOMAXPROCS=1 GOGC=400 $(MAKE) explore EXPLORE=55m SEED=0 AT_ONCE=24
 
 test-long-chaos: ## faults under writes, without and with synchronous mode
 	$(MAKE) chaos CHAOS=15m
