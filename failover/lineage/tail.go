@@ -168,7 +168,7 @@ func exceedsShortTail(v observed.View, in raftfsm.Instance, i *detector.Info) bo
 	}
 	if l.includesID(i.ReplID2) && i.SecondOffset > 0 {
 		o, _ := v.Observe(in.Addr)
-		return !isShortByUptime(l, i, o.NextMasterInfo(i)) &&
+		return !isShortByUptime(l, i, o) &&
 			hasLongOwnHistory(v, l, i, o.WithInfo(i, o.InfoAt).Start.At)
 	}
 	switch {
@@ -257,14 +257,19 @@ func (l branches) withLongestTail(n int) raftfsm.Branch {
 }
 
 // isShortByUptime reports whether a process has begun its own history with only data that the group kept, and is too
-// young to have a long tail. asMaster is its last reading as a master, or nil. This applies to a failover without a
-// recorded tail, as one from before an upgrade, after which any write would count as a long tail.
-func isShortByUptime(l branches, i, asMaster *detector.Info) bool {
-	n := l.departure(i.ReplID2)
+// young to have a long tail. This applies to a failover without a recorded tail, as one from before an upgrade, after
+// which any write would count as a long tail.
+func isShortByUptime(l branches, i *detector.Info, o *detector.Observation) bool {
+	n, asMaster := l.departure(i.ReplID2), o.NextMasterInfo(i)
 	if n < 0 || l.withLongestTail(n).Tail != (raftfsm.Tail{}) || asMaster == nil || asMaster.ReplID != i.ReplID {
 		return false
 	}
-	return i.SecondOffset-1 <= l[n].Parent.Offset && i.Uptime < detector.LongestTail
+	served := i.Uptime
+	if i.Role == raftfsm.RoleReplica && o.Info.Role == raftfsm.RoleReplica {
+		// If its time as a replica counted, a slow resync would reverse the decision that allowed it.
+		served = max(asMaster.Uptime, i.Uptime-o.InfoAt.Sub(o.RoleSince))
+	}
+	return i.SecondOffset-1 <= l[n].Parent.Offset && served < detector.LongestTail
 }
 
 // hasLongOwnHistory is [exceedsShortTail] for an instance that has left a history of the group, in a promotion or in a

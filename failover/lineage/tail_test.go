@@ -57,15 +57,23 @@ func TestUptimeShowsAShortTailAfterAnUpgrade(t *testing.T) {
 		i := &detector.Info{
 			Role: raftfsm.RoleMaster, ReplID: "own", ReplID2: "first", SecondOffset: c.loadedTo + 1, Uptime: c.uptime,
 		}
-		if got := isShortByUptime(l, i, i); got != c.want {
+		o := &detector.Observation{Info: i, LastMasterInfo: i}
+		if got := isShortByUptime(l, i, o); got != c.want {
 			t.Errorf("%s: got %t; want %t", c.name, got, c.want)
 		}
 		idle := slices.Clone(l)
 		idle[1].Tail = raftfsm.Tail{LastSave: 1}
-		if isShortByUptime(idle, i, i) {
+		if isShortByUptime(idle, i, o) {
 			t.Errorf("%s: the result is true although the failover has recorded a tail of no bytes", c.name)
 		}
-		if isShortByUptime(l, i, nil) {
+		demoted, now := *i, time.Now()
+		demoted.Role, demoted.Uptime = raftfsm.RoleReplica, i.Uptime+time.Minute
+		o = &detector.Observation{Info: &demoted, InfoAt: now, RoleSince: now.Add(-time.Minute), LastMasterInfo: i}
+		if got := isShortByUptime(l, &demoted, o); got != c.want {
+			t.Errorf("%s, a minute after its demotion: got %t; want %t", c.name, got, c.want)
+		}
+		o.LastMasterInfo = nil
+		if isShortByUptime(l, &demoted, o) {
 			t.Errorf("%s: the result is true for a process that has never been a master", c.name)
 		}
 	}
