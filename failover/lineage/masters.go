@@ -124,6 +124,8 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 			later = append(later, f.OldReplID)
 			continue
 		}
+		// A later master reports the instance's own history again if it restarts from a file that it saved as a replica.
+		later = slices.DeleteFunc(later, func(id string) bool { return id == f.OldReplID })
 		return i != nil && (in.Role == raftfsm.RoleMaster && isStillMaster(f, i) ||
 			!slices.ContainsFunc(later, func(id string) bool {
 				return observed.IsKnownID(id) && (in.SyncedReplID == id || i.History().Continues(id))
@@ -257,6 +259,9 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 		}
 		if i == nil || !fresh || !own.HasAllOf(i.History()) && !hasEarlierHistory(v, in, i, master) {
 			return false
+		}
+		if i.HasNoPosition() && own.SameHistory(i.History()) && i.Keys > 0 && ReplacedAsMaster(v, in.Addr) {
+			return false // It has lost its offset in an interrupted resync, but it wrote that whole history.
 		}
 	}
 	return true
