@@ -117,7 +117,9 @@ var events = []event{
 	{form("I can save again"), func(_ *cluster, w eventArgs) { w.redis(0).cannotSave = false }},
 	{form("I starts saving an RDB file"), func(_ *cluster, w eventArgs) { w.redis(0).saving = true }},
 	{form("I starts rewriting its AOF"), func(_ *cluster, w eventArgs) { w.redis(0).rewriting = true }},
-	{form("I loses its offset in an interrupted resync"), func(_ *cluster, w eventArgs) { w.redis(0).noPosition = true }},
+	{form("I loses its offset in an interrupted resync"), func(_ *cluster, w eventArgs) {
+		w.redis(0).noPosition = true
+	}},
 	{form("I cannot connect to its master"), func(_ *cluster, w eventArgs) { w.redis(0).linkRefused = true }},
 	{form("I can connect to its master again"), func(_ *cluster, w eventArgs) { w.redis(0).linkRefused = false }},
 	{form("a large write to I overflows the replication buffers"), func(c *cluster, w eventArgs) {
